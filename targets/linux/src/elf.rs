@@ -29,7 +29,10 @@ pub fn number(file: &[u8], at: usize, length: usize) -> Option<usize> {
 /// Returns the type of each segment and its place in the file; `None` if the file has another format, or is
 /// cut short.
 pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
-    let header = Header::parse(file).ok().filter(|_| is_64_bit(file))?;
+    if !is_64_bit(file) {
+        return None;
+    }
+    let header = Header::parse(file).ok()?;
     let segments = header.program_headers(LittleEndian, file).ok()?.iter().map(|segment| {
         let (from, length) = segment.file_range(LittleEndian);
         Some((segment.p_type(LittleEndian) as usize, from as usize..from.checked_add(length)? as usize))
@@ -43,23 +46,29 @@ pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
 /// the offset of the file stays as it is.
 #[doc(hidden)]
 pub fn code_ranges(file: &File) -> Vec<Range<u64>> {
-    let Some(header) = table::<Header>(file, 0, 1).pop().filter(|it| is_64_bit(pod::bytes_of(it))) else {
+    let Some(header) = table::<Header>(file, 0, 1).pop().filter(|header| is_64_bit(pod::bytes_of(header)))
+    else {
         return Vec::new();
     };
-    let range = |(offset, size): (u64, u64)| offset..offset.saturating_add(size);
 
     let sections: Vec<SectionHeader64<LittleEndian>> =
         table(file, header.e_shoff(LittleEndian), header.e_shnum(LittleEndian));
-    let sections = sections.iter().filter(|it| it.sh_flags(LittleEndian) & u64::from(SHF_EXECINSTR) != 0);
-    let code: Vec<Range<u64>> = sections.filter_map(|it| it.file_range(LittleEndian)).map(range).collect();
+    let sections =
+        sections.iter().filter(|section| section.sh_flags(LittleEndian) & u64::from(SHF_EXECINSTR) != 0);
+    let code: Vec<Range<u64>> =
+        sections.filter_map(|section| section.file_range(LittleEndian)).map(range).collect();
     if !code.is_empty() {
         return code;
     }
 
     let segments: Vec<ProgramHeader64<LittleEndian>> =
         table(file, header.e_phoff(LittleEndian), header.e_phnum(LittleEndian));
-    let segments = segments.iter().filter(|it| it.p_flags(LittleEndian) & PF_X != 0);
-    segments.map(|it| range(it.file_range(LittleEndian))).collect()
+    let segments = segments.iter().filter(|segment| segment.p_flags(LittleEndian) & PF_X != 0);
+    segments.map(|segment| range(segment.file_range(LittleEndian))).collect()
+}
+
+fn range((offset, size): (u64, u64)) -> Range<u64> {
+    offset..offset.saturating_add(size)
 }
 
 /// Reads a table of headers. It is empty if the file ends before the table does.

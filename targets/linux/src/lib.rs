@@ -1,7 +1,7 @@
 //! # Fault injection with Linux system calls
 //!
 //! Network namespaces, nftables, links that lose or delay packets, changed clocks, disks that lose unsynced
-//! data, and control groups. All of it uses system calls alone; only the disks of an ordinary user need
+//! data, and cgroups. All of it uses system calls alone; only the disks of an ordinary user need
 //! another program, `fusermount3`. The crate has no notion of clusters.
 //!
 //! This is the only crate with `unsafe` code: one small module per purpose, each block with the reason why it

@@ -4,7 +4,7 @@
 //! A daemon leaves its parent, its process group and its session, closes its files, and may overwrite its
 //! environment. It keeps its resource limits, and `/proc/PID/limits` shows them. So the command gets a soft
 //! `RLIMIT_LOCKS` that identifies the process that started it. Linux has not enforced this limit since 2.4.25
-//! (getrlimit(2)). Unlike a control group this needs no privileges, and unlike a subreaper no process between
+//! (getrlimit(2)). Unlike a cgroup this needs no privileges, and unlike a subreaper no process between
 //! the two.
 #![expect(unsafe_code, reason = "setrlimit(2) between fork(2) and execve(2)")]
 
@@ -49,9 +49,9 @@ impl Lineage {
 
     /// Returns the lineages that have outlived their owners.
     pub fn orphaned(role: Role) -> Vec<Lineage> {
-        let namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/pid")).ok();
         // In another PID namespace, the PID of the owner means another process.
-        let here = limits().filter(|(process, _)| namespace(&process.pid.to_string()) == namespace("self"));
+        let here = limits()
+            .filter(|(process, _)| pid_namespace_of(&process.pid.to_string()) == pid_namespace_of("self"));
 
         let mut owners: Vec<Process> = here.filter_map(|(_, limit)| owner_in(limit, role)).collect();
         owners.sort();
@@ -67,13 +67,14 @@ impl Lineage {
     /// hard limit.
     pub fn add(self, command: &mut Command) {
         let limit = libc::rlimit64 { rlim_cur: self.limit(), rlim_max: u64::MAX };
-        let set_limit = move || {
-            // SAFETY: the kernel only reads `limit`, which outlives the call.
-            unsafe { libc::setrlimit64(libc::RLIMIT_LOCKS, &raw const limit) };
-            Ok(())
+        // SAFETY: the closure takes no lock and allocates no memory. The kernel only reads `limit`, which
+        // outlives the call.
+        unsafe {
+            command.pre_exec(move || {
+                libc::setrlimit64(libc::RLIMIT_LOCKS, &raw const limit);
+                Ok(())
+            })
         };
-        // SAFETY: it takes no lock and allocates no memory.
-        unsafe { command.pre_exec(set_limit) };
     }
 
     /// Returns the members that have not exited.
@@ -122,11 +123,16 @@ impl Lineage {
     }
 }
 
+fn pid_namespace_of(process: &str) -> Option<std::path::PathBuf> {
+    fs::read_link(format!("/proc/{process}/ns/pid")).ok()
+}
+
+/// Returns the owner that a limit names, if it is the limit of a lineage with this role.
 fn owner_in(limit: u64, role: Role) -> Option<Process> {
-    let lowest = |value: u64, bits: u32| value & ((1 << bits) - 1);
-    let pid = lowest(limit >> BIRTH_BITS, PID_BITS) as u32;
-    let owner = Process { pid, birth: lowest(limit, BIRTH_BITS) };
-    (Lineage { owner, role }.limit() == limit).then_some(owner)
+    let pid = (limit >> BIRTH_BITS) % (1 << PID_BITS);
+    let owner = Process { pid: pid as u32, birth: limit % (1 << BIRTH_BITS) };
+    let lineage = Lineage { owner, role };
+    if lineage.limit() == limit { Some(owner) } else { None }
 }
 
 /// Returns each running process that has a soft limit of file locks, with that limit.

@@ -111,7 +111,7 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
     let segments = elf::segments(program)?;
     let mut loaded = program.get(..segments.iter().map(|(_, place)| place.end).max()?)?.to_vec();
 
-    let mut notes = segments.into_iter().filter(|(kind, _)| *kind == elf::NOTES);
+    let notes = segments.into_iter().filter(|(kind, _)| *kind == elf::NOTES);
     for (_, place) in notes {
         remove_build_id(loaded.get_mut(place)?)?;
     }
@@ -150,6 +150,11 @@ fn text(terminated: &[u8]) -> String {
     String::from_utf8_lossy(terminated).trim_end_matches('\0').to_owned()
 }
 
+/// Returns the offset of the entry with this tag in the dynamic section, which is at `dynamic`.
+fn dynamic_entry(program: &[u8], dynamic: &Range<usize>, tag: usize) -> Option<usize> {
+    dynamic.clone().step_by(16).find(|at| number(program, *at, 8) == Some(tag))
+}
+
 /// Makes a program use the loader and the libraries in `folder`.
 ///
 /// The kernel reads the loader's path from the file, so the new one is appended. The loader reads the search
@@ -162,11 +167,12 @@ fn relinked(mut program: Vec<u8>, folder: &str) -> Option<Vec<u8>> {
     let search_path = search_paths.into_iter().find(|path| path.len() <= old_path.len())?;
 
     let (_, dynamic) = elf::segments(&program)?.into_iter().find(|(kind, _)| *kind == PT_DYNAMIC)?;
-    let entry = |tag| dynamic.clone().step_by(16).find(|at| number(&program, *at, 8) == Some(tag));
     // Only `DT_RPATH` precedes the `LD_LIBRARY_PATH` of an image, and applies to the libraries of libraries.
-    let replaced = [DT_RUNPATH, DT_RPATH, DT_DEBUG].into_iter().find_map(entry)?;
-    let from_strings =
-        number(&program, header + 16, 8)?.wrapping_sub(number(&program, entry(DT_STRTAB)? + 8, 8)?);
+    let replaced = [DT_RUNPATH, DT_RPATH, DT_DEBUG]
+        .into_iter()
+        .find_map(|tag| dynamic_entry(&program, &dynamic, tag))?;
+    let strings = number(&program, dynamic_entry(&program, &dynamic, DT_STRTAB)? + 8, 8)?;
+    let from_strings = number(&program, header + 16, 8)?.wrapping_sub(strings);
 
     let fields = [
         (replaced, DT_RPATH),

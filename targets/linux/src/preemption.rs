@@ -127,18 +127,19 @@ impl Drop for ExecutionTimer {
 /// then: it may still trace the other one, and the kernel ends that with the calling thread.
 pub fn hold(process: Process, thread: u32, time: Duration) -> io::Result<()> {
     let _exclusive = exclusive_tracing();
-    let check_member = || {
-        let is_member =
-            Path::new(&format!("/proc/{}/task/{thread}", process.pid)).exists() && !process.is_gone();
-        if is_member { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::ESRCH)) }
-    };
-    check_member()?;
+    check_member(process, thread)?;
     request(libc::PTRACE_SEIZE, thread)?;
     // The id could have been reused in between. From here on it cannot, since the thread is traced.
-    check_member()?;
+    check_member(process, thread)?;
     request(libc::PTRACE_INTERRUPT, thread)?;
     sleep(time);
     request(libc::PTRACE_DETACH, thread)
+}
+
+/// Fails with `ESRCH` unless the thread belongs to this process.
+fn check_member(process: Process, thread: u32) -> io::Result<()> {
+    let is_member = Path::new(&format!("/proc/{}/task/{thread}", process.pid)).exists() && !process.is_gone();
+    if is_member { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::ESRCH)) }
 }
 
 fn request(request: libc::c_uint, thread: u32) -> io::Result<()> {

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// The environment variable that names the control group of a systemd service, as in `/proc/PID/cgroup`. It
+/// The environment variable that names the cgroup of a systemd service, as in `/proc/PID/cgroup`. It
 /// is set for the process `tribunal unit SERVICE`, which starts this service, so that [`tree`] returns the
 /// service's processes as well.
 pub const CONTROL_GROUP: &str = "TRIBUNAL_CONTROL_GROUP";
@@ -155,7 +155,7 @@ pub fn tree_and_group(pid: u32) -> Vec<Process> {
 }
 
 /// Returns a process (first), every process that `belongs`, and the descendants of all of these, with the
-/// control groups for which they stand.
+/// cgroups for which they stand.
 fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     let all = all();
     if !all.contains_key(&pid) {
@@ -181,27 +181,34 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     found.into_iter().map(|pid| Process { pid, birth: all[&pid].birth }).collect()
 }
 
-/// Returns the control group that a process represents. Only this program itself does so, as
+/// Returns the cgroup that a process represents. Only this program itself does so, as
 /// `tribunal unit ID` for the group of that unit: other processes may have inherited the variable, or set it.
 fn represented_group(pid: u32) -> Option<String> {
-    let file = |path: &str| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
-    if file(&format!("/proc/{pid}/exe"))? != file("/proc/self/exe")? {
+    if file_id(&format!("/proc/{pid}/exe"))? != file_id("/proc/self/exe")? {
         return None;
     }
-    let texts = |name: &str| {
-        let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
-        Some(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect::<Vec<_>>())
-    };
-    let id = match texts("cmdline")?.as_slice() {
+    let id = match texts(pid, "cmdline")?.as_slice() {
         [_, command, id] if command == "unit" && !id.is_empty() => format!("/{id}"),
         _ => return None,
     };
-    let group = texts("environ")?;
+    let group = texts(pid, "environ")?;
     let group = group.iter().find_map(|text| text.strip_prefix(CONTROL_GROUP)?.strip_prefix('='))?;
     if group.starts_with('/') && group.ends_with(&id) { Some(group.to_owned()) } else { None }
 }
 
-/// Returns whether a process is in a control group or below it, in any hierarchy.
+/// Returns the device and the inode number of a file.
+fn file_id(path: &str) -> Option<(u64, u64)> {
+    let file = fs::metadata(path).ok()?;
+    Some((file.dev(), file.ino()))
+}
+
+/// Reads a file in `/proc/PID` that lists texts, each with a zero at its end.
+fn texts(pid: u32, name: &str) -> Option<Vec<String>> {
+    let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
+    Some(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
+}
+
+/// Returns whether a process is in a cgroup or below it, in any hierarchy.
 fn is_in_group(pid: u32, group: &str) -> bool {
     let text = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
     let mut groups = text.lines().filter_map(|line| line.splitn(3, ':').nth(2));
@@ -228,19 +235,21 @@ pub fn resume_on_parent_exit(command: &mut Command) {
 /// passes the child on to the next one that is left.
 pub fn signal_on_parent_exit(command: &mut Command, signal: i32) {
     let parent = std::process::id();
-    let set_signal = move || {
-        // SAFETY: both calls have no memory arguments.
-        let (result, parent_now) = unsafe { (libc::prctl(libc::PR_SET_PDEATHSIG, signal), libc::getppid()) };
-        match result {
-            0 if parent_now.cast_unsigned() == parent => Ok(()),
-            // The parent ended before the setting took effect.
-            0 => Err(io::Error::from_raw_os_error(libc::ESRCH)),
-            _ => Err(io::Error::last_os_error()),
-        }
-    };
     // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the
     // allocator's, when this process was forked.
-    unsafe { command.pre_exec(set_signal) };
+    unsafe { command.pre_exec(move || set_parent_death_signal(signal, parent)) };
+}
+
+/// Runs between fork and exec in a child of the process `parent`.
+fn set_parent_death_signal(signal: i32, parent: u32) -> io::Result<()> {
+    // SAFETY: both calls have no memory arguments.
+    let (result, parent_now) = unsafe { (libc::prctl(libc::PR_SET_PDEATHSIG, signal), libc::getppid()) };
+    match result {
+        0 if parent_now.cast_unsigned() == parent => Ok(()),
+        // The parent ended before the setting took effect.
+        0 => Err(io::Error::from_raw_os_error(libc::ESRCH)),
+        _ => Err(io::Error::last_os_error()),
+    }
 }
 
 /// The fields of `/proc/PID/stat`.
@@ -260,14 +269,17 @@ impl Stat {
     }
 
     fn read(text: &str) -> Option<Stat> {
-        // The second field is a name in parentheses, which may contain anything. The 22nd is the start time.
+        // The second field is a name in parentheses, which may contain anything. So the list begins with the
+        // third.
+        const FIRST: usize = 3;
+        const START_TIME: usize = 22;
         let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-        let field = |number: usize| fields.get(number - 3).copied();
+        let [state, parent, group] = fields.first_chunk()?;
         Some(Stat {
-            state: field(3)?.chars().next()?,
-            parent: field(4)?.parse().ok()?,
-            group: field(5)?.parse().ok()?,
-            birth: field(22)?.parse().ok()?,
+            state: state.chars().next()?,
+            parent: parent.parse().ok()?,
+            group: group.parse().ok()?,
+            birth: fields.get(START_TIME - FIRST)?.parse().ok()?,
         })
     }
 }

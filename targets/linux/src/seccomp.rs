@@ -140,14 +140,27 @@ pub fn intercept(handlers: Vec<Box<dyn Handler>>) -> io::Result<()> {
     unsafe { libc::fcntl(listener.as_raw_fd(), libc::F_DUPFD, INHERITED_DESCRIPTOR) };
 
     // The calls must be answered even if a handler cannot begin.
-    let begun = handlers.iter().try_for_each(|handler| handler.begin());
-    let routes: Vec<Route> = handlers.into_iter().map(|handler| (handler.rules(), handler)).collect();
-    let serve = move || while pass_on(&listener, &routes).is_ok() {};
-    thread::Builder::new().name("system calls".to_owned()).spawn(serve)?;
+    let begun = begin_all(&handlers);
+    let routes: Vec<Route> =
+        handlers.into_iter().map(|handler| Route { rules: handler.rules(), handler }).collect();
+    thread::Builder::new()
+        .name("system calls".to_owned())
+        .spawn(move || while pass_on(&listener, &routes).is_ok() {})?;
     begun
 }
 
-type Route = (Vec<Rule>, Box<dyn Handler>);
+fn begin_all(handlers: &[Box<dyn Handler>]) -> io::Result<()> {
+    for handler in handlers {
+        handler.begin()?;
+    }
+    Ok(())
+}
+
+/// A handler with the calls that it answers.
+struct Route {
+    rules: Vec<Rule>,
+    handler: Box<dyn Handler>,
+}
 
 /// Waits for the next call, and passes it to its handler.
 fn pass_on(listener: &Arc<OwnedFd>, routes: &[Route]) -> io::Result<()> {
@@ -159,8 +172,8 @@ fn pass_on(listener: &Arc<OwnedFd>, routes: &[Route]) -> io::Result<()> {
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            for (_, handler) in routes.iter() {
-                handler.missed();
+            for route in routes {
+                route.handler.missed();
             }
             return Ok(());
         }
@@ -174,9 +187,9 @@ fn pass_on(listener: &Arc<OwnedFd>, routes: &[Route]) -> io::Result<()> {
         number: received.data.nr.into(),
         arguments: received.data.args,
     };
-    let route = routes.iter().find(|(rules, _)| rules.iter().any(|rule| rule.number == call.number));
-    if let Some((_, handler)) = route {
-        handler.answer(call);
+    let route = routes.iter().find(|route| route.rules.iter().any(|rule| rule.number == call.number));
+    if let Some(route) = route {
+        route.handler.answer(call);
     }
     Ok(())
 }
@@ -186,23 +199,13 @@ fn install_filter(handlers: &[Box<dyn Handler>]) -> io::Result<OwnedFd> {
     let mut steps = compile(&rules, ARCHITECTURE.ok_or(io::ErrorKind::Unsupported)?);
     let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
 
-    let install_with = |flag: libc::c_ulong| {
-        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW | flag;
-        // SAFETY: the program and its steps outlive the call.
-        checked(unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &program) })
-    };
-    // Since Linux 5.19, signals need not interrupt a call that was received.
-    let install = || match handlers.iter().any(|handler| handler.holds_calls()) {
-        true => install_with(0),
-        false => install_with(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install_with(0)),
-    };
-
+    let holds_calls = handlers.iter().any(|handler| handler.holds_calls());
     let is_essential = handlers.iter().any(|handler| handler.is_essential());
-    let listener = match install() {
+    let listener = match install(&program, holds_calls) {
         Err(error) if error.raw_os_error() == Some(libc::EACCES) && is_essential => {
             // SAFETY: the call has no pointers.
             checked(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64) }.into())?;
-            install()?
+            install(&program, holds_calls)?
         }
         other => other?,
     };
@@ -210,16 +213,48 @@ fn install_filter(handlers: &[Box<dyn Handler>]) -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(listener as i32) })
 }
 
+/// Installs a filter, and returns the descriptor of its listener.
+fn install(program: &libc::sock_fprog, holds_calls: bool) -> io::Result<libc::c_long> {
+    // Since Linux 5.19, signals need not interrupt a call that was received.
+    if !holds_calls && let Ok(listener) = install_with(program, libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+    {
+        return Ok(listener);
+    }
+    install_with(program, 0)
+}
+
+fn install_with(program: &libc::sock_fprog, flag: libc::c_ulong) -> io::Result<libc::c_long> {
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW | flag;
+    // SAFETY: the program and its steps outlive the call.
+    checked(unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, program) })
+}
+
+fn step(code: u32, k: u32, jt: u8, jf: u8) -> libc::sock_filter {
+    libc::sock_filter { code: code as u16, jt, jf, k }
+}
+
+/// Loads the word at this offset of `seccomp_data`.
+fn load(offset: usize) -> libc::sock_filter {
+    step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0)
+}
+
+fn load_argument(index: usize) -> libc::sock_filter {
+    load(offset_of!(libc::seccomp_data, args) + 8 * index)
+}
+
+/// Skips `if_equal` steps if the loaded word has this value, and `otherwise` steps if not.
+fn compare(value: u32, if_equal: u8, otherwise: u8) -> libc::sock_filter {
+    step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, value, if_equal, otherwise)
+}
+
+fn finish(action: u32) -> libc::sock_filter {
+    step(libc::BPF_RET | libc::BPF_K, action, 0, 0)
+}
+
 /// Returns the BPF program that sends the calls of these rules to the listener, and allows all others.
 fn compile(rules: &[Rule], architecture: u32) -> Vec<libc::sock_filter> {
     /// Stands for the distance to the next rule until that is known.
     const NEXT_RULE: u8 = u8::MAX;
-    let step = |code: u32, k: u32, jt: u8, jf: u8| libc::sock_filter { code: code as u16, jt, jf, k };
-    let load = |offset: usize| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
-    let load_argument = |index: usize| load(offset_of!(libc::seccomp_data, args) + 8 * index);
-    let compare =
-        |value, equal, other| step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, value, equal, other);
-    let finish = |action: u32| step(libc::BPF_RET | libc::BPF_K, action, 0, 0);
 
     let mut program = vec![
         load(offset_of!(libc::seccomp_data, arch)),

@@ -35,11 +35,13 @@ impl SyncCounter {
     /// # Errors
     /// If the kernel refuses.
     pub fn read(&self) -> io::Result<u64> {
-        self.events.iter().try_fold(0, |sum, mut event| {
+        let mut sum = 0;
+        for mut event in &self.events {
             let mut count = [0; 8];
             event.read_exact(&mut count)?;
-            Ok(sum + u64::from_ne_bytes(count))
-        })
+            sum += u64::from_ne_bytes(count);
+        }
+        Ok(sum)
     }
 }
 
@@ -58,11 +60,13 @@ fn tracepoints() -> io::Result<Vec<u64>> {
     }
     // SAFETY: the call has no memory arguments.
     let mount = opened(unsafe { libc::syscall(libc::SYS_fsmount, context.as_raw_fd(), 1, 0) })?;
-    let id = |call: &&str| {
+
+    let mut ids = Vec::new();
+    for call in CALLS {
         let path = format!("/proc/self/fd/{}/events/syscalls/sys_enter_{call}/id", mount.as_raw_fd());
-        std::fs::read_to_string(path)?.trim().parse().map_err(io::Error::other)
-    };
-    CALLS.iter().map(id).collect()
+        ids.push(std::fs::read_to_string(path)?.trim().parse().map_err(io::Error::other)?);
+    }
+    Ok(ids)
 }
 
 /// Counts how often the calling thread and its future children pass a tracepoint.

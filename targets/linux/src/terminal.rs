@@ -44,14 +44,15 @@ pub fn resize(terminal: impl AsFd, size: Size) -> io::Result<()> {
 /// Prepares a command so that its process leads a new session. The terminal that is its standard input
 /// controls the session: Ctrl-C and job control work there.
 pub fn control_session(command: &mut Command) {
-    let take_terminal = || {
-        // SAFETY: both calls have no memory arguments.
-        let controlled = unsafe { libc::setsid() != -1 && libc::ioctl(0, libc::TIOCSCTTY, 0) == 0 };
-        if controlled { Ok(()) } else { Err(io::Error::last_os_error()) }
-    };
     // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the
     // allocator's, when this process was forked.
     unsafe { command.pre_exec(take_terminal) };
+}
+
+fn take_terminal() -> io::Result<()> {
+    // SAFETY: both calls have no memory arguments.
+    let controlled = unsafe { libc::setsid() != -1 && libc::ioctl(0, libc::TIOCSCTTY, 0) == 0 };
+    if controlled { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 #[cfg(test)]

@@ -61,7 +61,9 @@ impl Drop for Tether {
         self.line = None;
         // It is a child that was not reaped yet, so its PID is its own. If it has ended, the group was
         // killed.
-        let _gone = Process::of(self.shell.id()).map(|shell| shell.signal(libc::SIGCONT));
+        if let Some(shell) = Process::of(self.shell.id()) {
+            let _gone = shell.signal(libc::SIGCONT);
+        }
         let _reaped = self.shell.wait();
     }
 }

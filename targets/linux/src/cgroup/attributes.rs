@@ -1,4 +1,4 @@
-//! Extended attributes (xattr(7)) of control groups, which exist as long as the group does.
+//! Extended attributes (xattr(7)) of cgroups, which exist as long as the group does.
 //!
 //! With them, a later process can restore the state of a group even if the process that changed it was
 //! killed.
@@ -10,32 +10,31 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-/// Ordinary users may write `user` attributes, which control groups have since Linux 5.7; root may write
+/// Ordinary users may write `user` attributes, which cgroups have since Linux 5.7; root may write
 /// `trusted` ones on every kernel.
 const NAMESPACES: [&str; 2] = ["user", "trusted"];
 /// The longest value that the kernel accepts (`XATTR_SIZE_MAX`).
 const LONGEST: usize = 64 << 10;
 
-/// Sets the extended attribute `name` of the control group at the path `group`, in place of an older value.
+/// Sets the extended attribute `name` of the cgroup at the path `group`, in place of an older value.
 ///
 /// # Errors
-/// If the kernel does not support extended attributes of control groups, or this process may not write them.
+/// If the kernel does not support extended attributes of cgroups, or this process may not write them.
 pub fn set(group: &Path, name: &str, value: &str) -> Result<(), CgroupError> {
-    let set = |kind| {
-        let path = text(group.as_os_str())?;
-        let name = text(OsStr::new(&format!("{kind}.{name}")))?;
-        let bytes = value.as_ptr().cast();
-        let length = value.len();
-        // SAFETY: two strings that end with a zero; the pointer and the length are those of `value`.
-        let done = unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), bytes, length, 0) };
-        if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
-    };
-    set(NAMESPACES[0])
-        .or_else(|_| set(NAMESPACES[1]))
+    set_in(NAMESPACES[0], group, name, value)
+        .or_else(|_| set_in(NAMESPACES[1], group, name, value))
         .map_err(CgroupError::at("set an extended attribute of the cgroup", group))
 }
 
-/// Returns the extended attribute `name` of the control group at the path `group`; `None` if it has none of
+fn set_in(namespace: &str, group: &Path, name: &str, value: &str) -> io::Result<()> {
+    let path = text(group.as_os_str())?;
+    let name = text(OsStr::new(&format!("{namespace}.{name}")))?;
+    // SAFETY: two strings that end with a zero; the pointer and the length are those of `value`.
+    let done = unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0) };
+    if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Returns the extended attribute `name` of the cgroup at the path `group`; `None` if it has none of
 /// that name.
 pub fn get(group: &Path, name: &str) -> Option<String> {
     NAMESPACES.iter().find_map(|kind| {
@@ -50,7 +49,7 @@ pub fn get(group: &Path, name: &str) -> Option<String> {
     })
 }
 
-/// Removes the extended attribute `name` of the control group at the path `group`, if it has one of that
+/// Removes the extended attribute `name` of the cgroup at the path `group`, if it has one of that
 /// name.
 pub fn remove(group: &Path, name: &str) {
     for kind in NAMESPACES {

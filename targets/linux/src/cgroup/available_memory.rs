@@ -4,7 +4,7 @@ use super::hierarchy::{Controller, Hierarchy};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The files with the memory limits of a control group. Above `memory.high`, a process is not killed, but
+/// The files with the memory limits of a cgroup. Above `memory.high`, a process is not killed, but
 /// hardly runs.
 const LIMITS: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 /// Version 1 shows the absence of a limit as a number above this one.
@@ -15,7 +15,7 @@ const IN_USE: [&str; 8] =
     ["total_rss", "total_shmem", "anon", "shmem", "kernel_stack", "pagetables", "slab_unreclaimable", "sock"];
 
 /// Returns the number of bytes that this process can still use without swapping: what the machine has
-/// available, or what is left in one of its control groups if that is less. Returns `None` if the kernel does
+/// available, or what is left in one of its cgroups if that is less. Returns `None` if the kernel does
 /// not report it.
 pub fn available_memory() -> Option<u64> {
     let machine = available(&fs::read_to_string("/proc/meminfo").ok()?)?;
@@ -28,7 +28,7 @@ fn available(meminfo: &str) -> Option<u64> {
     line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// The control groups around a process that limit its memory, each with its limit in bytes.
+/// The cgroups around a process that limit its memory, each with its limit in bytes.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct MemoryLimits(Vec<(PathBuf, u64)>);
@@ -44,18 +44,21 @@ impl MemoryLimits {
     }
 
     fn around(mount: &Path, group: &Path) -> MemoryLimits {
-        let limited = |group: &Path| {
-            let own = LIMITS
-                .iter()
-                .filter_map(|file| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok());
+        let mut limits = Vec::new();
+        for group in group.ancestors().take_while(|group| group.starts_with(mount)) {
             // In a container, the groups above the mount point are hidden. Version 1 reports their limit
             // nevertheless.
             let hidden = if group == mount { sum(group, &["hierarchical_memory_limit"]) } else { None };
-            Some((group.to_owned(), own.chain(hidden).min().filter(|limit| *limit < UNLIMITED)?))
-        };
-        MemoryLimits(
-            group.ancestors().take_while(|group| group.starts_with(mount)).filter_map(limited).collect(),
-        )
+            let visible = LIMITS
+                .iter()
+                .filter_map(|file| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok());
+            if let Some(limit) = visible.chain(hidden).min()
+                && limit < UNLIMITED
+            {
+                limits.push((group.to_owned(), limit));
+            }
+        }
+        MemoryLimits(limits)
     }
 
     /// Returns the smallest limit; `None` if there is none.
@@ -74,10 +77,10 @@ impl MemoryLimits {
 fn sum(group: &Path, fields: &[&str]) -> Option<u64> {
     let text = fs::read_to_string(group.join("memory.stat")).ok()?;
     // In version 1, `shmem` is the part of `total_shmem` that is not in a group below.
-    let is_part = |name: &str| name == "shmem" && text.contains("total_shmem");
+    let has_total = text.contains("total_shmem");
 
     let pairs = text.lines().filter_map(|line| line.split_once(' '));
-    let values = pairs.filter(|(name, _)| fields.contains(name) && !is_part(name));
+    let values = pairs.filter(|(name, _)| fields.contains(name) && !(has_total && *name == "shmem"));
     values.filter_map(|(_, value)| value.parse().ok()).reduce(u64::saturating_add)
 }
 

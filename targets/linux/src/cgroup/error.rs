@@ -1,9 +1,9 @@
-//! The error of operations on control groups.
+//! The error of operations on cgroups.
 
 use std::io;
 use std::path::Path;
 
-/// A failed operation on a control group.
+/// A failed operation on a cgroup.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {doing}: {source}")]
 pub struct CgroupError {
@@ -24,7 +24,7 @@ impl CgroupError {
         move |source| CgroupError::new(format!("{doing} {}", path.display()), source)
     }
 
-    /// Returns whether the operation failed because the control group or the process no longer exists.
+    /// Returns whether the operation failed because the cgroup or the process no longer exists.
     pub fn is_gone(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::ENOENT | libc::ENODEV | libc::ESRCH))
     }

@@ -1,14 +1,14 @@
-//! Finding the control groups of processes, in versions 1 and 2.
+//! Finding the cgroups of processes, in versions 1 and 2.
 
 use super::error::CgroupError;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A controller of control groups (cgroups(7)): the part of the kernel that enforces one kind of limit.
+/// A controller of cgroups (cgroups(7)): the part of the kernel that enforces one kind of limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Controller {
-    /// Limits processor time.
+    /// Limits CPU time.
     Cpu,
     /// Limits memory.
     Memory,
@@ -27,14 +27,14 @@ impl Controller {
     }
 }
 
-/// A mounted hierarchy of control groups.
+/// A mounted hierarchy of cgroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hierarchy {
     /// Whether this is the hierarchy of cgroups version 2; otherwise it is one of version 1.
     pub unified: bool,
     /// The mount point.
     pub mount: PathBuf,
-    /// The control group that the mount point shows, as a path in the hierarchy; in a container it need not
+    /// The cgroup that the mount point shows, as a path in the hierarchy; in a container it need not
     /// be `/`.
     pub(super) root: String,
 }
@@ -47,28 +47,24 @@ impl Hierarchy {
     pub fn with(controller: Controller) -> Result<Hierarchy, CgroupError> {
         let path = Path::new("/proc/self/mountinfo");
         let mounts = fs::read_to_string(path).map_err(CgroupError::at("read", path))?;
-        let has = |mount: &Path| {
-            let controllers = fs::read_to_string(mount.join("cgroup.controllers")).unwrap_or_default();
-            controllers.split_whitespace().any(|name| name == controller.name())
-        };
-        choose(&mounts, controller, has).ok_or_else(|| {
+        choose(&mounts, controller, |mount| offers(mount, controller)).ok_or_else(|| {
             let why = io::Error::new(io::ErrorKind::NotFound, "no mounted hierarchy has this controller");
             CgroupError::new(format!("find cgroups for {}", controller.name()), why)
         })
     }
 
-    /// Returns the path of the control group that contains the process `pid` in this hierarchy, which must be
+    /// Returns the path of the cgroup that contains the process `pid` in this hierarchy, which must be
     /// that of `controller`.
     ///
     /// # Errors
     /// If there is no such process, or its group is not below the mount point.
     pub fn group_of(&self, pid: u32, controller: Controller) -> Result<PathBuf, CgroupError> {
-        let doing = || format!("find the cgroup of process {pid}");
+        let doing = format!("find the cgroup of process {pid}");
         let path = format!("/proc/{pid}/cgroup");
-        let lines = fs::read_to_string(path).map_err(|why| CgroupError::new(doing(), why))?;
+        let lines = fs::read_to_string(path).map_err(|why| CgroupError::new(&doing, why))?;
         let group = group(&lines, self.unified, controller).and_then(|group| self.below(&group));
         group.ok_or_else(|| {
-            CgroupError::new(doing(), io::Error::other("it is outside of the mounted hierarchy"))
+            CgroupError::new(doing, io::Error::other("it is outside of the mounted hierarchy"))
         })
     }
 
@@ -79,20 +75,27 @@ impl Hierarchy {
     }
 }
 
+/// Returns whether the hierarchy of version 2 at this mount point has a controller.
+fn offers(mount: &Path, controller: Controller) -> bool {
+    let controllers = fs::read_to_string(mount.join("cgroup.controllers")).unwrap_or_default();
+    controllers.split_whitespace().any(|name| name == controller.name())
+}
+
 /// Returns the hierarchy that has this controller; `None` if there is none. `mounts` is the text of
 /// `/proc/self/mountinfo`, and `has` checks whether the hierarchy of version 2 at a mount point has the
 /// controller. Hierarchies of version 1 come first: if one has the controller, that of version 2 lacks it.
 pub(super) fn choose(mounts: &str, controller: Controller, has: impl Fn(&Path) -> bool) -> Option<Hierarchy> {
     let all: Vec<(String, Hierarchy)> = mounts.lines().filter_map(mounted).collect();
-    let one = all.iter().find(|(options, hierarchy)| {
-        !hierarchy.unified && options.split(',').any(|option| option == controller.name())
-    });
+    for (options, hierarchy) in &all {
+        if !hierarchy.unified && options.split(',').any(|option| option == controller.name()) {
+            return Some(hierarchy.clone());
+        }
+    }
+
     // Version 2 can freeze groups without a controller.
-    let two = || {
-        let fits = |hierarchy: &Hierarchy| controller == Controller::Freezer || has(&hierarchy.mount);
-        all.iter().find(|(_, hierarchy)| hierarchy.unified && fits(hierarchy))
-    };
-    one.or_else(two).map(|(_, hierarchy)| hierarchy.clone())
+    let mut hierarchies = all.into_iter().map(|(_, hierarchy)| hierarchy);
+    hierarchies
+        .find(|hierarchy| hierarchy.unified && (controller == Controller::Freezer || has(&hierarchy.mount)))
 }
 
 /// Parses a line of `/proc/PID/mountinfo` (proc(5)): a hierarchy and its mount options.
@@ -115,22 +118,23 @@ fn group(lines: &str, unified: bool, controller: Controller) -> Option<String> {
     lines.lines().find_map(|line| {
         let (_, rest) = line.split_once(':')?;
         let (controllers, group) = rest.split_once(':')?;
-        let ours = match unified {
-            true => controllers.is_empty(),
-            false => controllers.split(',').any(|name| name == controller.name()),
+        let ours = if unified {
+            controllers.is_empty()
+        } else {
+            controllers.split(',').any(|name| name == controller.name())
         };
         if ours { Some(group.to_owned()) } else { None }
     })
 }
 
-/// Returns the path of every control group with a name that begins with this prefix, in every mounted
+/// Returns the path of every cgroup with a name that begins with this prefix, in every mounted
 /// hierarchy: so the groups that a killed process has left can be found.
 pub fn find(prefix: &str) -> Vec<PathBuf> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     find_below(mounts.lines().filter_map(mounted).map(|(_, hierarchy)| hierarchy.mount).collect(), prefix)
 }
 
-/// Returns the path of every control group below these with a name that begins with this prefix.
+/// Returns the path of every cgroup below these with a name that begins with this prefix.
 fn find_below(mut open: Vec<PathBuf>, prefix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     while let Some(group) = open.pop() {
@@ -150,8 +154,8 @@ fn find_below(mut open: Vec<PathBuf>, prefix: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Thaws the control group of the process `pid`, if it is frozen, so that the process can be killed: with
-/// version 1 of control groups, a frozen process cannot.
+/// Thaws the cgroup of the process `pid`, if it is frozen, so that the process can be killed: with
+/// version 1 of cgroups, a frozen process cannot.
 ///
 /// # Errors
 /// If its group cannot be found or thawed.
@@ -159,7 +163,7 @@ pub fn thaw(pid: u32) -> Result<(), CgroupError> {
     thaw_all(&Hierarchy::with(Controller::Freezer)?.group_of(pid, Controller::Freezer)?)
 }
 
-/// Thaws all processes of the control group at this path, in version 1 or 2. The root group cannot be frozen
+/// Thaws all processes of the cgroup at this path, in version 1 or 2. The root group cannot be frozen
 /// and stays as it is.
 pub(super) fn thaw_all(group: &Path) -> Result<(), CgroupError> {
     for (file, thawed) in [("freezer.state", "THAWED"), ("cgroup.freeze", "0")] {
@@ -171,7 +175,7 @@ pub(super) fn thaw_all(group: &Path) -> Result<(), CgroupError> {
     Ok(())
 }
 
-/// Returns whether this is the path of the root control group of version 2, the only group there without a
+/// Returns whether this is the path of the root cgroup of version 2, the only group there without a
 /// file `cgroup.type`. Also true for every group of version 1, because none has that file.
 pub(super) fn is_root(group: &Path) -> bool {
     !group.join("cgroup.type").exists()

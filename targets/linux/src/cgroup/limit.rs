@@ -1,4 +1,4 @@
-//! Limits on the processor time and memory of processes.
+//! Limits on the CPU time and memory of processes.
 
 use super::error::CgroupError;
 use super::hierarchy::{Controller, Hierarchy};
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The kernel allots processor time in periods of 100 ms, and at least 1 ms per period.
+/// The kernel allots CPU time in periods of 100 ms, and at least 1 ms per period.
 const PERIOD_US: u64 = 100_000;
 const LEAST_US: u64 = 1_000;
 /// How often a limit is computed and set.
@@ -22,7 +22,7 @@ const FREEZE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Limit {
-    /// Limits the processor time that the processes get together.
+    /// Limits the CPU time that the processes get together.
     Cpu {
         /// The limit, in thousandths of one processor; zero counts as one.
         permille: u16,
@@ -36,11 +36,11 @@ pub enum Limit {
     Freeze,
 }
 
-/// The kernel's statistics of a control group, which show whether a limit has an effect. Only the fields for
+/// The kernel's statistics of a cgroup, which show whether a limit has an effect. Only the fields for
 /// the group's kind of limit are read; the others are zero or `false`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CgroupStats {
-    /// The number of scheduling periods, of 100 ms or more, in which the group used up its processor time.
+    /// The number of scheduling periods, of 100 ms or more, in which the group used up its CPU time.
     pub throttled: u64,
     /// The memory that is charged to the group, in bytes.
     pub usage: u64,
@@ -52,7 +52,7 @@ pub struct CgroupStats {
     pub frozen: bool,
 }
 
-/// A limit that is in effect on the processes of a control group. It is removed when this is dropped.
+/// A limit that is in effect on the processes of a cgroup. It is removed when this is dropped.
 #[derive(Debug)]
 pub struct AppliedLimit {
     limit: Limit,
@@ -69,7 +69,7 @@ pub struct AppliedLimit {
 }
 
 impl Limit {
-    /// Returns the controller of control groups that enforces this kind of limit.
+    /// Returns the controller of cgroups that enforces this kind of limit.
     pub(super) fn controller(self) -> Controller {
         match self {
             Limit::Cpu { .. } => Controller::Cpu,
@@ -80,7 +80,7 @@ impl Limit {
 }
 
 impl AppliedLimit {
-    /// Applies a limit to the processes with these pids: moves them to a new control group called `name`,
+    /// Applies a limit to the processes with these pids: moves them to a new cgroup called `name`,
     /// which has the limit.
     ///
     /// # Errors
@@ -89,7 +89,7 @@ impl AppliedLimit {
         AppliedLimit::in_hierarchy(&Hierarchy::with(limit.controller())?, name, pids, limit)
     }
 
-    /// Applies a limit to the processes with these pids: moves them to a new control group called `name` in
+    /// Applies a limit to the processes with these pids: moves them to a new cgroup called `name` in
     /// this hierarchy.
     pub(super) fn in_hierarchy(
         hierarchy: &Hierarchy,
@@ -107,7 +107,7 @@ impl AppliedLimit {
         Ok(limit)
     }
 
-    /// Applies a limit to the existing control group of the process `pid`, and so to every process in that
+    /// Applies a limit to the existing cgroup of the process `pid`, and so to every process in that
     /// group. Before that, `note` gets the group's original settings, so that another process can restore
     /// them if this one cannot.
     ///
@@ -132,15 +132,22 @@ impl AppliedLimit {
     }
 
     fn unset(limit: Limit, hierarchy: Hierarchy, group: PathBuf, owns_group: bool) -> AppliedLimit {
-        let (before, stats_before) = Default::default();
-        AppliedLimit { limit, hierarchy, group, owns_group, before, stats_before, released: false }
+        AppliedLimit {
+            limit,
+            hierarchy,
+            group,
+            owns_group,
+            before: SavedSettings::default(),
+            stats_before: CgroupStats::default(),
+            released: false,
+        }
     }
 
     /// Returns the current statistics, but with the counters from just before the limit was set. Later ones
     /// are no baseline: a process can reach its limit at once, and be killed for it.
     ///
     /// # Errors
-    /// If the control group no longer exists.
+    /// If the cgroup no longer exists.
     #[doc(hidden)]
     pub fn baseline(&self) -> Result<CgroupStats, CgroupError> {
         let CgroupStats { throttled, failures, .. } = self.stats_before;
@@ -152,7 +159,7 @@ impl AppliedLimit {
         self.limit
     }
 
-    /// Applies the limit to the processes with these pids as well: moves them to its control group. Processes
+    /// Applies the limit to the processes with these pids as well: moves them to its cgroup. Processes
     /// that have ended meanwhile are skipped.
     ///
     /// # Errors
@@ -161,34 +168,34 @@ impl AppliedLimit {
         members::enter(&self.hierarchy, self.limit.controller(), &self.group, pids)
     }
 
-    /// Returns the kernel's current statistics of the control group, which show whether the limit has an
+    /// Returns the kernel's current statistics of the cgroup, which show whether the limit has an
     /// effect.
     ///
     /// # Errors
-    /// If the control group no longer exists.
+    /// If the cgroup no longer exists.
     pub fn stats(&self) -> Result<CgroupStats, CgroupError> {
         let mut stats = CgroupStats::default();
         match self.limit {
             Limit::Cpu { .. } => stats.throttled = field(&self.read("cpu.stat")?, "nr_throttled"),
             Limit::Memory { .. } => {
                 let [usage, most] = self.memory_files();
-                (stats.usage, stats.most) = (number(&self.read(usage)?), number(&self.read(most)?));
-                stats.failures = match self.hierarchy.unified {
-                    true => field(&self.read("memory.events")?, "max"),
-                    false => number(&self.read("memory.failcnt")?),
+                stats.usage = number(&self.read(usage)?);
+                stats.most = number(&self.read(most)?);
+                stats.failures = if self.hierarchy.unified {
+                    field(&self.read("memory.events")?, "max")
+                } else {
+                    number(&self.read("memory.failcnt")?)
                 };
             }
-            Limit::Freeze => {
-                stats.frozen = match self.hierarchy.unified {
-                    true => field(&self.read("cgroup.events")?, "frozen") == 1,
-                    false => self.read("freezer.state")? == "FROZEN",
-                }
+            Limit::Freeze if self.hierarchy.unified => {
+                stats.frozen = field(&self.read("cgroup.events")?, "frozen") == 1
             }
+            Limit::Freeze => stats.frozen = self.read("freezer.state")? == "FROZEN",
         }
         Ok(stats)
     }
 
-    /// Removes the limit: restores the original settings of its control group or, if the group was created
+    /// Removes the limit: restores the original settings of its cgroup or, if the group was created
     /// for it, removes the group. If the limit was removed already, nothing happens.
     ///
     /// # Errors
@@ -215,7 +222,10 @@ impl AppliedLimit {
         self.before = before;
         self.stats_before = self.stats()?;
         repeat_while_busy(|| {
-            self.files()?.iter().try_for_each(|(file, text)| write(&self.group.join(file), text))
+            for (file, text) in self.files()? {
+                write(&self.group.join(file), &text)?;
+            }
+            Ok(())
         })?;
         self.wait_for_freezer(true)
     }
@@ -228,22 +238,18 @@ impl AppliedLimit {
                 // For a small share the period is extended, because the quota cannot be shorter than 1 ms.
                 let period = PERIOD_US.max(LEAST_US * 1000 / permille);
                 let quota = period * permille / 1000;
-                match self.hierarchy.unified {
-                    true => vec![("cpu.max", format!("{quota} {period}"))],
-                    false => vec![
-                        ("cpu.cfs_period_us", period.to_string()),
-                        ("cpu.cfs_quota_us", quota.to_string()),
-                    ],
+                if self.hierarchy.unified {
+                    vec![("cpu.max", format!("{quota} {period}"))]
+                } else {
+                    vec![("cpu.cfs_period_us", period.to_string()), ("cpu.cfs_quota_us", quota.to_string())]
                 }
             }
             Limit::Memory { spare } => {
                 let [usage, most] = self.memory_files();
                 vec![(most, (number(&self.read(usage)?) + spare).to_string())]
             }
-            Limit::Freeze => match self.hierarchy.unified {
-                true => vec![("cgroup.freeze", "1".to_owned())],
-                false => vec![("freezer.state", "FROZEN".to_owned())],
-            },
+            Limit::Freeze if self.hierarchy.unified => vec![("cgroup.freeze", "1".to_owned())],
+            Limit::Freeze => vec![("freezer.state", "FROZEN".to_owned())],
         })
     }
 
@@ -259,9 +265,10 @@ impl AppliedLimit {
 
     /// Returns the names of the files with the memory usage and the memory limit.
     fn memory_files(&self) -> [&'static str; 2] {
-        match self.hierarchy.unified {
-            true => ["memory.current", "memory.max"],
-            false => ["memory.usage_in_bytes", "memory.limit_in_bytes"],
+        if self.hierarchy.unified {
+            ["memory.current", "memory.max"]
+        } else {
+            ["memory.usage_in_bytes", "memory.limit_in_bytes"]
         }
     }
 
@@ -272,7 +279,7 @@ impl AppliedLimit {
     }
 }
 
-/// Calls `set` again if the kernel is busy. Version 1 of control groups reports that for a memory limit below
+/// Calls `set` again if the kernel is busy. Version 1 of cgroups reports that for a memory limit below
 /// the usage, which may have grown since it was read.
 fn repeat_while_busy(mut set: impl FnMut() -> Result<(), CgroupError>) -> Result<(), CgroupError> {
     for _ in 1..ATTEMPTS {

@@ -1,4 +1,4 @@
-//! Moving processes into a control group of this program, and back to their original groups.
+//! Moving processes into a cgroup of this program, and back to their original groups.
 
 use super::attributes;
 use super::error::CgroupError;
@@ -54,8 +54,8 @@ impl Origins {
     }
 }
 
-/// Marks a new control group as one of this program, and records `from` as the group to which its processes
-/// are moved back when it is removed. `unified` is true for control groups of version 2.
+/// Marks a new cgroup as one of this program, and records `from` as the group to which its processes
+/// are moved back when it is removed. `unified` is true for cgroups of version 2.
 ///
 /// # Errors
 /// If that cannot be recorded.
@@ -63,14 +63,14 @@ pub fn mark(group: &Path, from: &Path, unified: bool) -> Result<(), CgroupError>
     Origins { most: from.to_owned(), others: BTreeMap::new() }.keep(group, unified)
 }
 
-/// Returns whether this program, perhaps an earlier process of it, has created the control group at this
+/// Returns whether this program, perhaps an earlier process of it, has created the cgroup at this
 /// path. For a group of version 1 this may be false even then, because not every kernel lets this program
 /// mark such a group.
 pub fn is_ours(group: &Path) -> bool {
     attributes::get(group, ORIGINS).is_some()
 }
 
-/// Moves the processes with these pids to `group`, a control group that this program has created for
+/// Moves the processes with these pids to `group`, a cgroup that this program has created for
 /// `controller`, and records their original groups. Processes that have ended meanwhile are skipped.
 ///
 /// # Errors
@@ -107,7 +107,7 @@ pub fn enter(
     Ok(())
 }
 
-/// Removes the control group at this path, which this program has created. Processes that are still in it are
+/// Removes the cgroup at this path, which this program has created. Processes that are still in it are
 /// thawed and moved back to their original groups.
 ///
 /// # Errors
@@ -118,7 +118,10 @@ pub fn remove_group(group: &Path) -> Result<(), CgroupError> {
         Err(why) if why.is_gone() => {}
         removed => removed?,
     }
-    group.parent().map_or(Ok(()), place::disable_controllers)
+    match group.parent() {
+        Some(parent) => place::disable_controllers(parent),
+        None => Ok(()),
+    }
 }
 
 fn empty_and_remove(group: &Path) -> Result<(), CgroupError> {
@@ -146,9 +149,13 @@ fn empty_and_remove(group: &Path) -> Result<(), CgroupError> {
 /// Moves a process to the first of these groups that accepts it: its original group, that of most processes,
 /// one above the group. If none does, the group cannot be removed, and that is reported.
 fn send_back(pid: u32, origins: &Origins, group: &Path) {
-    let own = origins.others.get(&pid).into_iter().chain([&origins.most]).map(PathBuf::as_path);
+    let original = origins.others.get(&pid).into_iter().chain([&origins.most]).map(PathBuf::as_path);
     let above = group.ancestors().skip(1).take_while(|above| above.join("cgroup.procs").exists());
-    let _taken = own.chain(above).filter(|group| takes_processes(group)).any(|group| put(pid, group).is_ok());
+    for candidate in original.chain(above) {
+        if takes_processes(candidate) && put(pid, candidate).is_ok() {
+            return;
+        }
+    }
 }
 
 fn put(pid: u32, group: &Path) -> io::Result<()> {

@@ -1,11 +1,11 @@
-//! Control groups: limits on processor time and memory, and frozen processes.
+//! Cgroups: limits on CPU time and memory, and frozen processes.
 //!
 //! An [`AppliedLimit`] is a limit on some processes, applied in one of two ways: in a new group, into which
 //! they are moved and from which they are moved back; or in an existing group, such as that of a container,
 //! which gets its original settings back. The kernel's statistics of the group show whether the limit has an
 //! effect ([`CgroupStats`]).
 //!
-//! Versions 1 and 2 of control groups are supported, also side by side. Their mount points are read from
+//! Versions 1 and 2 of cgroups are supported, also side by side. Their mount points are read from
 //! `/proc/self/mountinfo`.
 
 mod attributes;

@@ -1,4 +1,4 @@
-//! Chooses the parent of a new control group, so that groups of other programs are not changed.
+//! Chooses the parent of a new cgroup, so that groups of other programs are not changed.
 //!
 //! In version 1 any group will do. In version 2 a group has a controller only if its parent enables it for
 //! its children (`cgroup.subtree_control`), and a group that does so must not contain processes. The kernel
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 /// group.
 const ENABLED: &str = "tribunal.enabled";
 
-/// Creates a control group called `name` that has this controller, below the group `from` or as near to it as
+/// Creates a cgroup called `name` that has this controller, below the group `from` or as near to it as
 /// possible, and returns its path.
 ///
 /// # Errors
@@ -43,15 +43,22 @@ pub fn create_group(
             Err(why) => refusals.push(why),
         }
     }
+
     // Reports the reasons that the user can do something about.
-    let denied = |why: &CgroupError| {
-        matches!(why.source.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
-    };
-    if let Some(place) = refusals.iter().position(denied) {
+    if let Some(place) = refusals.iter().position(is_denied) {
         return Err(refusals.swap_remove(place));
     }
     let why = refusals.iter().map(|why| why.to_string()).collect::<Vec<_>>().join("; ");
     Err(CgroupError::new(format!("create a cgroup for {}", controller.name()), io::Error::other(why)))
+}
+
+fn is_denied(why: &CgroupError) -> bool {
+    matches!(why.source.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
+}
+
+/// Returns the error for a group that cannot be a parent.
+fn unsuitable(parent: &Path, why: &str) -> CgroupError {
+    CgroupError::new(format!("create a cgroup in {}", parent.display()), io::Error::other(why.to_owned()))
 }
 
 fn make_in(
@@ -82,41 +89,38 @@ fn make_in(
 
 /// Makes sure that children of this group have the controller, and can contain processes.
 fn enable_for_children(controller: Controller, parent: &Path) -> Result<(), CgroupError> {
-    let refuse = |why: &str| {
-        let doing = format!("create a cgroup in {}", parent.display());
-        Err(CgroupError::new(doing, io::Error::other(why.to_owned())))
-    };
     if !is_root(parent) && read(parent, "cgroup.type") != "domain" {
-        return refuse("it is a threaded group, and its children cannot contain processes");
+        return Err(unsuitable(parent, "it is a threaded group, and its children cannot contain processes"));
     }
     if enables(parent, controller) {
         return Ok(());
     }
     if !lists(parent, "cgroup.controllers", controller) {
-        return refuse(&format!("it has no {} controller", controller.name()));
+        return Err(unsuitable(parent, &format!("it has no {} controller", controller.name())));
     }
     if !is_root(parent) && !read(parent, "cgroup.procs").is_empty() {
-        return refuse(&format!(
+        let why = format!(
             "it contains processes, and so cannot enable the {} controller for its children",
             controller.name()
-        ));
+        );
+        return Err(unsuitable(parent, &why));
     }
+
     let noted = attributes::get(parent, ENABLED).unwrap_or_default();
     attributes::set(parent, ENABLED, format!("{noted} {}", controller.name()).trim())?;
-    let enabled = write(&parent.join("cgroup.subtree_control"), &format!("+{}", controller.name()));
-    let enabled = enabled.and_then(|()| match is_root(parent) || read(parent, "cgroup.type") == "domain" {
-        true => Ok(()),
-        // A process was moved there at the same moment.
-        false => refuse("a process was moved there meanwhile"),
-    });
-    enabled.inspect_err(|_| {
+    let mut enabled = write(&parent.join("cgroup.subtree_control"), &format!("+{}", controller.name()));
+    if enabled.is_ok() && !is_root(parent) && read(parent, "cgroup.type") != "domain" {
+        enabled = Err(unsuitable(parent, "a process was moved there meanwhile"));
+    }
+    if enabled.is_err() {
         // The error to report is why it could not be enabled.
         let _disabled = disable(parent);
-    })
+    }
+    enabled
 }
 
-/// Disables the controllers that this program has enabled for the children of the control group `parent` and
-/// of its ancestors. A group that still contains a control group of this program is skipped.
+/// Disables the controllers that this program has enabled for the children of the cgroup `parent` and
+/// of its ancestors. A group that still contains a cgroup of this program is skipped.
 ///
 /// # Errors
 /// If the kernel refuses.

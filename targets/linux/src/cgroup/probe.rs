@@ -19,7 +19,7 @@ const STILL: Duration = Duration::from_millis(10);
 const MEMORY: usize = 2 << 20;
 
 /// Checks whether this limit works on this machine: a process that computes without end is moved to a new
-/// control group called `name`, and the limit must have an effect on it. For a limit on processor time that
+/// cgroup called `name`, and the limit must have an effect on it. For a limit on CPU time that
 /// takes about 100 ms.
 ///
 /// # Errors
@@ -50,8 +50,7 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
             let before = busy.time();
             let begin = Instant::now();
             // At first it may use up the rest of the current period.
-            let starved = || (busy.time() - before) * 2 < begin.elapsed();
-            soon(|| Ok(applied.stats()?.throttled > 0 && starved()))?
+            soon(|| Ok(applied.stats()?.throttled > 0 && (busy.time() - before) * 2 < begin.elapsed()))?
         }
         // Exceeding the memory limit would invoke the OOM killer, which writes to the kernel log. So this
         // only checks that the memory of the process is charged to the group.
@@ -109,7 +108,7 @@ impl Busy {
         self.0.unsigned_abs()
     }
 
-    /// Returns how much processor time it has used.
+    /// Returns how much CPU time it has used.
     fn time(&self) -> Duration {
         let mut clock = 0;
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };

@@ -1,17 +1,17 @@
-//! The original settings of control groups, to be restored after a limit.
+//! The original settings of cgroups, to be restored after a limit.
 
 use super::error::CgroupError;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The original settings of a control group, to be restored after a limit: its files, with their contents
+/// The original settings of a cgroup, to be restored after a limit: its files, with their contents
 /// before.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSettings(Vec<(PathBuf, String)>);
 
 impl SavedSettings {
-    /// Reads these files of a control group, so that a later change of them can be undone.
+    /// Reads these files of a cgroup, so that a later change of them can be undone.
     ///
     /// # Errors
     /// If one cannot be read.
@@ -23,7 +23,7 @@ impl SavedSettings {
         files.collect::<Result<_, _>>().map(SavedSettings)
     }
 
-    /// Returns the path of each recorded file. All of them are in the control group whose limit is changed.
+    /// Returns the path of each recorded file. All of them are in the cgroup whose limit is changed.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         self.0.iter().map(|(file, _)| file.as_path())
     }
@@ -33,21 +33,25 @@ impl SavedSettings {
     /// # Errors
     /// If the kernel refuses. If the group was removed, there is nothing to restore, and no error.
     pub fn restore(&self) -> Result<(), CgroupError> {
-        let restored = self.0.iter().rev().try_for_each(|(file, text)| write(file, text));
-        restored.or_else(|why| if why.is_gone() { Ok(()) } else { Err(why) })
+        for (file, text) in self.0.iter().rev() {
+            match write(file, text) {
+                Err(why) if why.is_gone() => break,
+                result => result?,
+            }
+        }
+        Ok(())
     }
 }
 
-/// Writes `text` to a file of a control group, which must exist.
+/// Writes `text` to a file of a cgroup, which must exist.
 ///
 /// # Errors
 /// If the kernel refuses.
 pub(super) fn write(file: &Path, text: &str) -> Result<(), CgroupError> {
-    let doing = || format!("write {text} to {}", file.display());
     // The file is never created: a group that was removed must not reappear as an ordinary file.
     let opened = fs::OpenOptions::new().write(true).truncate(true).open(file);
     let written = opened.and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
-    written.map_err(|why| CgroupError::new(doing(), why))
+    written.map_err(|why| CgroupError::new(format!("write {text} to {}", file.display()), why))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Tests with limits on real processes. Where control groups cannot be created, each test reports that it is
+//! Tests with limits on real processes. Where cgroups cannot be created, each test reports that it is
 //! skipped.
 
 use super::hierarchy::{Controller, Hierarchy};
@@ -31,7 +31,7 @@ fn soon(mut done: impl FnMut() -> bool) {
     }
 }
 
-/// Returns how much processor time a process has used, in hundredths of a second.
+/// Returns how much CPU time a process has used, in hundredths of a second.
 fn ticks(child: &Child) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
     let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();

@@ -30,17 +30,17 @@ pub const MONOTONIC: u32 = 1 << libc::CLOCK_MONOTONIC
     | 1 << libc::CLOCK_MONOTONIC_RAW
     | 1 << libc::CLOCK_MONOTONIC_COARSE
     | 1 << libc::CLOCK_BOOTTIME;
-/// The offset in bytes, in the memory page that determines a process's clocks, of the times that they showed
-/// last: for each clock eight bytes with a number of nanoseconds.
+/// The offset in the control page of the times that the clocks showed last: for each clock eight bytes with a
+/// number of nanoseconds.
 pub const SHOWN: usize = 64;
-/// The offset in bytes, in the memory page that determines a process's clocks, of the first of two tables,
-/// which say how far each clock is ahead. One table is valid while the other is written.
+/// The offset in the control page of the first of two tables, which say how far each clock is ahead. One
+/// table is valid while the other is written.
 pub const TABLES: usize = 256;
-/// The distance in bytes between the two tables in the memory page that determines a process's clocks.
+/// The distance in bytes between the two tables.
 pub const TABLE: usize = 768;
-/// The size in bytes of one clock's entry in a table of the memory page that determines a process's clocks.
+/// The size in bytes of one clock's entry in a table.
 pub const LINE: usize = 40;
-/// The size in bytes of the memory page that determines a process's clocks.
+/// The size in bytes of the control page.
 pub const SIZE: usize = 4096;
 
 const _: () = assert!(SHOWN + CLOCKS * 8 <= TABLES && CLOCKS * LINE <= TABLE && TABLES + 2 * TABLE <= SIZE);
@@ -67,8 +67,9 @@ impl ControlPage {
     /// If the process has ended.
     pub fn shifts(&self) -> Result<ClockShifts, ClockError> {
         let (_, table) = self.load()?;
-        let stands = |clock: libc::clockid_t| table[clock as usize].shift(host::read(clock));
-        Ok(ClockShifts { wall: stands(libc::CLOCK_REALTIME), monotonic: stands(libc::CLOCK_MONOTONIC) })
+        let [wall, monotonic] = [libc::CLOCK_REALTIME, libc::CLOCK_MONOTONIC]
+            .map(|clock| table[clock as usize].shift(host::read(clock)));
+        Ok(ClockShifts { wall, monotonic })
     }
 
     /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by
@@ -80,11 +81,10 @@ impl ControlPage {
         let (count, mut table) = self.load()?;
         let notice = i64::try_from(CHANGE_DELAY.as_nanos()).expect("a millisecond");
         for (clock, line) in (0..).zip(&mut table) {
-            let at = || host::read(clock) + notice;
             if WALL >> clock & 1 == 1 {
-                *line = line.changed(at(), wall, false)?;
+                *line = line.changed(host::read(clock) + notice, wall, false)?;
             } else if MONOTONIC >> clock & 1 == 1 {
-                *line = line.changed(at(), monotonic, true)?;
+                *line = line.changed(host::read(clock) + notice, monotonic, true)?;
             }
         }
         self.store(count, &table)?;
@@ -148,11 +148,19 @@ impl ControlPage {
         memory::read(self.pid, self.address + place(count), &mut bytes).map_err(&failed)?;
         let mut table = [ClockOffset::default(); CLOCKS];
         for (line, bytes) in table.iter_mut().zip(bytes.chunks_exact(LINE)) {
-            let word = |i: usize| i64::from_ne_bytes(bytes[i * 8..][..8].try_into().expect("eight bytes"));
-            let slope = |i| LinearOffset { ahead: word(i), surplus: word(i + 1) };
-            *line = ClockOffset { at: word(0), before: slope(1), after: slope(3) };
+            *line = parse_line(bytes);
         }
         Ok((count, table))
+    }
+}
+
+/// Reads what [`words`] has written.
+fn parse_line(bytes: &[u8]) -> ClockOffset {
+    let words: [i64; 5] = std::array::from_fn(|index| i64::from_ne_bytes(bytes.as_chunks().0[index]));
+    ClockOffset {
+        at: words[0],
+        before: LinearOffset { ahead: words[1], surplus: words[2] },
+        after: LinearOffset { ahead: words[3], surplus: words[4] },
     }
 }
 

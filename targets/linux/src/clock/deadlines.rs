@@ -23,11 +23,6 @@ const SECOND: i64 = 1_000_000_000;
 /// Returns the calls with a deadline on `CLOCK_REALTIME`. The C libraries build semaphores, condition
 /// variables and locks on the first.
 pub fn rules() -> [Rule; 2] {
-    let bits = |argument, mask: i32, value: i32| Condition::Bits {
-        argument,
-        mask: mask.cast_unsigned(),
-        value: value.cast_unsigned(),
-    };
     let waits = bits(1, !libc::FUTEX_PRIVATE_FLAG, libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME);
     let is_absolute = bits(1, libc::TIMER_ABSTIME, libc::TIMER_ABSTIME);
     [
@@ -37,6 +32,11 @@ pub fn rules() -> [Rule; 2] {
             conditions: vec![bits(0, !0, libc::CLOCK_REALTIME), is_absolute],
         },
     ]
+}
+
+/// Returns the condition that the bits of `mask` in an argument have this value.
+fn bits(argument: usize, mask: i32, value: i32) -> Condition {
+    Condition::Bits { argument, mask: mask.cast_unsigned(), value: value.cast_unsigned() }
 }
 
 /// The waits in progress.
@@ -58,7 +58,7 @@ struct Wait {
 impl Deadlines {
     /// Returns how soon [`Deadlines::poll`] must be called; `None` if nothing waits.
     pub fn poll_interval(&self) -> Option<Duration> {
-        if !self.waits.is_empty() { Some(POLL_INTERVAL) } else { None }
+        if self.waits.is_empty() { None } else { Some(POLL_INTERVAL) }
     }
 
     /// Forgets the clock of a thread, which executes another program now.
@@ -72,7 +72,9 @@ impl Deadlines {
         let now = host::kernel_time();
         match self.true_end(&call, now) {
             Some(end) => self.waits.push(Wait { call, end, review: now + REVIEW_NS }),
-            None => drop(call.proceed()),
+            None => {
+                call.proceed();
+            }
         }
     }
 
@@ -105,10 +107,14 @@ impl Deadlines {
         }
 
         let address = call.arguments[if call.number == libc::SYS_futex { 3 } else { 2 }];
-        let field =
-            |offset: u64| memory::word(call.thread, address.wrapping_add(offset)).ok().map(u64::cast_signed);
-        let seconds = field(0).filter(|seconds| *seconds >= 0)?;
-        let nanoseconds = field(8).filter(|part| (0..SECOND).contains(part))?;
+        let seconds = memory::word(call.thread, address).ok()?.cast_signed();
+        if seconds < 0 {
+            return None;
+        }
+        let nanoseconds = memory::word(call.thread, address.wrapping_add(8)).ok()?.cast_signed();
+        if !(0..SECOND).contains(&nanoseconds) {
+            return None;
+        }
 
         let deadline = i128::from(seconds) * i128::from(SECOND) + i128::from(nanoseconds);
         let remaining = (deadline - i128::from(now) - i128::from(wall.ahead_ns)).max(0);
@@ -118,8 +124,9 @@ impl Deadlines {
 
     fn page(&mut self, thread: i32) -> Option<ControlPage> {
         // After a repair the page stays true for ever, and the next fault gives the process another one.
-        let is_in_force = |page: &&ControlPage| page.shifts().is_ok_and(|shifts| !shifts.wall.is_true());
-        if let Some(page) = self.pages.get(&thread).filter(is_in_force) {
+        if let Some(page) = self.pages.get(&thread)
+            && page.shifts().is_ok_and(|shifts| !shifts.wall.is_true())
+        {
             return Some(*page);
         }
 

@@ -58,9 +58,9 @@ impl Handler for ClockCalls {
 /// Returns whether this process reads the true time of day.
 fn is_clock_true() -> bool {
     let before = host::kernel_time();
-    let shown =
-        SystemTime::now().duration_since(UNIX_EPOCH).ok().and_then(|it| i64::try_from(it.as_nanos()).ok());
-    shown.is_some_and(|shown| (before..=host::kernel_time()).contains(&shown))
+    let Ok(since_epoch) = SystemTime::now().duration_since(UNIX_EPOCH) else { return false };
+    let Ok(shown) = i64::try_from(since_epoch.as_nanos()) else { return false };
+    (before..=host::kernel_time()).contains(&shown)
 }
 
 fn serve(calls: &Receiver<Call>) {

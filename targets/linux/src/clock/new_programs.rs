@@ -25,7 +25,7 @@ pub fn rule() -> Rule {
     let sets_thread = Condition::Bits { argument: 0, mask: u32::MAX, value: ARCH_SET_FS };
     Rule {
         number: FIRST_CALL,
-        conditions: Vec::from_iter(cfg!(target_arch = "x86_64").then_some(sets_thread)),
+        conditions: if cfg!(target_arch = "x86_64") { vec![sets_thread] } else { Vec::new() },
     }
 }
 
@@ -41,7 +41,7 @@ pub struct NewPrograms {
 impl NewPrograms {
     /// Returns how soon [`NewPrograms::poll`] must be called; `None` if there are no such programs.
     pub fn poll_interval(&self) -> Option<Duration> {
-        if !self.heirs.is_empty() { Some(POLL_INTERVAL) } else { None }
+        if self.heirs.is_empty() { None } else { Some(POLL_INTERVAL) }
     }
 
     /// Changes the clocks of the program that makes this call, and lets it start.
@@ -49,8 +49,12 @@ impl NewPrograms {
         // Other threads wait for the children of this process, and would take the stop of a traced one for
         // its exit.
         let is_child = process::parent(call.thread.cast_unsigned()) == Some(std::process::id());
-        if !is_child && self.interrupted.insert(call.thread) {
-            self.heirs.extend(own_page().and_then(|page| Heir::of(page, call.thread).ok()));
+        if !is_child
+            && self.interrupted.insert(call.thread)
+            && let Some(page) = own_page()
+            && let Ok(heir) = Heir::of(page, call.thread)
+        {
+            self.heirs.push(heir);
         }
 
         if call.proceed() {

@@ -54,10 +54,9 @@ impl ClockObserver {
     pub fn times(&mut self) -> Option<Times> {
         // In a world, all processes of a machine have the same clocks.
         let [wall, monotonic] = if crate::world_mark::is_inside() { [0, 0] } else { self.ahead()? };
-        let shows = |clock, ahead| host::read(clock) + ahead;
         Some(Times {
-            wall_ns: shows(libc::CLOCK_REALTIME, wall),
-            monotonic_ns: shows(libc::CLOCK_MONOTONIC, monotonic),
+            wall_ns: host::read(libc::CLOCK_REALTIME) + wall,
+            monotonic_ns: host::read(libc::CLOCK_MONOTONIC) + monotonic,
         })
     }
 
@@ -100,8 +99,8 @@ impl ClockObserver {
             self.noticed = Some((count, shown));
         }
         let has_read = self.noticed.is_some_and(|(_, before)| before != shown);
-        let shifts = control.shifts().ok().filter(|_| has_read)?;
-        Some([shifts.wall.ahead_ns, shifts.monotonic.ahead_ns])
+        let shifts = control.shifts().ok()?;
+        if has_read { Some([shifts.wall.ahead_ns, shifts.monotonic.ahead_ns]) } else { None }
     }
 
     /// Returns how far its clocks are ahead: not at all, because they cannot be changed on this processor.

@@ -109,7 +109,7 @@ impl Skew {
         let patches = &self.patches;
         stopped_process::while_stopped(pid, |stopped| {
             must_be_in_place(pid, patches)?;
-            patches.iter().try_for_each(|patch| overwrite_code(stopped, pid, patch.entry, &patch.original))
+            undo_patches(stopped, pid, patches)
         })?;
         self.restored = true;
         Ok(Restored::Wholly)
@@ -145,12 +145,12 @@ impl Heir {
     /// Those of [`Skew::attach`].
     pub fn of(source: ControlPage, pid: i32) -> Result<Heir, ClockError> {
         must_share_time_namespace(pid)?;
-        let inherit = |stopped: &mut StoppedProcess| {
+        let (heir, _) = stopped_process::while_stopped(pid, |stopped| {
             let mut skew = replace_functions(stopped, pid)?;
             skew.restored = true;
             Ok(Heir { copied: skew.control.copy_from(&source)?, skew, source })
-        };
-        stopped_process::while_stopped(pid, inherit).map(|(heir, _)| heir)
+        })?;
+        Ok(heir)
     }
 
     /// Copies the clocks again if they have changed.
@@ -169,9 +169,8 @@ impl Heir {
 /// Checks that the process is in the same time namespace: otherwise its monotonic clocks have an offset, and
 /// this process's readings could not be compared with them.
 fn must_share_time_namespace(pid: i32) -> Result<(), ClockError> {
-    let namespace = |of: &str| fs::read_link(format!("/proc/{of}/ns/time")).ok();
-    match (namespace("self"), namespace(&pid.to_string())) {
-        (Some(ours), Some(theirs)) if ours != theirs => {
+    match (fs::read_link("/proc/self/ns/time"), fs::read_link(format!("/proc/{pid}/ns/time"))) {
+        (Ok(ours), Ok(theirs)) if ours != theirs => {
             let why = "it is in another time namespace, with other monotonic clocks".to_owned();
             Err(ClockError::Refused { pid, why })
         }
@@ -184,14 +183,13 @@ fn must_share_time_namespace(pid: i32) -> Result<(), ClockError> {
 fn must_be_in_place(pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
     for patch in patches {
         let mut code = [0; JUMP];
-        let read = memory::read(pid, patch.entry, &mut code);
-        let gone = |why: String| ClockError::Gone { pid, why };
-        read.map_err(|error| gone(format!("its clocks cannot be read: {error}")))?;
+        if let Err(error) = memory::read(pid, patch.entry, &mut code) {
+            return Err(ClockError::Gone { pid, why: format!("its clocks cannot be read: {error}") });
+        }
         if code != patch.jump {
-            return Err(gone(
-                "its clocks are no longer changed; it runs another program, or another process restored them"
-                    .into(),
-            ));
+            let why =
+                "its clocks are no longer changed; it runs another program, or another process restored them";
+            return Err(ClockError::Gone { pid, why: why.to_owned() });
         }
     }
     Ok(())
@@ -204,10 +202,11 @@ fn must_be_in_place(pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
 /// If the process has ended, this process may not read its memory, or another version of this program has
 /// replaced the functions.
 pub fn find_control(pid: i32) -> Result<Option<u64>, ClockError> {
-    let unexpected_code = |why: String| ClockError::UnexpectedCode { pid, why };
-    let entry = Vdso::of(pid)?.entry::<JUMP>(FUNCTIONS[0]).map_err(unexpected_code)?;
+    let entry =
+        Vdso::of(pid)?.entry::<JUMP>(FUNCTIONS[0]).map_err(|why| ClockError::UnexpectedCode { pid, why })?;
     let Some(to) = entry.and_then(|(_, code)| processor::destination(&code)) else { return Ok(None) };
-    find(pid, to.wrapping_sub(processor::offsets()[0])).map(|(_, control, _)| Some(control))
+    let stub = find(pid, to.wrapping_sub(processor::offsets()[0]))?;
+    Ok(Some(stub.control))
 }
 
 /// Where each of [`FUNCTIONS`] can be replaced, and its code there; `None` for one that this kernel lacks.
@@ -245,42 +244,58 @@ pub fn check_vdso() -> Result<(), String> {
 /// Installs the stub in a stopped process and replaces the functions of its vDSO.
 fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, ClockError> {
     let vdso = Vdso::of(pid)?;
-    let unexpected_code = |why: String| ClockError::UnexpectedCode { pid, why };
-    let functions = entries(&vdso).map_err(unexpected_code)?;
+    let functions = entries(&vdso).map_err(|why| ClockError::UnexpectedCode { pid, why })?;
     let first = functions[0].map(|(_, code)| code).unwrap_or_default();
-    let (page, control, originals) = match processor::destination(&first) {
+    let InstalledStub { page, control, originals } = match processor::destination(&first) {
         Some(to) => find(pid, to.wrapping_sub(processor::offsets()[0]))?,
         None => install(stopped, pid, &vdso, functions.map(|function| function.map(|(_, code)| code)))?,
     };
+
     let mut patches = Vec::new();
-    for (index, (entry, code)) in functions.iter().enumerate().filter_map(|(i, f)| Some((i, (*f)?))) {
+    for (index, function) in functions.into_iter().enumerate() {
+        let Some((entry, code)) = function else { continue };
         let original = originals[index];
         let jump = processor::jump(page + processor::offsets()[index]);
         if code != original && code != jump {
-            return Err(unexpected_code(format!("another program has changed {}", FUNCTIONS[index])));
+            let why = format!("another program has changed {}", FUNCTIONS[index]);
+            return Err(ClockError::UnexpectedCode { pid, why });
         }
         patches.push(Patch { entry, original, jump });
     }
+
     // A thread that is already reading the true time must finish before any clock is changed.
     stopped.step_out_of(vdso.address_range(), STEPS)?;
     for patch in &patches {
         if let Err(error) = overwrite_code(stopped, pid, patch.entry, &patch.jump) {
             // All or nothing, as far as that can still be done.
-            let undone = patches
-                .iter()
-                .try_for_each(|patch| overwrite_code(stopped, pid, patch.entry, &patch.original));
-            return Err(undone.err().unwrap_or(error));
+            undo_patches(stopped, pid, &patches)?;
+            return Err(error);
         }
     }
     let control = ControlPage { pid, address: control };
     Ok(Skew { control, patches, stopped_for: Duration::ZERO, restored: false })
 }
 
-/// The address of the stub, the address of its control page, and the code that its jumps replaced.
-type Found = (u64, u64, [[u8; JUMP]; FUNCTIONS.len()]);
+/// Gives the functions of the vDSO their original code.
+fn undo_patches(stopped: &mut StoppedProcess, pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
+    for patch in patches {
+        overwrite_code(stopped, pid, patch.entry, &patch.original)?;
+    }
+    Ok(())
+}
+
+/// A stub in the memory of a process.
+struct InstalledStub {
+    /// The address of the stub.
+    page: u64,
+    /// The address of its control page.
+    control: u64,
+    /// The code that the jumps to the stub replace.
+    originals: [[u8; JUMP]; FUNCTIONS.len()],
+}
 
 /// Finds the stub of an earlier `Skew`.
-fn find(pid: i32, page: u64) -> Result<Found, ClockError> {
+fn find(pid: i32, page: u64) -> Result<InstalledStub, ClockError> {
     let mut bytes = vec![0; stub::size()];
     let read = memory::read(pid, page, &mut bytes);
     let (control, originals) = read.ok().and_then(|()| stub::parse(&bytes)).ok_or_else(|| {
@@ -288,7 +303,7 @@ fn find(pid: i32, page: u64) -> Result<Found, ClockError> {
             "another program, or another version of this one, has changed its clocks already; restart the process";
         ClockError::UnexpectedCode { pid, why: why.to_owned() }
     })?;
-    Ok((page, control, originals))
+    Ok(InstalledStub { page, control, originals })
 }
 
 /// Gives the process a control page with true clocks, and a stub that is not called yet.
@@ -297,21 +312,24 @@ fn install(
     pid: i32,
     vdso: &Vdso,
     originals: [Option<[u8; JUMP]>; FUNCTIONS.len()],
-) -> Result<Found, ClockError> {
+) -> Result<InstalledStub, ClockError> {
     let syscall = vdso.find(&SYSTEM_CALL).ok_or_else(|| ClockError::UnexpectedCode {
         pid,
         why: "the vDSO contains no instruction that makes a system call".to_owned(),
     })?;
-    let mut map = |size: usize, protection: i32, flags: i32| {
-        let flags = (flags | libc::MAP_ANONYMOUS).unsigned_abs();
-        let arguments = [0, size as u64, protection.unsigned_abs().into(), flags.into(), u64::MAX, 0];
-        stopped.call(syscall, libc::SYS_mmap, arguments)
-    };
-    let page = map(stub::size(), libc::PROT_READ | libc::PROT_EXEC, libc::MAP_PRIVATE)?;
+    let code = mmap_arguments(stub::size(), libc::PROT_READ | libc::PROT_EXEC, libc::MAP_PRIVATE);
+    let page = stopped.call(syscall, libc::SYS_mmap, code)?;
     // A shared mapping, so that later changes reach children that the process forks.
-    let control = map(control_page::SIZE, libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED)?;
+    let data = mmap_arguments(control_page::SIZE, libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED);
+    let control = stopped.call(syscall, libc::SYS_mmap, data)?;
     stopped.poke(page, &stub::page(control, &originals))?;
-    Ok((page, control, originals.map(Option::unwrap_or_default)))
+    Ok(InstalledStub { page, control, originals: originals.map(Option::unwrap_or_default) })
+}
+
+/// Returns the arguments of mmap(2) for anonymous memory at any address.
+fn mmap_arguments(size: usize, protection: i32, flags: i32) -> [u64; 6] {
+    let flags = (flags | libc::MAP_ANONYMOUS).unsigned_abs();
+    [0, size as u64, protection.unsigned_abs().into(), flags.into(), u64::MAX, 0]
 }
 
 /// Replaces the beginning of a function.

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 /// How long a thread may take to stop. A thread that waits for a device may not stop at all.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long it may take to stop again after it was resumed to work for this program, for example under a
-/// limit of its processor time. Only a stopped thread can get its own registers back; without them it
+/// limit of its CPU time. Only a stopped thread can get its own registers back; without them it
 /// crashes.
 const WORK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long another process may trace a thread before that counts as a refusal.
@@ -70,17 +70,15 @@ pub fn while_stopped<T: Send>(
 ) -> Result<(T, Duration), ClockError> {
     // A thread that is held has another tracer.
     let _exclusive = preemption::exclusive_tracing();
-    let work_while_stopped = move || {
-        let begun = Instant::now();
-        let mut process = StoppedProcess { pid, threads: Vec::new() };
-        process.stop()?;
-        let done = work(&mut process)?;
-        drop(process);
-        Ok((done, begun.elapsed()))
-    };
     thread::scope(|scope| {
-        let thread =
-            thread::Builder::new().name("clock skew".to_owned()).spawn_scoped(scope, work_while_stopped);
+        let thread = thread::Builder::new().name("clock skew".to_owned()).spawn_scoped(scope, move || {
+            let begun = Instant::now();
+            let mut process = StoppedProcess { pid, threads: Vec::new() };
+            process.stop()?;
+            let done = work(&mut process)?;
+            drop(process);
+            Ok((done, begun.elapsed()))
+        });
         let thread = thread.map_err(ClockError::system(pid, "start a thread that traces it"))?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -117,29 +115,28 @@ impl StoppedProcess {
     /// Attaches to a thread and interrupts it; false if it has ended.
     fn seize(&self, id: i32) -> Result<bool, ClockError> {
         let options = usize::try_from(libc::PTRACE_O_TRACESYSGOOD).expect("a small number");
-        let seize = || request(libc::PTRACE_SEIZE, id, 0, options);
 
         // The node's supervisor traces a new program for a moment. A thread that has ended may still be
         // traced by us.
         let begun = Instant::now();
-        let mut seized = seize();
+        let mut seized = request(libc::PTRACE_SEIZE, id, 0, options);
         while seized.is_err() && begun.elapsed() < OTHER_TRACER_TIMEOUT {
             let is_traced = probe::is_traced(id) && !has_ended(state(id));
             thread::sleep(Duration::from_millis(1));
-            seized = seize();
+            seized = request(libc::PTRACE_SEIZE, id, 0, options);
             if !is_traced {
                 break;
             }
         }
 
         let seized = seized.and_then(|()| request(libc::PTRACE_INTERRUPT, id, 0, 0));
-        match seized.map_err(|error| (error.raw_os_error(), error)) {
+        match seized {
             Ok(()) => Ok(true),
             Err(_) if has_ended(state(id)) => Ok(false),
-            Err((Some(libc::EPERM), _)) => {
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => {
                 Err(ClockError::Refused { pid: self.pid, why: probe::refusal(id) })
             }
-            Err((_, source)) => Err(ClockError::system(self.pid, "trace it")(source)),
+            Err(error) => Err(ClockError::system(self.pid, "trace it")(error)),
         }
     }
 
@@ -233,12 +230,14 @@ impl StoppedProcess {
     /// Chooses the thread that works for this program, preferably one that was in a system call: another
     /// could be within a restartable sequence (rseq), which would be aborted.
     fn worker(&self) -> Result<usize, ClockError> {
-        let in_a_call = |thread: &Thread| {
+        let in_a_call = self.threads.iter().position(|thread| {
             registers(thread.id).is_ok_and(|registers| processor::is_in_system_call(self.pid, &registers))
-        };
-        let best = self.threads.iter().position(in_a_call);
-        let alive = || self.threads.iter().position(|thread| registers(thread.id).is_ok());
-        best.or_else(alive).ok_or_else(|| self.gone("all its threads ended"))
+        });
+        if let Some(index) = in_a_call {
+            return Ok(index);
+        }
+        let alive = self.threads.iter().position(|thread| registers(thread.id).is_ok());
+        alive.ok_or_else(|| self.gone("all its threads ended"))
     }
 
     /// Resumes a thread until it stops for this reason; stops for other reasons are handled later.
@@ -393,7 +392,7 @@ fn stopped(id: i32) -> io::Result<Option<c_int>> {
     checked(result.into())?;
     // SAFETY: waitid has filled these fields, or left them zero if nothing has stopped.
     let (pid, status) = unsafe { (info.si_pid(), info.si_status()) };
-    Ok((pid != 0).then_some(status))
+    Ok(if pid == 0 { None } else { Some(status) })
 }
 
 fn checked(result: libc::c_long) -> io::Result<()> {

@@ -5,7 +5,7 @@
 //! ```text
 //! 0     a signature with the version of this format
 //! 16    the address of the control page
-//! 24    for each function in the order of FUNCTIONS: the bytes that its jump to here replaced, padded to a multiple of 8
+//! 24    for each of FUNCTIONS: the bytes that its jump to here replaced, padded to a multiple of 8
 //! 72    the code
 //! ```
 //!

@@ -34,30 +34,23 @@ impl Vdso {
     /// # Errors
     /// If the process has ended, has no vDSO, or is not a 64-bit program.
     pub fn of(pid: i32) -> Result<Vdso, ClockError> {
-        let unexpected_code = |why: &str| ClockError::UnexpectedCode { pid, why: why.to_owned() };
-        let read = || {
-            let maps = fs::read_to_string(format!("/proc/{pid}/maps"));
-            let maps = maps.map_err(|error| ClockError::Gone { pid, why: error.to_string() })?;
-            if maps.is_empty() {
-                return Err(ClockError::Gone { pid, why: "it has no memory any more".to_owned() });
-            }
-            Ok(maps)
-        };
-        let listed = |maps: &str| maps.lines().find(|line| line.ends_with("[vdso]")).map(str::to_owned);
         // The kernel returns the list page by page, and for a process that is killed meanwhile only the first
         // pages. A process that has lost its memory by then has an empty list when it is read again.
-        let line = match listed(&read()?) {
-            Some(line) => Some(line),
-            None => listed(&read()?),
-        };
-        let line = line.as_deref();
-        let range = line.and_then(range).ok_or_else(|| unexpected_code("the process has no vDSO"))?;
-        let mut image = vec![0; usize::try_from(range.1.saturating_sub(range.0)).unwrap_or(0)];
-        memory::read(pid, range.0, &mut image).map_err(ClockError::system(pid, "read its vDSO"))?;
-        if !crate::elf::is_64_bit(&image) {
-            return Err(unexpected_code("the vDSO is not a 64-bit library, as only 64-bit programs have"));
+        let mut line = line_in_maps(pid)?;
+        if line.is_none() {
+            line = line_in_maps(pid)?;
         }
-        Ok(Vdso { base: range.0, image })
+        let Some(range) = line.as_deref().and_then(range) else {
+            return Err(ClockError::UnexpectedCode { pid, why: "the process has no vDSO".to_owned() });
+        };
+
+        let mut image = vec![0; usize::try_from(range.end.saturating_sub(range.start)).unwrap_or(0)];
+        memory::read(pid, range.start, &mut image).map_err(ClockError::system(pid, "read its vDSO"))?;
+        if !crate::elf::is_64_bit(&image) {
+            let why = "the vDSO is not a 64-bit library, as only 64-bit programs have".to_owned();
+            return Err(ClockError::UnexpectedCode { pid, why });
+        }
+        Ok(Vdso { base: range.start, image })
     }
 
     /// Returns the address range of the vDSO in the process.
@@ -112,7 +105,7 @@ impl Vdso {
         let symbols = sections.symbols(LittleEndian, image, object::elf::SHT_DYNSYM).ok()?;
         let (index, symbol) = symbols
             .enumerate()
-            .find(|(_, it)| symbols.symbol_name(LittleEndian, it) == Ok(name.as_bytes()))?;
+            .find(|(_, symbol)| symbols.symbol_name(LittleEndian, symbol) == Ok(name.as_bytes()))?;
 
         let section = sections.section(symbols.symbol_section(LittleEndian, symbol, index).ok()??).ok()?;
         let (begin, length) = section.file_range(LittleEndian)?;
@@ -124,9 +117,19 @@ impl Vdso {
     }
 }
 
-fn range(line: &str) -> Option<(u64, u64)> {
+/// Returns the line of `/proc/PID/maps` that lists the vDSO.
+fn line_in_maps(pid: i32) -> Result<Option<String>, ClockError> {
+    let maps = fs::read_to_string(format!("/proc/{pid}/maps"));
+    let maps = maps.map_err(|error| ClockError::Gone { pid, why: error.to_string() })?;
+    if maps.is_empty() {
+        return Err(ClockError::Gone { pid, why: "it has no memory any more".to_owned() });
+    }
+    Ok(maps.lines().find(|line| line.ends_with("[vdso]")).map(str::to_owned))
+}
+
+fn range(line: &str) -> Option<Range<u64>> {
     let (from, to) = line.split_once(' ')?.0.split_once('-')?;
-    Some((u64::from_str_radix(from, 16).ok()?, u64::from_str_radix(to, 16).ok()?))
+    Some(u64::from_str_radix(from, 16).ok()?..u64::from_str_radix(to, 16).ok()?)
 }
 
 #[cfg(test)]

@@ -145,19 +145,26 @@ impl Backlog {
 
     /// Updates `buffer`, the result of reading `length` bytes at `from` in a file without the backlog.
     pub fn overlay(&self, number: u64, from: u64, length: usize, buffer: &mut Vec<u8>) {
-        let index = |offset: u64| offset.saturating_sub(from).min(length as u64) as usize;
         for entry in self.edits_of(number) {
             match &entry.effect {
                 Effect::Write { offset, data, .. } => {
-                    let range = index(*offset)..index(offset + data.len() as u64);
+                    let range = index_in_read(*offset, from, length)
+                        ..index_in_read(offset + data.len() as u64, from, length);
                     let skipped = from.saturating_sub(*offset).min(data.len() as u64) as usize;
                     buffer.resize(buffer.len().max(range.end), 0);
                     buffer[range.clone()].copy_from_slice(&data[skipped..skipped + range.len()]);
                 }
-                Effect::Resize(size) => buffer.resize(index(*size), 0),
-                Effect::Allocate(end) => buffer.resize(buffer.len().max(index(*end)), 0),
+                Effect::Resize(size) => buffer.resize(index_in_read(*size, from, length), 0),
+                Effect::Allocate(end) => {
+                    buffer.resize(buffer.len().max(index_in_read(*end, from, length)), 0)
+                }
                 Effect::Record(_) | Effect::Forget(_) => {}
             }
         }
     }
+}
+
+/// Returns the index that an offset of a file has in a read of `length` bytes at `from`, or the nearest end.
+fn index_in_read(offset: u64, from: u64, length: usize) -> usize {
+    offset.saturating_sub(from).min(length as u64) as usize
 }

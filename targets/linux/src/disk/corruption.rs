@@ -30,20 +30,22 @@ pub fn flip_bit(path: &Path, seed: u64) -> Result<FlippedBit, DiskError> {
 /// # Errors
 /// If the file is empty or cannot be changed, or `bytes` is 0.
 pub fn flip_bit_within(path: &Path, bytes: u64, seed: u64) -> Result<FlippedBit, DiskError> {
-    let flip = || {
-        let file = OpenOptions::new().read(true).write(true).open(path)?;
-        let length = file.metadata()?.len().min(bytes);
-        let mut rng = Rng::new(seed);
-        if length == 0 {
-            return Err(io::Error::other("it is empty"));
-        }
-        let flipped = FlippedBit { offset: rng.below(length), bit: rng.below(8) as u8 };
-        let mut byte = [0];
-        file.read_exact_at(&mut byte, flipped.offset)?;
-        file.write_all_at(&[byte[0] ^ (1 << flipped.bit)], flipped.offset)?;
-        file.sync_all().map(|()| flipped)
-    };
-    flip().map_err(DiskError::at("flip a bit of", path))
+    flip_random_bit(path, bytes, seed).map_err(DiskError::at("flip a bit of", path))
+}
+
+fn flip_random_bit(path: &Path, bytes: u64, seed: u64) -> io::Result<FlippedBit> {
+    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let length = file.metadata()?.len().min(bytes);
+    let mut rng = Rng::new(seed);
+    if length == 0 {
+        return Err(io::Error::other("it is empty"));
+    }
+    let flipped = FlippedBit { offset: rng.below(length), bit: rng.below(8) as u8 };
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, flipped.offset)?;
+    file.write_all_at(&[byte[0] ^ (1 << flipped.bit)], flipped.offset)?;
+    file.sync_all()?;
+    Ok(flipped)
 }
 
 /// Cuts `bytes` bytes from the end of a file, or all of them if the file is shorter. Returns how many were
@@ -52,13 +54,15 @@ pub fn flip_bit_within(path: &Path, bytes: u64, seed: u64) -> Result<FlippedBit,
 /// # Errors
 /// If it cannot be changed.
 pub fn truncate(path: &Path, bytes: u64) -> Result<u64, DiskError> {
-    let cut = || {
-        let file = OpenOptions::new().write(true).open(path)?;
-        let length = file.metadata()?.len();
-        file.set_len(length.saturating_sub(bytes))?;
-        file.sync_all().map(|()| length.min(bytes))
-    };
-    cut().map_err(DiskError::at("truncate", path))
+    cut_end(path, bytes).map_err(DiskError::at("truncate", path))
+}
+
+fn cut_end(path: &Path, bytes: u64) -> io::Result<u64> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    let length = file.metadata()?.len();
+    file.set_len(length.saturating_sub(bytes))?;
+    file.sync_all()?;
+    Ok(length.min(bytes))
 }
 
 /// Copies a directory with its content to the new path `to`, so that it can be restored later.

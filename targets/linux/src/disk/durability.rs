@@ -170,8 +170,12 @@ impl Durability {
 
         match event {
             Event::Created => self.forget(file),
-            Event::Released => drop(self.emptied.remove(&file)),
-            Event::Truncated(0) => drop(self.emptied.insert(file)),
+            Event::Released => {
+                self.emptied.remove(&file);
+            }
+            Event::Truncated(0) => {
+                self.emptied.insert(file);
+            }
             _ => {}
         }
         let age = match event {
@@ -216,11 +220,13 @@ impl Durability {
         let mut steps = Vec::new();
         if now >= self.next_expiry {
             self.next_expiry = now + EXPIRY_INTERVAL;
-            let is_expired = |since: &Duration| *since + DIRTY_EXPIRY <= now;
-            steps.extend(
-                self.dirty.iter().filter(|(_, since)| is_expired(since)).map(|(file, _)| Step::Data(*file)),
-            );
-            self.dirty.retain(|_, since| !is_expired(since));
+            self.dirty.retain(|file, since| {
+                let is_expired = *since + DIRTY_EXPIRY <= now;
+                if is_expired {
+                    steps.push(Step::Data(*file));
+                }
+                !is_expired
+            });
         }
 
         let is_old = self.running.as_ref().is_some_and(|running| running.begun + COMMIT_INTERVAL <= now);

@@ -115,7 +115,7 @@ mod tests {
         for seed in 0..300 {
             let mut rng = Rng::new(seed);
             let mut extents = Extents::default();
-            let mut plain = vec![None; 64];
+            let mut plain = [None; 64];
             for _ in 0..40 {
                 let offset = rng.below(56) as usize;
                 if rng.below(8) == 0 {

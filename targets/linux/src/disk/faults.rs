@@ -48,8 +48,10 @@ impl DiskFaults {
     pub(super) fn error_of_write(self, grows: bool) -> Option<i32> {
         if self.fail_writes {
             Some(libc::EIO)
+        } else if self.full && grows {
+            Some(libc::ENOSPC)
         } else {
-            if self.full && grows { Some(libc::ENOSPC) } else { None }
+            None
         }
     }
 }
@@ -88,9 +90,13 @@ pub struct PowerCutLosses {
     pub names: u64,
 }
 
+/// Returns a number with its noun, such as `1 file` or `2 files`.
+fn several(count: u64, one: &str) -> String {
+    format!("{count} {one}{}", if count == 1 { "" } else { "s" })
+}
+
 impl std::fmt::Display for PowerCutLosses {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let several = |count: u64, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
         let PowerCutLosses { files, bytes, kept, names } = *self;
         write!(f, "{} lost {}", several(files, "file"), several(bytes, "unsynced byte"))?;
         if kept > 0 {
@@ -154,10 +160,11 @@ impl PowerCut {
     pub fn draw_tear(unsynced: Option<Unsynced>, rng: &mut Rng) -> Option<u64> {
         let clean = rng.coin(0.5);
         let seed = rng.bits();
-        if !unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn) {
-            return None;
-        }
-        Some(seed)
+        let is_torn = match unsynced {
+            Some(unsynced) => unsynced == Unsynced::Torn,
+            None => !clean,
+        };
+        if is_torn { Some(seed) } else { None }
     }
 
     /// Records that a change of this age is lost at a path.
@@ -168,7 +175,7 @@ impl PowerCut {
     /// Keeps only the ages of the oldest paths, because the answer to a power cut has a limited size.
     pub(super) fn forget_young_ages(&mut self) {
         const KEPT: usize = 1000;
-        let mut ages = Vec::from_iter(std::mem::take(&mut self.ages));
+        let mut ages: Vec<_> = std::mem::take(&mut self.ages).into_iter().collect();
         ages.sort_by_key(|(_, age)| std::cmp::Reverse(*age));
         self.ages = ages.into_iter().take(KEPT).collect();
     }

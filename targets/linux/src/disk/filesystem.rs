@@ -4,7 +4,7 @@ use super::durability::{Event, SyncScope};
 use super::kernel;
 use super::mappings::{COLLECT_INTERVAL, Mappings};
 use super::volume::{
-    AttributeChanges, Attributes, Listing, NewFileAttributes, Occupied, SyncRequest, Volume,
+    AttributeChanges, Attributes, ListedEntry, Listing, NewFileAttributes, Occupied, SyncRequest, Volume,
 };
 use super::whole_syncs::Control;
 use fuser::{
@@ -63,18 +63,13 @@ impl LossyFilesystem {
         let mappings = Arc::clone(&self.mappings);
         let sync = SyncRequest { scope, can_fail, caller: request.pid(), power_cuts: volume.power_cuts() };
         let waits = scope == SyncScope::Everything || volume.delays_syncs();
-        let work = move || {
-            // Before a sync of one file, the kernel has written its mappings itself.
-            if scope == SyncScope::Everything {
-                mappings.collect();
-            }
-            reply(volume.sync(sync).map_err(|error| refusal(&volume, sync.caller, &error)));
-        };
-
         if !waits {
-            return work();
+            return run_sync(&volume, &mappings, sync, reply);
         }
-        if let Err(error) = thread::Builder::new().name("sync".to_owned()).spawn(work) {
+        let spawned = thread::Builder::new()
+            .name("sync".to_owned())
+            .spawn(move || run_sync(&volume, &mappings, sync, reply));
+        if let Err(error) = spawned {
             let why = format!("cannot start a thread: {error}");
             self.volume.state().failure.get_or_insert((Instant::now(), why));
         }
@@ -86,6 +81,15 @@ impl LossyFilesystem {
             Err(error) => reply.error(error),
         });
     }
+}
+
+/// Executes a sync, and replies with its result.
+fn run_sync(volume: &Volume, mappings: &Mappings, sync: SyncRequest, reply: impl FnOnce(Result<(), Errno>)) {
+    // Before a sync of one file, the kernel has written its mappings itself.
+    if sync.scope == SyncScope::Everything {
+        mappings.collect();
+    }
+    reply(volume.sync(sync).map_err(|error| refusal(volume, sync.caller, &error)));
 }
 
 /// Returns the number with which the thread `caller` gets an error.
@@ -106,13 +110,26 @@ macro_rules! answer {
     };
 }
 
+/// Converts a time of stat(2), which may be before 1970.
+fn time(seconds: i64, nanoseconds: i64) -> SystemTime {
+    let whole = Duration::from_secs(seconds.unsigned_abs());
+    let part = Duration::from_nanos(nanoseconds.unsigned_abs());
+    if seconds >= 0 { UNIX_EPOCH + whole + part } else { UNIX_EPOCH - whole + part }
+}
+
+fn saturating_u32(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+fn reply_to_ioctl(reply: ReplyIoctl, result: Result<(), Errno>) {
+    match result {
+        Ok(()) => reply.ioctl(0, &[]),
+        Err(error) => reply.error(error),
+    }
+}
+
 /// Returns attributes as the kernel expects them.
 fn converted(Attributes { number, durable, size, links, changed }: Attributes) -> FileAttr {
-    let time = |seconds: i64, nanoseconds: i64| {
-        let whole = Duration::from_secs(seconds.unsigned_abs());
-        let part = Duration::from_nanos(nanoseconds.unsigned_abs());
-        if seconds >= 0 { UNIX_EPOCH + whole + part } else { UNIX_EPOCH - whole + part }
-    };
     FileAttr {
         ino: INodeNo(number),
         size,
@@ -123,7 +140,7 @@ fn converted(Attributes { number, durable, size, links, changed }: Attributes) -
         crtime: UNIX_EPOCH,
         kind: FileType::from_std(durable.file_type()).unwrap_or(FileType::RegularFile),
         perm: (durable.mode() & 0o7777) as u16,
-        nlink: u32::try_from(links).unwrap_or(u32::MAX),
+        nlink: saturating_u32(links),
         uid: durable.uid(),
         gid: durable.gid(),
         rdev: u32::try_from(durable.rdev()).unwrap_or(0),
@@ -229,15 +246,15 @@ impl Filesystem for LossyFilesystem {
         reply: ReplyEntry,
     ) {
         let new = new_file_attributes(request, mode);
-        let make = |path: &Path| kernel::make_node(path, mode, device);
-        let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
+        let made = self.volume.make(parent.0, name, new, |path| kernel::make_node(path, mode, device));
+        let made = answer!(self, request, made, reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
         let new = new_file_attributes(request, mode);
-        let make = |path: &Path| fs::create_dir(path);
-        let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
+        let made = self.volume.make(parent.0, name, new, |path| fs::create_dir(path));
+        let made = answer!(self, request, made, reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
 
@@ -253,8 +270,8 @@ impl Filesystem for LossyFilesystem {
 
     fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
         let new = new_file_attributes(request, 0o777);
-        let make = |path: &Path| symlink(target, path);
-        let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
+        let made = self.volume.make(parent.0, name, new, |path| symlink(target, path));
+        let made = answer!(self, request, made, reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
 
@@ -304,8 +321,8 @@ impl Filesystem for LossyFilesystem {
         reply: ReplyCreate,
     ) {
         let new = new_file_attributes(request, mode);
-        let make = |path: &Path| kernel::make_node(path, libc::S_IFREG, 0);
-        let made = match self.volume.make(parent.0, name, new, make) {
+        let made = self.volume.make(parent.0, name, new, |path| kernel::make_node(path, libc::S_IFREG, 0));
+        let made = match made {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && flags & libc::O_EXCL == 0 => {
                 self.volume.look_up(parent.0, name)
             }
@@ -396,19 +413,19 @@ impl Filesystem for LossyFilesystem {
         _: u32,
         reply: ReplyIoctl,
     ) {
-        let reply = |result| match result {
-            Ok(()) => reply.ioctl(0, &[]),
-            Err(error) => reply.error(error),
-        };
         match Control::of(command) {
-            None => reply(Err(Errno::ENOTTY)),
-            Some(Control::Probe) => reply(Ok(())),
+            None => reply_to_ioctl(reply, Err(Errno::ENOTTY)),
+            Some(Control::Probe) => reply_to_ioctl(reply, Ok(())),
             Some(Control::Intercepting) => {
                 self.volume.state().sees_syncs = true;
-                reply(Ok(()));
+                reply_to_ioctl(reply, Ok(()));
             }
-            Some(Control::Sync) => self.sync(request, SyncScope::Everything, false, reply),
-            Some(Control::SyncFs) => self.sync(request, SyncScope::Everything, true, reply),
+            Some(Control::Sync) => {
+                self.sync(request, SyncScope::Everything, false, |result| reply_to_ioctl(reply, result))
+            }
+            Some(Control::SyncFs) => {
+                self.sync(request, SyncScope::Everything, true, |result| reply_to_ioctl(reply, result))
+            }
         }
     }
 
@@ -423,15 +440,17 @@ impl Filesystem for LossyFilesystem {
         reply: ReplyEmpty,
     ) {
         answer!(self, request, supported(name), reply);
-        let set = |path: &Path| kernel::set_attribute(path, name, value, flags);
-        answer!(self, request, self.volume.extended_attributes(number.0, true, set), reply);
+        let set = self
+            .volume
+            .extended_attributes(number.0, true, |path| kernel::set_attribute(path, name, value, flags));
+        answer!(self, request, set, reply);
         reply.ok();
     }
 
     fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, room: u32, reply: ReplyXattr) {
         answer!(self, request, supported(name), reply);
-        let get = |path: &Path| kernel::attribute(path, name);
-        let value = answer!(self, request, self.volume.extended_attributes(number.0, false, get), reply);
+        let value = self.volume.extended_attributes(number.0, false, |path| kernel::attribute(path, name));
+        let value = answer!(self, request, value, reply);
         reply_with(&value, room, reply);
     }
 
@@ -448,8 +467,9 @@ impl Filesystem for LossyFilesystem {
 
     fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         answer!(self, request, supported(name), reply);
-        let remove = |path: &Path| kernel::remove_attribute(path, name);
-        answer!(self, request, self.volume.extended_attributes(number.0, true, remove), reply);
+        let removed =
+            self.volume.extended_attributes(number.0, true, |path| kernel::remove_attribute(path, name));
+        answer!(self, request, removed, reply);
         reply.ok();
     }
 
@@ -492,7 +512,7 @@ impl Filesystem for LossyFilesystem {
         let listings = self.listings();
         let entries = listings.get(&handle.0).map_or(&[][..], Vec::as_slice);
         let dots = [".", ".."].map(|name| (number, FileType::Directory, OsStr::new(name)));
-        let rest = entries.iter().map(|(number, kind, name)| {
+        let rest = entries.iter().map(|ListedEntry { number, kind, name }| {
             let kind = kind.and_then(FileType::from_std).unwrap_or(FileType::RegularFile);
             (INodeNo(*number), kind, name.as_os_str())
         });
@@ -512,16 +532,15 @@ impl Filesystem for LossyFilesystem {
 
     fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
         let space = answer!(self, request, self.volume.space(), reply);
-        let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
         reply.statfs(
             space.f_blocks,
             space.f_bfree,
             space.f_bavail,
             space.f_files,
             space.f_ffree,
-            small(space.f_bsize),
-            small(space.f_namemax),
-            small(space.f_frsize),
+            saturating_u32(space.f_bsize),
+            saturating_u32(space.f_namemax),
+            saturating_u32(space.f_frsize),
         );
     }
 }

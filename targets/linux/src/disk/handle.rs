@@ -73,15 +73,14 @@ impl Handle {
     /// # Errors
     /// If it belongs to another user, and this process may not even read it.
     pub fn open(&self) -> io::Result<File> {
-        let both = || OpenOptions::new().read(true).write(true).open(self.path());
-        match both() {
+        match self.open_for_writing() {
             // A program may write to a file that has become read-only since it was opened.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 let permissions = self.metadata()?.permissions();
                 if fs::set_permissions(self.path(), Permissions::from_mode(0o600)).is_err() {
                     return File::open(self.path());
                 }
-                let opened = both();
+                let opened = self.open_for_writing();
                 fs::set_permissions(self.path(), permissions).and(opened)
             }
             Err(error) if matches!(error.raw_os_error(), Some(libc::EISDIR | libc::ETXTBSY)) => {
@@ -89,5 +88,9 @@ impl Handle {
             }
             other => other,
         }
+    }
+
+    fn open_for_writing(&self) -> io::Result<File> {
+        OpenOptions::new().read(true).write(true).open(self.path())
     }
 }

@@ -38,6 +38,13 @@ pub struct Inode {
     pub mappers: u64,
 }
 
+/// The move of the file with this inode number from one path to another.
+pub struct Rename<'p> {
+    pub number: u64,
+    pub from: &'p Path,
+    pub to: &'p Path,
+}
+
 /// All inodes, by their numbers in the backing directory, over which the disk is mounted; the root by
 /// [`ROOT`].
 #[derive(Debug)]
@@ -120,7 +127,10 @@ impl Inodes {
     /// # Errors
     /// If the file system fails.
     pub fn metadata(&self, number: u64) -> io::Result<Metadata> {
-        self.open.get(&number).map_or_else(|| self.handle(number)?.metadata(), |file| file.metadata())
+        match self.open.get(&number) {
+            Some(file) => file.metadata(),
+            None => self.handle(number)?.metadata(),
+        }
     }
 
     /// Returns the length of the file with this number, with its unsynced changes.
@@ -156,13 +166,12 @@ impl Inodes {
         if handle.mount_id()? != self.mount {
             return Err(io::Error::from_raw_os_error(libc::EXDEV));
         }
-        Ok(match metadata.dev() == self.device {
-            true if metadata.ino() == self.root => ROOT,
-            true => metadata.ino(),
+        if metadata.dev() != self.device {
             // In an overlay file system, files may have another device number, and then their inode numbers
             // may collide.
-            false => metadata.ino() ^ metadata.dev().rotate_left(32) ^ 1 << 63,
-        })
+            return Ok(metadata.ino() ^ metadata.dev().rotate_left(32) ^ 1 << 63);
+        }
+        Ok(if metadata.ino() == self.root { ROOT } else { metadata.ino() })
     }
 
     /// Returns the inode number of the file at `place`, and counts a new reference of the kernel to it.
@@ -175,7 +184,8 @@ impl Inodes {
         if !inode.paths.contains(&place.relative) {
             inode.paths.push(place.relative.clone());
         }
-        (inode.lookups, inode.pinned) = (inode.lookups + 1, None);
+        inode.lookups += 1;
+        inode.pinned = None;
         Ok(number)
     }
 
@@ -184,31 +194,22 @@ impl Inodes {
     pub fn unlink(&mut self, number: u64, place: &DirectoryEntry, handle: Handle) -> bool {
         let Some(inode) = self.all.get_mut(&number) else { return false };
         inode.paths.retain(|path| *path != place.relative);
-        inode.pinned = inode.paths.is_empty().then_some(handle);
+        inode.pinned = if inode.paths.is_empty() { Some(handle) } else { None };
         inode.pinned.is_some()
     }
 
-    /// Records renames that have happened at once: each has an inode number, its old path and its new one.
-    pub fn rename(&mut self, renames: &[(u64, &Path, &Path)], moves_directory: bool) {
-        let update = |inode: &mut Inode| {
-            for path in &mut inode.paths {
-                let renamed = |(_, from, to): &(u64, &Path, &Path)| {
-                    Some(
-                        to.components()
-                            .chain(path.strip_prefix(from).ok()?.components())
-                            .collect::<PathBuf>(),
-                    )
-                };
-                if let Some(new) = renames.iter().find_map(renamed) {
-                    *path = new;
-                }
-            }
-        };
+    /// Records renames that have happened at once.
+    pub fn rename(&mut self, renames: &[Rename<'_>], moves_directory: bool) {
         if moves_directory {
-            return self.all.values_mut().for_each(update);
+            for inode in self.all.values_mut() {
+                inode.follow(renames);
+            }
+            return;
         }
-        for (number, ..) in renames {
-            self.all.get_mut(number).into_iter().for_each(update);
+        for rename in renames {
+            if let Some(inode) = self.all.get_mut(&rename.number) {
+                inode.follow(renames);
+            }
         }
     }
 
@@ -227,7 +228,10 @@ impl Inodes {
     /// Drops `times` references of the kernel to the inode with this number. Returns whether it is no longer
     /// needed.
     pub fn forget(&mut self, number: u64, times: u64) -> bool {
-        let Some(inode) = self.all.get_mut(&number).filter(|_| number != ROOT) else { return false };
+        if number == ROOT {
+            return false;
+        }
+        let Some(inode) = self.all.get_mut(&number) else { return false };
         inode.lookups = inode.lookups.saturating_sub(times);
         if inode.is_needed() {
             return false;
@@ -250,7 +254,8 @@ impl Inodes {
         let length = self.size(number)?;
         let inode = self.get(number)?;
         let unsynced = inode.unsynced.get_or_insert_with(|| Unsynced::new(length));
-        (unsynced.changed, inode.changed_at) = (time, at);
+        unsynced.changed = time;
+        inode.changed_at = at;
         Ok(unsynced)
     }
 
@@ -274,8 +279,10 @@ impl Inodes {
 
         write(unsynced, &file)?;
         if unsynced.is_empty() {
-            // Only the owner may, and the time is a detail.
-            let _foreign = if keeps_times { Some(file.set_modified(unsynced.changed)) } else { None };
+            if keeps_times {
+                // Only the owner may set the time, and it is a detail.
+                let _foreign = file.set_modified(unsynced.changed);
+            }
             inode.unsynced = None;
             self.forget(number, 0);
         }
@@ -287,6 +294,18 @@ impl Inode {
     /// Returns a path of the file, relative to the disk; `None` if it was removed.
     pub fn path(&self) -> Option<&Path> {
         self.paths.first().map(PathBuf::as_path)
+    }
+
+    /// Changes each of its paths by the first rename that concerns that path.
+    fn follow(&mut self, renames: &[Rename<'_>]) {
+        for path in &mut self.paths {
+            for Rename { from, to, .. } in renames {
+                if let Ok(below) = path.strip_prefix(from) {
+                    *path = to.components().chain(below.components()).collect();
+                    break;
+                }
+            }
+        }
     }
 
     /// Returns whether it is still in use: by the kernel, or because it has unsynced changes and still has a

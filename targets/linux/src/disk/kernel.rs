@@ -2,7 +2,7 @@
 
 #![expect(unsafe_code, reason = "system calls")]
 
-use std::ffi::{CString, OsStr};
+use std::ffi::{CStr, CString, OsStr};
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
@@ -29,16 +29,17 @@ pub enum Unmount {
 /// If nothing is mounted there, it is busy, or this process may not unmount it.
 pub fn unmount(path: &Path, how: Unmount) -> io::Result<()> {
     let path = CString::new(path.as_os_str().as_bytes())?;
-    let unmount = |flag| {
-        // SAFETY: the path is a string that ends with zero and outlives the call.
-        checked(unsafe { libc::umount2(path.as_ptr(), libc::UMOUNT_NOFOLLOW | flag) })
-    };
     match how {
-        Unmount::IfIdle => unmount(0),
-        Unmount::Lazy => unmount(libc::MNT_DETACH),
+        Unmount::IfIdle => umount2(&path, 0),
+        Unmount::Lazy => umount2(&path, libc::MNT_DETACH),
         // `MNT_FORCE` aborts the FUSE connection even if the mount is too busy to be removed.
-        Unmount::Force => unmount(libc::MNT_FORCE).or_else(|_busy| unmount(libc::MNT_DETACH)),
+        Unmount::Force => umount2(&path, libc::MNT_FORCE).or_else(|_busy| umount2(&path, libc::MNT_DETACH)),
     }
+}
+
+fn umount2(path: &CStr, flag: libc::c_int) -> io::Result<()> {
+    // SAFETY: the path is a string that ends with zero and outlives the call.
+    checked(unsafe { libc::umount2(path.as_ptr(), libc::UMOUNT_NOFOLLOW | flag) })
 }
 
 /// Creates a hard link `new` to the file at `old`. Unlike the standard library's function, it follows
@@ -81,10 +82,10 @@ pub fn mount_id_of(file: &File) -> io::Result<u64> {
     checked(unsafe { libc::statx(fd, c"".as_ptr(), flags, wanted, found.as_mut_ptr()) })?;
     // SAFETY: the call succeeded, so it was written.
     let found: libc::statx = unsafe { found.assume_init() };
-    match found.stx_mask & wanted == wanted {
-        true => Ok(found.stx_mnt_id),
-        false => Err(io::ErrorKind::Unsupported.into()),
+    if found.stx_mask & wanted != wanted {
+        return Err(io::ErrorKind::Unsupported.into());
     }
+    Ok(found.stx_mnt_id)
 }
 
 /// Exchanges the files at two paths.
@@ -117,19 +118,21 @@ pub fn make_node(path: &Path, mode: u32, device: u32) -> io::Result<()> {
 /// # Errors
 /// If the file system refuses.
 pub fn set_times(path: &Path, accessed: Option<SystemTime>, written: Option<SystemTime>) -> io::Result<()> {
-    const SECOND: i128 = 1_000_000_000;
-    let convert = |time: Option<SystemTime>| {
-        let nanos = match time.map(|time| time.duration_since(UNIX_EPOCH)) {
-            None => return libc::timespec { tv_sec: 0, tv_nsec: libc::UTIME_OMIT },
-            Some(Ok(after)) => after.as_nanos() as i128,
-            Some(Err(before)) => -(before.duration().as_nanos() as i128),
-        };
-        libc::timespec { tv_sec: nanos.div_euclid(SECOND) as _, tv_nsec: nanos.rem_euclid(SECOND) as _ }
-    };
     let path = text(path)?;
-    let times = [accessed, written].map(convert);
+    let times = [accessed, written].map(timespec_of);
     // SAFETY: the path is a string that ends with zero, and there are two times.
     checked(unsafe { libc::utimensat(libc::AT_FDCWD, path.as_ptr(), times.as_ptr(), 0) })
+}
+
+/// Returns a time as utimensat(2) takes it.
+fn timespec_of(time: Option<SystemTime>) -> libc::timespec {
+    const SECOND: i128 = 1_000_000_000;
+    let Some(time) = time else { return libc::timespec { tv_sec: 0, tv_nsec: libc::UTIME_OMIT } };
+    let nanos = match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => after.as_nanos() as i128,
+        Err(before) => -(before.duration().as_nanos() as i128),
+    };
+    libc::timespec { tv_sec: nanos.div_euclid(SECOND) as _, tv_nsec: nanos.rem_euclid(SECOND) as _ }
 }
 
 /// Returns the target of a symbolic link that was opened with `O_PATH`.

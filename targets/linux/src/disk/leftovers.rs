@@ -65,17 +65,16 @@ pub fn remove_leftovers() -> Result<Vec<PathBuf>, DiskError> {
 /// # Errors
 /// If no lossy disk is mounted there, or it cannot be unmounted.
 pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
-    let failed = || DiskError::at("unmount", path);
-    if !mounted()?.iter().any(|ours| ours == path) {
-        return Err(failed()(io::Error::new(io::ErrorKind::NotFound, "no lossy disk is mounted there")));
-    }
-    match kernel::unmount(path, Unmount::Force) {
-        // An ordinary user has mounted it through fusermount3, and can unmount it only in the same way.
-        Err(error) if error.raw_os_error() == Some(libc::EPERM) => {
-            unmount_with_fusermount(path).map_err(failed())
+    let result = if mounted()?.iter().any(|ours| ours == path) {
+        match kernel::unmount(path, Unmount::Force) {
+            // An ordinary user has mounted it through fusermount3, and can unmount it only in the same way.
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => unmount_with_fusermount(path),
+            other => other,
         }
-        other => other.map_err(failed()),
-    }
+    } else {
+        Err(io::Error::new(io::ErrorKind::NotFound, "no lossy disk is mounted there"))
+    };
+    result.map_err(DiskError::at("unmount", path))
 }
 
 /// Unmounts one of the [`leftovers`], unless another process, such as a warden, does so first.
@@ -89,8 +88,10 @@ pub fn unmount_leftover(path: &Path) -> Result<(), DiskError> {
 
 fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
     let output = Command::new("fusermount3").args(["-u", "-z", "--"]).arg(path).output()?;
-    let why = || format!("fusermount3 failed: {}", String::from_utf8_lossy(&output.stderr).trim());
-    if output.status.success() { Ok(()) } else { Err(io::Error::other(why())) }
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("fusermount3 failed: {}", String::from_utf8_lossy(&output.stderr).trim())))
 }
 
 /// Returns whether the process `pid` sees the lossy disk (a simulated disk that can lose unsynced data) that
@@ -100,8 +101,11 @@ fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
 /// # Errors
 /// If a list of mounts cannot be read.
 pub fn is_visible_to(pid: u32, path: &Path) -> Result<bool, DiskError> {
-    let here = |mounts: Vec<PathBuf>| mounts.iter().any(|mount| mount == path);
-    Ok(!here(mounted()?) || here(mounted_for(Path::new(&format!("/proc/{pid}/mountinfo")))?))
+    if !mounted()?.iter().any(|mount| mount == path) {
+        return Ok(true);
+    }
+    let theirs = mounted_for(Path::new(&format!("/proc/{pid}/mountinfo")))?;
+    Ok(theirs.iter().any(|mount| mount == path))
 }
 
 /// The mount of a lossy disk.
@@ -125,10 +129,9 @@ impl Mount {
         let (mount, filesystem) = line.split_once(" - ")?;
         let source = filesystem.strip_prefix("fuse ")?.split(' ').next()?;
         let mut server = source.strip_prefix(SOURCE)?.strip_prefix('-')?.splitn(3, '-');
-        let mut number = || server.next()?.parse::<u64>().ok();
-        let pid_namespace = number()?;
-        let pid = u32::try_from(number()?).ok()?;
-        let birth = number()?;
+        let pid_namespace = server.next()?.parse().ok()?;
+        let pid = server.next()?.parse().ok()?;
+        let birth = server.next()?.parse().ok()?;
         Some(Mount { at: unescaped(mount.split(' ').nth(4)?), pid_namespace, server: Process { pid, birth } })
     }
 }

@@ -48,26 +48,30 @@ impl LossyDisk {
     /// # Errors
     /// If it cannot be mounted; [`super::check_support_at`] returns what to do about it.
     pub fn mount(backing: &Path, at: &Path, names: NameDurability) -> Result<LossyDisk, DiskError> {
-        let failed = || DiskError::at("mount a lossy disk at", at);
-        let at = at.canonicalize().map_err(failed())?;
+        const DOING: &str = "mount a lossy disk at";
+        let mount_point = at.canonicalize().map_err(DiskError::at(DOING, at))?;
         let volume = Volume::new(backing, names).map_err(DiskError::at("open the lossy disk", backing))?;
         let volume = Arc::new(volume);
+
         let mut config = Config::default();
         config.mount_options = vec![
-            MountOption::FSName(source().map_err(failed())?),
+            MountOption::FSName(source().map_err(DiskError::at(DOING, at))?),
             MountOption::DefaultPermissions,
             MountOption::NoAtime,
         ];
         // Nodes may run as another user. Only root may always allow access by other users, and without root
         // the nodes run as the same user.
         config.acl = if is_root() { SessionACL::All } else { SessionACL::Owner };
-        (config.n_threads, config.clone_fd) = (Some(THREADS), true);
+        config.n_threads = Some(THREADS);
+        config.clone_fd = true;
+
         let mappings = Arc::new(Mappings::new(Arc::clone(&volume)));
         let filesystem = LossyFilesystem::new(Arc::clone(&volume), Arc::clone(&mappings));
-        let session = fuser::spawn_mount(filesystem, &at, &config).map_err(failed())?;
-        let _collecting = mappings.start(session.notifier()).map_err(failed())?;
+        let session =
+            fuser::spawn_mount(filesystem, &mount_point, &config).map_err(DiskError::at(DOING, at))?;
+        let _collecting = mappings.start(session.notifier()).map_err(DiskError::at(DOING, at))?;
         Ok(LossyDisk {
-            at,
+            at: mount_point,
             volume,
             notifier: session.notifier(),
             _collecting,
@@ -162,8 +166,7 @@ impl LossyDisk {
 
     /// Writes back the kernel's cache of this disk and empties it.
     fn invalidate_cache(&self) -> Result<(), DiskError> {
-        let mut numbers = self.volume.numbers(false).into_iter();
-        for number in numbers {
+        for number in self.volume.numbers(false) {
             self.cache_result(self.notifier.inval_inode(INodeNo(number), 0, 0))?;
         }
         Ok(())

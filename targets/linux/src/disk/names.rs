@@ -147,10 +147,15 @@ impl Journal {
         to: DirectoryEntry,
         replaces: Option<u64>,
     ) -> io::Result<()> {
-        let replaced = replaces.map(|number| self.store(number, &to.path)).transpose()?;
+        let replaced = match replaces {
+            Some(number) => Some(self.store(number, &to.path)?),
+            None => None,
+        };
         if let Err(error) = fs::rename(&from.path, &to.path) {
-            let back = replaced.map_or(Ok(()), |stored| fs::rename(self.release(stored), &to.path));
-            return back.and(Err(error));
+            if let Some(stored) = replaced {
+                fs::rename(self.release(stored), &to.path)?;
+            }
+            return Err(error);
         }
         self.note(child, ChangeKind::Renamed { from, to, replaced })
     }
@@ -180,12 +185,14 @@ impl Journal {
     /// If the file system fails.
     pub fn commit(&mut self, count: usize) -> io::Result<()> {
         let durable: Vec<Change> = self.changes.drain(..count.min(self.changes.len())).collect();
-        durable.into_iter().try_for_each(|change| match change.what {
-            ChangeKind::Removed { stored, .. } | ChangeKind::Renamed { replaced: Some(stored), .. } => {
-                remove(&self.release(stored))
+        for change in durable {
+            if let ChangeKind::Removed { stored, .. } | ChangeKind::Renamed { replaced: Some(stored), .. } =
+                change.what
+            {
+                remove(&self.release(stored))?;
             }
-            _ => Ok(()),
-        })
+        }
+        Ok(())
     }
 
     /// Makes all changes durable and removes the attic, until it is needed again.
@@ -248,7 +255,9 @@ impl Journal {
             }
             ChangeKind::Renamed { from, to, replaced } => {
                 fs::rename(&to.path, &from.path)?;
-                replaced.map_or(Ok(()), |stored| fs::rename(self.release(stored), &to.path))?;
+                if let Some(stored) = replaced {
+                    fs::rename(self.release(stored), &to.path)?;
+                }
                 Ok(vec![from, to])
             }
             ChangeKind::Exchanged { from, to } => {

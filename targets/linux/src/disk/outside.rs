@@ -136,7 +136,10 @@ fn list<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
 pub fn warnings(files: &[OutsideFile]) -> Vec<String> {
     let mut writers: BTreeMap<&PathBuf, BTreeSet<&str>> = BTreeMap::new();
     for file in files {
-        writers.entry(&file.path).or_default().extend(file.node.as_deref());
+        let nodes = writers.entry(&file.path).or_default();
+        if let Some(node) = &file.node {
+            nodes.insert(node);
+        }
     }
     let nodes: BTreeSet<&str> = writers.values().flatten().copied().collect();
     let nodes: Vec<&str> = nodes.into_iter().collect();

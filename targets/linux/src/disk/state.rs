@@ -91,7 +91,10 @@ impl State {
     /// Lets the current request have an effect on a file, which the syncs that have begun do not cover.
     pub fn submit(&mut self, number: u64, effect: Effect) -> io::Result<()> {
         let entry = Entry { number, effect, moment: self.moment, changed: SystemTime::now() };
-        self.backlog.hold(entry).map_or(Ok(()), |entry| self.apply(entry))
+        match self.backlog.hold(entry) {
+            Some(entry) => self.apply(entry),
+            None => Ok(()),
+        }
     }
 
     fn apply(&mut self, Entry { number, effect, moment, changed }: Entry) -> io::Result<()> {
@@ -168,11 +171,12 @@ impl State {
             let steps = self.rules.commit().into_iter().chain([Step::Names]).collect();
             return self.take(steps);
         };
-        let allocates = || inode.unsynced.as_ref().is_some_and(|unsynced| unsynced.allocates(&file));
-        match scope {
-            SyncScope::Data(number) if allocates() => self.sync(SyncScope::File(number)),
-            scope => self.sync(scope),
+        if let SyncScope::Data(number) = scope
+            && inode.unsynced.as_ref().is_some_and(|unsynced| unsynced.allocates(&file))
+        {
+            return self.sync(SyncScope::File(number));
         }
+        self.sync(scope)
     }
 
     /// Returns the length of a file, as programs see it.
@@ -245,7 +249,8 @@ impl State {
         let model = self.rules.model();
         let mut cut =
             PowerCut { model, sees_syncs: std::mem::take(&mut self.sees_syncs), ..PowerCut::default() };
-        (self.power_cuts, self.is_off) = (self.power_cuts + 1, false);
+        self.power_cuts += 1;
+        self.is_off = false;
 
         let commits = model == DiskModel::Ext4 && rng.as_mut().is_some_and(|rng| rng.coin(LAST_COMMIT));
         if commits {
@@ -279,7 +284,8 @@ impl State {
             cut.losses.kept += kept;
         }
         cut.losses.files = files.len() as u64;
-        files.sort_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
+        // The file that has lost most comes first.
+        files.sort_by(|(lost, path), (other_lost, other_path)| (other_lost, path).cmp(&(lost, other_path)));
         cut.files = files.into_iter().map(|(_, path)| path).collect();
 
         if let (Some(rng), DiskModel::Posix) = (&mut rng, model) {
@@ -301,7 +307,10 @@ impl State {
 
     /// Checks whether the faults permit a write, or one that needs more space.
     pub fn writable(&mut self, grows: bool) -> io::Result<()> {
-        self.faults.error_of_write(grows).map_or(Ok(()), |error| Err(self.inject(error)))
+        match self.faults.error_of_write(grows) {
+            Some(error) => Err(self.inject(error)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the error with this number, and counts it as the effect of a fault.

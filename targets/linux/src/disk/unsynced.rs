@@ -64,7 +64,8 @@ impl Unsynced {
 
     /// Adds to the changes that the file has blocks, and therefore a length, up to `end`.
     pub fn allocate(&mut self, end: u64) {
-        (self.size, self.journaled) = (self.size.max(end), self.journaled.max(end));
+        self.size = self.size.max(end);
+        self.journaled = self.journaled.max(end);
     }
 
     /// Adds a new length of the file to the changes: the file is truncated, or extended with zeros.
@@ -80,7 +81,9 @@ impl Unsynced {
         self.written.cut(size);
         self.is_truncated |= size < self.valid_until;
         self.valid_until = self.valid_until.min(size);
-        (self.size, self.journaled, self.filled) = (size, size, 0);
+        self.size = size;
+        self.journaled = size;
+        self.filled = 0;
     }
 
     /// Returns how many bytes were written and not synced.
@@ -95,9 +98,11 @@ impl Unsynced {
 
     /// Returns whether the changes give the file `synced` another length or new blocks.
     pub fn allocates(&self, synced: &File) -> bool {
-        let fills_hole =
-            |(offset, piece): (u64, &[u8])| kernel::has_hole(synced, offset, offset + piece.len() as u64);
-        self.size != self.valid_until || self.written.iter().any(fills_hole)
+        self.size != self.valid_until
+            || self
+                .written
+                .iter()
+                .any(|(offset, piece)| kernel::has_hole(synced, offset, offset + piece.len() as u64))
     }
 
     /// Returns `length` bytes of the file with these changes, from `offset` on; fewer only at its end.
@@ -126,8 +131,11 @@ impl Unsynced {
         if let Some((offset, piece)) = self.written.iter().last() {
             self.valid_until = self.valid_until.max(offset + piece.len() as u64);
         }
-        (self.written, self.journaled) = (Extents::default(), self.size);
-        self.commit_length(synced)
+        self.written = Extents::default();
+        self.journaled = self.size;
+        self.commit_length(synced)?;
+        debug_assert!(self.is_empty(), "a sync leaves changes that a power cut would lose");
+        Ok(())
     }
 
     /// Gives the file `synced` the length that the journal has for it. Where its data is not written yet, it
@@ -183,6 +191,7 @@ impl Unsynced {
             1 => self.size,
             _ => (rng.between(old, self.size) + 1).next_multiple_of(PAGE).min(self.size),
         };
+        debug_assert!(length >= old, "a power cut shortens the synced part of a file");
         // With `data=ordered`, the pages that make a file longer are written before its length.
         let complete_from = if length > old { old / PAGE * PAGE } else { length };
 
@@ -257,7 +266,6 @@ impl SurvivingSectors {
     }
 
     fn keeps(&self, offset: u64) -> bool {
-        let coin = |seed: u64, place: u64| Rng::new(seed ^ place).coin(0.5);
         match self {
             SurvivingSectors::Lost => false,
             SurvivingSectors::Kept => true,
@@ -265,7 +273,7 @@ impl SurvivingSectors {
             SurvivingSectors::Torn(seed) => match Rng::new(seed ^ (offset / PAGE)).below(3) {
                 0 => false,
                 1 => true,
-                _ => coin(!seed, offset / SECTOR),
+                _ => Rng::new(!seed ^ (offset / SECTOR)).coin(0.5),
             },
         }
     }

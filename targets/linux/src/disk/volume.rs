@@ -4,7 +4,7 @@ use super::backlog::Effect;
 use super::durability::{DiskModel, Durability, Event, SyncScope};
 use super::faults::{DiskCounters, DiskFaults, PowerCut};
 use super::handle::Handle;
-use super::inodes::ROOT;
+use super::inodes::{ROOT, Rename};
 use super::kernel;
 use super::names::{self, DirectoryEntry, NameDurability};
 use super::outside::holds_files;
@@ -106,8 +106,25 @@ pub struct SyncRequest {
     pub power_cuts: u64,
 }
 
-/// The entries of a directory: inode number, file type (`None` if it cannot be read) and name.
-pub type Listing = Vec<(u64, Option<fs::FileType>, OsString)>;
+impl SyncRequest {
+    /// Returns whether there was a power cut since the request arrived.
+    fn is_cut_off(&self, state: &State) -> bool {
+        state.power_cuts != self.power_cuts
+    }
+}
+
+/// An entry of a directory.
+#[derive(Debug)]
+pub struct ListedEntry {
+    /// The inode number.
+    pub number: u64,
+    /// The file type; `None` if it cannot be read.
+    pub kind: Option<fs::FileType>,
+    pub name: OsString,
+}
+
+/// The entries of a directory.
+pub type Listing = Vec<ListedEntry>;
 
 impl Volume {
     /// Returns a disk over the directory `root` that follows [`DiskModel::Posix`]. `names` selects whether a
@@ -174,7 +191,7 @@ impl Volume {
                 kernel::set_times(&handle.path(), changes.accessed, changes.written)?;
             }
             if let Some(written) = changes.written {
-                for unsynced in state.inodes.get(number)?.unsynced.iter_mut() {
+                if let Some(unsynced) = &mut state.inodes.get(number)?.unsynced {
                     unsynced.changed = written;
                 }
                 state.backlog.set_changed(number, written);
@@ -212,7 +229,13 @@ impl Volume {
     /// Records that the file with this inode number was opened. If it `is_mappable`, a program can write to
     /// it through memory.
     pub fn open(&self, number: u64, is_mappable: bool) -> io::Result<()> {
-        self.serve(|state| state.inodes.get(number).map(|inode| inode.mappers += u64::from(is_mappable)))
+        self.serve(|state| {
+            let inode = state.inodes.get(number)?;
+            if is_mappable {
+                inode.mappers += 1;
+            }
+            Ok(())
+        })
     }
 
     /// Records that a descriptor of the file with this inode number was closed.
@@ -228,24 +251,30 @@ impl Volume {
     pub fn release(&self, number: u64, is_mappable: bool) {
         let _recorded = self.serve(|state| {
             state.record(number, Event::Released);
-            state
-                .inodes
-                .get(number)
-                .map(|inode| inode.mappers = inode.mappers.saturating_sub(is_mappable.into()))
+            let inode = state.inodes.get(number)?;
+            if is_mappable {
+                inode.mappers = inode.mappers.saturating_sub(1);
+            }
+            Ok(())
         });
     }
 
     /// Returns the entries of the directory with this inode number.
     pub fn list(&self, number: u64) -> io::Result<Listing> {
         use std::os::unix::fs::DirEntryExt;
-        let entry = |entry: io::Result<fs::DirEntry>| {
-            let entry = entry?;
-            Ok((entry.ino(), entry.file_type().ok(), entry.file_name()))
-        };
         // Locked until the directory was read: a rename that replaces a file moves that file away first.
         self.serve(|state| {
             let directory = state.inodes.handle(number)?;
-            fs::read_dir(directory.path())?.map(entry).collect()
+            let mut listing = Vec::new();
+            for entry in fs::read_dir(directory.path())? {
+                let entry = entry?;
+                listing.push(ListedEntry {
+                    number: entry.ino(),
+                    kind: entry.file_type().ok(),
+                    name: entry.file_name(),
+                });
+            }
+            Ok(listing)
         })
     }
 
@@ -316,10 +345,8 @@ impl Volume {
                 }
                 found => Some(found?),
             };
-            let is_directory =
-                |place: &DirectoryEntry| fs::symlink_metadata(&place.path).is_ok_and(|it| it.is_dir());
             let moves_directory = is_directory(&from) || is_directory(&to);
-            let mut renames = vec![(number, &*from.relative, &*to.relative)];
+            let mut renames = vec![Rename { number, from: &from.relative, to: &to.relative }];
 
             match (other, occupied) {
                 (None, _) => state.names.rename(number, from.clone(), to.clone(), None)?,
@@ -329,7 +356,7 @@ impl Volume {
                 (Some(other), Occupied::Exchange) => {
                     state.names.exchange(number, from.clone(), to.clone())?;
                     state.record(other, Event::Touched);
-                    renames.push((other, &to.relative, &from.relative));
+                    renames.push(Rename { number: other, from: &to.relative, to: &from.relative });
                 }
                 (Some(other), Occupied::Replace) => {
                     let (_, handle) = removable(state, &to)?;
@@ -420,21 +447,18 @@ impl Volume {
         let file = Arc::clone(&begun.file);
 
         let delay = state.faults.sync_delay;
-        let has_power = |state: &State| state.power_cuts == request.power_cuts;
         if !delay.is_zero() {
             state.counters.delayed_syncs += 1;
-            let is_slow =
-                |state: &mut State| !state.faults.sync_delay.is_zero() && has_power(state) && !state.is_off;
-            state = self
-                .changed
-                .wait_timeout_while(state, delay, is_slow)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            let waited = self.changed.wait_timeout_while(state, delay, |state| {
+                !state.faults.sync_delay.is_zero() && !request.is_cut_off(state) && !state.is_off
+            });
+            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         }
 
-        state = self.hold(state, request.caller, Instant::now(), |state| state.is_off && has_power(state));
+        state = self
+            .hold(state, request.caller, Instant::now(), |state| state.is_off && !request.is_cut_off(state));
         state.counters.syncs += 1;
-        if state.is_off || !has_power(&state) {
+        if state.is_off || request.is_cut_off(&state) {
             return Err(errno(libc::EIO));
         }
 
@@ -474,14 +498,18 @@ impl Volume {
     pub fn hold_failure(&self, caller: u32) {
         let state = self.state();
         let is_own = Path::new(&format!("/proc/self/task/{caller}")).exists();
-        if let Some(since) = state.failure.as_ref().map(|(since, _)| *since).filter(|_| !is_own) {
+        if !is_own && let Some((since, _)) = state.failure {
             drop(self.hold(state, caller, since, |_| true));
         }
     }
 
     /// Makes everything durable, and follows this model from now on.
     pub fn set_model(&self, model: DiskModel) -> io::Result<()> {
-        self.serve(|state| state.write_back().map(|()| state.rules = Durability::new(model)))
+        self.serve(|state| {
+            state.write_back()?;
+            state.rules = Durability::new(model);
+            Ok(())
+        })
     }
 
     /// Begins a power cut if `is_off`, or else calls it off.
@@ -545,11 +573,16 @@ impl Volume {
         self.serve(|state| {
             let mut space = kernel::space(&state.inodes.handle(ROOT)?.path())?;
             if state.faults.full {
-                (space.f_bfree, space.f_bavail) = (0, 0);
+                space.f_bfree = 0;
+                space.f_bavail = 0;
             }
             Ok(space)
         })
     }
+}
+
+fn is_directory(place: &DirectoryEntry) -> bool {
+    fs::symlink_metadata(&place.path).is_ok_and(|file| file.is_dir())
 }
 
 fn attributes(state: &mut State, number: u64) -> io::Result<Attributes> {
@@ -559,8 +592,8 @@ fn attributes(state: &mut State, number: u64) -> io::Result<Attributes> {
         removed => durable.nlink().saturating_sub(removed),
     };
     let unsynced = state.inodes.get(number)?.unsynced.as_ref();
-    let size = state.backlog.size(number, unsynced.map_or(durable.len(), |it| it.size));
-    let changed = state.backlog.changed(number).or(unsynced.map(|it| it.changed));
+    let size = state.backlog.size(number, unsynced.map_or(durable.len(), |unsynced| unsynced.size));
+    let changed = state.backlog.changed(number).or(unsynced.map(|unsynced| unsynced.changed));
     Ok(Attributes { number, durable, size, links, changed })
 }
 
@@ -644,7 +677,7 @@ mod tests {
             });
             while !writer.is_finished() {
                 let entries = volume.list(ROOT).unwrap();
-                assert!(entries.iter().any(|(_, _, name)| name == file), "{entries:?}");
+                assert!(entries.iter().any(|entry| entry.name == file), "{entries:?}");
             }
         });
     }

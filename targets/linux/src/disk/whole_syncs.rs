@@ -51,7 +51,8 @@ pub fn sync_lossy_disk(directory: &Path) -> io::Result<()> {
         // SAFETY: the call has no arguments. In a world it reaches only the disk of this machine.
         unsafe { libc::sync() };
     }
-    Control::Probe.send(directory).map_or(Ok(()), |()| Control::Sync.send(directory))
+    let is_lossy = Control::Probe.send(directory).is_ok();
+    if is_lossy { Control::Sync.send(directory) } else { Ok(()) }
 }
 
 /// Returns the handler that passes sync(2) and syncfs(2) to the lossy disk at `directory`; `None` if there is
@@ -97,7 +98,8 @@ impl Handler for WholeSyncs {
     fn answer(&self, call: Call) {
         self.beside(move |disk| {
             let is_syncfs = call.number == libc::SYS_syncfs;
-            let synced = if is_syncfs { Control::SyncFs } else { Control::Sync }.send(disk);
+            let control = if is_syncfs { Control::SyncFs } else { Control::Sync };
+            let synced = control.send(disk);
 
             // The kernel still checks the descriptor of syncfs(2). It does not get sync(2), which would wait
             // for the whole machine.

@@ -55,24 +55,31 @@ impl ClientFilter {
         cuts: [bool; 2],
         control: u16,
     ) -> Result<ClientFilter, NetError> {
-        let [cuts_requests, cuts_replies] = cuts;
-        let cut = |direction: Direction, hook: Hook, spares_empty: bool| {
-            let mut rules = vec![direction.spare_port(control)];
-            rules.extend(spare_empty_segments().filter(|_| spares_empty));
-            direction.cut(hook, rules, clients)
-        };
+        let installed = network.inside(|| ClientFilter::install_here(clients, cuts, control));
+        installed.map_err(|error| NetError::new("enter a network namespace", error))?
+    }
 
-        let install = || {
-            let requests = cuts_requests.then(|| cut(REQUESTS, Hook::Input, false)).transpose()?;
-            let replies = cuts_replies.then(|| {
-                let cards = Links::here()?.all()?.into_keys().filter(|name| name != "lo").collect();
-                // Linux has the first hook since 5.16. At the second, the sender of a datagram gets an error.
-                cut(REPLIES, Hook::Egress(cards), !cuts_requests)
-                    .or_else(|_| cut(REPLIES, Hook::Output, !cuts_requests))
-            });
-            Ok(ClientFilter { requests, replies: replies.transpose()? })
-        };
-        network.inside(install).map_err(|error| NetError::new("enter a network namespace", error))?
+    /// Installs the filter in the calling thread's network namespace.
+    fn install_here(clients: &[Ipv4Addr], cuts: [bool; 2], control: u16) -> Result<ClientFilter, NetError> {
+        let [cuts_requests, cuts_replies] = cuts;
+        let mut filter = ClientFilter { requests: None, replies: None };
+        if cuts_requests {
+            filter.requests = Some(REQUESTS.cut(Hook::Input, vec![REQUESTS.spare_port(control)], clients)?);
+        }
+
+        if cuts_replies {
+            let mut spared = vec![REPLIES.spare_port(control)];
+            if !cuts_requests {
+                spared.extend(spare_empty_segments());
+            }
+            let cards = Links::here()?.all()?.into_keys().filter(|name| name != "lo").collect();
+            // Linux has the first hook since 5.16. At the second, the sender of a datagram gets an error.
+            let table = REPLIES
+                .cut(Hook::Egress(cards), spared.clone(), clients)
+                .or_else(|_| REPLIES.cut(Hook::Output, spared, clients))?;
+            filter.replies = Some(table);
+        }
+        Ok(filter)
     }
 
     /// Returns how many packets of requests, and how many of replies, were dropped.
@@ -80,11 +87,7 @@ impl ClientFilter {
     /// # Errors
     /// If the kernel refuses.
     pub fn dropped(&mut self) -> Result<[u64; 2], NetError> {
-        let count = |table: &mut Option<Table>, set| {
-            let counts = table.as_mut().map(|table| table.counts(set)).transpose()?;
-            Ok::<_, NetError>(counts.iter().flatten().map(|(_, traffic)| traffic.packets).sum())
-        };
-        Ok([count(&mut self.requests, REQUESTS.set)?, count(&mut self.replies, REPLIES.set)?])
+        Ok([REQUESTS.dropped(&mut self.requests)?, REPLIES.dropped(&mut self.replies)?])
     }
 }
 
@@ -110,6 +113,12 @@ impl Direction {
         let keys = clients.iter().map(|address| address.octets().to_vec()).collect();
         table.insert(&[(set, keys)], "cut off the clients")?;
         Ok(table)
+    }
+
+    /// Returns how many packets the table of this direction has dropped, if there is one.
+    fn dropped(self, table: &mut Option<Table>) -> Result<u64, NetError> {
+        let Some(table) = table else { return Ok(0) };
+        Ok(table.counts(self.set)?.iter().map(|(_, traffic)| traffic.packets).sum())
     }
 
     /// Accepts the segments of this TCP port of the node.

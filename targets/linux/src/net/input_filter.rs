@@ -91,22 +91,28 @@ impl InputFilter {
     /// # Errors
     /// If the kernel refuses: it has no nf_tables, or is older than 5.12, or the table exists.
     pub fn open(network: &Namespace, table: &str) -> Result<InputFilter, NetError> {
-        let refused =
-            |error| NetError::new("open a netlink socket for nftables in a network namespace", error);
+        const OPERATION: &str = "open a netlink socket for nftables in a network namespace";
         let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
-        let socket = socket.map_err(refused)?;
-        let network = network.try_clone().map_err(refused)?;
+        let socket = socket.map_err(|error| NetError::new(OPERATION, error))?;
+        let network = network.try_clone().map_err(|error| NetError::new(OPERATION, error))?;
+
         let mut table = Table::new(socket, Family::Inet, table);
         let cut = CUT.map(|(version, set)| version.from(set, false).count().decide(Verdict::Drop));
         let seen = SEEN.map(|(version, set)| version.from(set, false).count());
         let chains = vec![chain("input", 0, &cut), chain("seen", 2, &seen)];
         let sets: Vec<Set> = [CUT, SEEN, DETOUR].iter().flatten().map(|(_, set)| *set).collect();
         table.make(&sets, chains)?;
-        let cut = BTreeSet::new();
-        let impaired = BTreeSet::new();
-        let healed = BTreeMap::new();
-        let carried = BTreeMap::new();
-        Ok(InputFilter { network, table, cut, impaired, impairer: None, loopback: false, healed, carried })
+
+        Ok(InputFilter {
+            network,
+            table,
+            cut: BTreeSet::new(),
+            impaired: BTreeSet::new(),
+            impairer: None,
+            loopback: false,
+            healed: BTreeMap::new(),
+            carried: BTreeMap::new(),
+        })
     }
 
     /// Drops everything that comes in from these addresses from now on, atomically; addresses that are
@@ -117,7 +123,7 @@ impl InputFilter {
     pub fn cut(&mut self, addresses: &[IpAddr]) -> Result<(), NetError> {
         let fresh = addresses.iter().copied().filter(|address| !self.cut.contains(address)).collect();
         self.table.insert(&keys(CUT, &fresh), &format!("cut off {} addresses", fresh.len()))?;
-        for address in fresh.iter() {
+        for address in &fresh {
             self.mark_cut(*address, true);
         }
         self.cut.extend(fresh);
@@ -136,7 +142,7 @@ impl InputFilter {
         for address in &old {
             *self.healed.entry(*address).or_default() += dropped.get(address).copied().unwrap_or(0);
         }
-        for address in old.iter() {
+        for address in &old {
             self.mark_cut(*address, false);
         }
         self.cut.retain(|address| !old.contains(address));
@@ -200,14 +206,13 @@ impl InputFilter {
     /// Adds the chain that sends impaired packets to a queue. Kernels support one of two expressions for
     /// this, or both.
     fn add_queue_chain(&mut self, queue: u16) -> Result<(), NetError> {
-        let exclude_loopback = !self.loopback;
-        let detour = |lead: fn(Rule, u16) -> Rule| {
-            let rules = DETOUR.map(|(version, set)| lead(version.from(set, exclude_loopback).count(), queue));
-            chain("detour", 1, &rules)
-        };
-        self.table
-            .add_chain(detour(Rule::queue))
-            .or_else(|_| self.table.add_chain(detour(Rule::queue_as_iptables)))
+        let rules = DETOUR.map(|(version, set)| version.from(set, !self.loopback).count());
+        let native = rules.clone().map(|rule| rule.queue(queue));
+        if self.table.add_chain(chain("detour", 1, &native)).is_ok() {
+            return Ok(());
+        }
+        let of_iptables = rules.map(|rule| rule.queue_as_iptables(queue));
+        self.table.add_chain(chain("detour", 1, &of_iptables))
     }
 
     fn mark_cut(&self, address: IpAddr, cut: bool) {
@@ -349,14 +354,16 @@ impl Version {
 
 /// Returns these addresses as keys of the two sets.
 fn keys(sets: Sets, addresses: &BTreeSet<IpAddr>) -> Vec<(Set, Vec<Vec<u8>>)> {
-    let keys = |version: Version| addresses.iter().filter_map(|address| version.key(*address)).collect();
-    sets.into_iter().map(|(version, set)| (set, keys(version))).collect()
+    sets.into_iter()
+        .map(|(version, set)| (set, addresses.iter().filter_map(|address| version.key(*address)).collect()))
+        .collect()
 }
 
 fn address(key: &[u8]) -> Option<IpAddr> {
-    let four = || Some(IpAddr::from(<[u8; 4]>::try_from(key).ok()?));
-    let six = || Some(IpAddr::from(<[u8; 16]>::try_from(key).ok()?));
-    four().or_else(six)
+    if let Ok(octets) = <[u8; 4]>::try_from(key) {
+        return Some(octets.into());
+    }
+    <[u8; 16]>::try_from(key).ok().map(IpAddr::from)
 }
 
 /// Mixes the address into the random seed, so that each address has its own random sequence.

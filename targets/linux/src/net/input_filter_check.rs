@@ -20,13 +20,15 @@ const DELAY: Duration = Duration::from_millis(10);
 /// # Errors
 /// If they cannot: why.
 pub fn check_input_filter() -> Result<(), String> {
-    let check = || -> io::Result<()> {
-        let network = Namespace::create()?;
-        network.inside(|| Links::here()?.up("lo"))?.map_err(io::Error::other)?;
-        let mut filter = InputFilter::open(&network, "tribunal-check").map_err(io::Error::other)?;
-        filter.check_cut().and_then(|()| filter.check_delay())
-    };
-    check().map_err(|why| format!("cannot filter packets in a network namespace: {why}"))
+    check_in_new_namespace().map_err(|why| format!("cannot filter packets in a network namespace: {why}"))
+}
+
+fn check_in_new_namespace() -> io::Result<()> {
+    let network = Namespace::create()?;
+    network.inside(|| Links::here()?.up("lo"))?.map_err(io::Error::other)?;
+    let mut filter = InputFilter::open(&network, "tribunal-check").map_err(io::Error::other)?;
+    filter.check_cut()?;
+    filter.check_delay()
 }
 
 impl InputFilter {
@@ -62,10 +64,10 @@ impl InputFilter {
             .map_err(io::Error::other)?;
         let sent = Instant::now();
         wire.expect(0, "the kernel accepts a packet queue, but packets do not come out of it")?;
-        match sent.elapsed() < DELAY {
-            true => Err(io::Error::other("the kernel accepts a packet queue, but packets bypass it")),
-            false => self.impair(&[wire.source], Impairment::default(), 0).map_err(io::Error::other),
+        if sent.elapsed() < DELAY {
+            return Err(io::Error::other("the kernel accepts a packet queue, but packets bypass it"));
         }
+        self.impair(&[wire.source], Impairment::default(), 0).map_err(io::Error::other)
     }
 }
 
@@ -83,8 +85,9 @@ impl Wire {
         // All of 127.0.0.0/8 belongs to the loopback device; other programs use the half below 127.64, if
         // any.
         let source = IpAddr::from(Ipv4Addr::new(127, 64 | high, middle, low));
-        let open = || Ok((UdpSocket::bind((source, 0))?, UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?));
-        let opened = network.inside(open).and_then(|opened: io::Result<(UdpSocket, UdpSocket)>| opened);
+        let opened = network
+            .inside(|| Ok((UdpSocket::bind((source, 0))?, UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?)))
+            .and_then(|opened| opened);
         let (from, to) = opened
             .map_err(|why| io::Error::new(why.kind(), format!("cannot use the loopback device: {why}")))?;
         to.set_read_timeout(Some(TIMEOUT))?;

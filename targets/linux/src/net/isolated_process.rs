@@ -34,17 +34,18 @@ impl IsolatedProcess {
         let (exit_status, status_pipe) = pipe()?;
         let status_pipe = OwnedFd::from(status_pipe);
         let name = name.to_owned();
-        let prepare = move || {
-            // The calling thread keeps its mounts: with the new /proc it could not find the process that it
-            // started.
-            unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS)?;
-            make_mounts_private()?;
-            set_host_name(&name)?;
-            // SAFETY: this runs between fork and exec, and does nothing but system calls.
-            unsafe { become_init(status_pipe.as_raw_fd()) }
+        // SAFETY: the closure runs between fork and exec. It makes only system calls, allocates nothing and
+        // takes no lock.
+        unsafe {
+            command.pre_exec(move || {
+                // The calling thread keeps its mounts: with the new /proc it could not find the process that
+                // it started.
+                unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS)?;
+                make_mounts_private()?;
+                set_host_name(&name)?;
+                become_init(status_pipe.as_raw_fd())
+            })
         };
-        // SAFETY: see `become_init`: it allocates nothing and takes no lock.
-        unsafe { command.pre_exec(prepare) };
         let child = command.spawn()?;
         Ok(IsolatedProcess { child, exit_status })
     }

@@ -73,11 +73,13 @@ impl Links {
     /// # Errors
     /// If there is none of that name.
     pub fn index(&mut self, name: &str) -> Result<u32, NetError> {
-        let missing = || io::Error::from_raw_os_error(libc::ENODEV);
-        self.all()?
-            .get(name)
-            .copied()
-            .ok_or_else(|| NetError::new(format!("find the network interface {name}"), missing()))
+        match self.all()?.get(name) {
+            Some(index) => Ok(*index),
+            None => Err(NetError::new(
+                format!("find the network interface {name}"),
+                io::Error::from_raw_os_error(libc::ENODEV),
+            )),
+        }
     }
 
     /// Creates a bridge with this name and MAC address. It is down.
@@ -195,21 +197,27 @@ impl Links {
     /// # Errors
     /// If the kernel refuses.
     pub fn add_neighbours(&mut self, name: &str, neighbours: &[(IpAddr, Mac)]) -> Result<(), NetError> {
-        let [a, b, c, d] = self.index(name)?.to_ne_bytes();
-        let [low, high] = PERMANENT.to_ne_bytes();
-        let request = |(address, mac): &(IpAddr, Mac)| {
-            let (family, bytes) = family(*address);
-            let fixed = [family, 0, 0, 0, a, b, c, d, low, high, 0, 0];
-            let operation = format!("add the neighbour {address} to the network interface {name}");
-            let mut message = Message::new(libc::RTM_NEWNEIGH, CREATE, &fixed, operation);
-            message.put(libc::NDA_DST, &bytes).put(libc::NDA_LLADDR, mac);
-            message
-        };
-        for some in neighbours.chunks(BATCH) {
-            self.socket.request_all(some.iter().map(request).collect())?;
+        let index = self.index(name)?;
+        for batch in neighbours.chunks(BATCH) {
+            let requests = batch.iter().map(|(address, mac)| neighbour_request(name, index, *address, mac));
+            self.socket.request_all(requests.collect())?;
         }
         Ok(())
     }
+}
+
+/// Returns the request that adds a permanent neighbour to the interface with this name and index.
+fn neighbour_request(name: &str, index: u32, address: IpAddr, mac: &Mac) -> Message {
+    let [a, b, c, d] = index.to_ne_bytes();
+    let [low, high] = PERMANENT.to_ne_bytes();
+    let (family, bytes) = family(address);
+    // `struct ndmsg`
+    let fixed = [family, 0, 0, 0, a, b, c, d, low, high, 0, 0];
+
+    let operation = format!("add the neighbour {address} to the network interface {name}");
+    let mut message = Message::new(libc::RTM_NEWNEIGH, CREATE, &fixed, operation);
+    message.put(libc::NDA_DST, &bytes).put(libc::NDA_LLADDR, mac);
+    message
 }
 
 /// Returns an address in the form of rtnetlink: the address family, and the bytes.

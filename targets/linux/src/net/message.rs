@@ -120,12 +120,12 @@ pub struct Answer<'a> {
 pub fn answers(mut bytes: &[u8]) -> impl Iterator<Item = Answer<'_>> {
     std::iter::from_fn(move || {
         let header = bytes.first_chunk::<HEADER>()?;
-        let two = |at: usize| u16::from_ne_bytes([header[at], header[at + 1]]);
-        let four =
-            |at: usize| u32::from_ne_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]]);
-        let length = four(0) as usize;
+        let length = u32::from_ne_bytes(*header.first_chunk()?) as usize;
+        let kind = u16::from_ne_bytes(*header[4..].first_chunk()?);
+        let flags = u16::from_ne_bytes(*header[6..].first_chunk()?);
+        let number = u32::from_ne_bytes(*header[8..].first_chunk()?);
         let body = bytes.get(HEADER..length)?;
-        let answer = Answer { kind: two(4), flags: two(6), number: four(8), body };
+        let answer = Answer { kind, flags, number, body };
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some(answer)
     })

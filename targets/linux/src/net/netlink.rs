@@ -102,11 +102,10 @@ impl Socket {
         self.last += 1;
         let operation = message.operation.clone();
         let number = self.last;
-        let refused = |error| NetError::new(&operation, error);
-        self.send(&message.finish(number)).map_err(refused)?;
+        self.send(&message.finish(number)).map_err(|error| NetError::new(&operation, error))?;
         let mut items = Vec::new();
         loop {
-            let received = self.receive().map_err(refused)?;
+            let received = self.receive().map_err(|error| NetError::new(&operation, error))?;
             for answer in answers(&received).filter(|answer| answer.number == number) {
                 match i32::from(answer.kind) {
                     // The end of a list has an error code, too.
@@ -203,7 +202,8 @@ fn check_acknowledgement(answer: &Answer<'_>, operation: String) -> Result<(), N
     }
     // The error code is followed by the header of the request, and only then by attributes.
     let attributes = answer.body.get(4 + super::message::HEADER..).unwrap_or_default();
-    let text = attribute(attributes, TEXT).filter(|_| answer.flags & WITH_TEXT != 0).unwrap_or_default();
+    let text =
+        if answer.flags & WITH_TEXT != 0 { attribute(attributes, TEXT).unwrap_or_default() } else { &[] };
     let text = String::from_utf8_lossy(text).trim_end_matches('\0').to_owned();
     Err(NetError { operation, source: io::Error::from_raw_os_error(-number), text })
 }

@@ -30,15 +30,16 @@ struct Setting {
 /// # Errors
 /// If the kernel refuses.
 pub fn disable_offloads(link: &str) -> Result<(), NetError> {
-    let refused = |what: &str, error| {
-        NetError::new(format!("switch off {what} on the network interface {link}"), error)
-    };
     // Any socket will do; an unbound one occupies no port.
-    let socket = UdpSocket::bind(("0.0.0.0", 0)).map_err(|error| refused("offloads", error))?;
-    for (command, what) in SETTINGS.iter() {
-        set(&socket, link, *command).map_err(|error| refused(what, error))?;
+    let socket = UdpSocket::bind(("0.0.0.0", 0)).map_err(|error| refusal("offloads", link, error))?;
+    for (command, what) in SETTINGS {
+        set(&socket, link, command).map_err(|error| refusal(what, link, error))?;
     }
     Ok(())
+}
+
+fn refusal(what: &str, link: &str, error: io::Error) -> NetError {
+    NetError::new(format!("switch off {what} on the network interface {link}"), error)
 }
 
 fn set(socket: &UdpSocket, link: &str, command: u32) -> io::Result<()> {

@@ -76,42 +76,46 @@ fn version(release: &str) -> Option<(u32, u32)> {
 }
 
 fn build() -> Result<VirtualNetwork, String> {
-    let machine = || unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWPID);
-    let machine = thread::scope(|scope| scope.spawn(machine).join());
+    // Only a thread that ends at once enters these namespaces.
+    let flags = libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWPID;
+    let machine = thread::scope(|scope| scope.spawn(|| unshare(flags)).join());
     let machine = machine.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     machine.map_err(|error| explain(&NetError::new("create mount, UTS and PID namespaces", error)))?;
-    VirtualNetwork::build(2, 0).map_err(|refused| explain(&refused))
+    VirtualNetwork::build(2, 0).map_err(explained)
+}
+
+fn explained(refused: NetError) -> String {
+    explain(&refused)
 }
 
 /// Cuts a link and delays it, and checks what arrives.
 fn try_faults(mut network: VirtualNetwork) -> Result<(), String> {
-    let refused = |refused: NetError| explain(&refused);
     let wire = Wire::between(&network.machines()[0], &network.machines()[1])
         .map_err(|error| format!("cannot open a socket in a network namespace: {error}"))?;
     if wire.carry(0).is_none() {
         return Err("two network namespaces on one bridge cannot reach each other".to_owned());
     }
-    network.cut(&LINK).map_err(refused)?;
+    network.cut(&LINK).map_err(explained)?;
     wire.send(1);
     // On a busy machine the kernel may take its time: the cut may only be repaired after the datagram was
     // dropped.
     let deadline = Instant::now() + TIMEOUT;
-    while network.counts(&LINK).map_err(refused)?[0].dropped == 0
+    while network.counts(&LINK).map_err(explained)?[0].dropped == 0
         && !wire.arrived()
         && Instant::now() < deadline
     {}
-    network.heal(&LINK).map_err(refused)?;
+    network.heal(&LINK).map_err(explained)?;
     if wire.carry(2) != Some(2) {
         return Err(
             "this kernel accepts the nftables rules, but IP packets pass them all the same".to_owned()
         );
     }
-    network.impair(&LINK, Impairment { delay: DELAY, ..Impairment::default() }).map_err(refused)?;
+    network.impair(&LINK, Impairment { delay: DELAY, ..Impairment::default() }).map_err(explained)?;
     let sent = Instant::now();
     if wire.carry(3) != Some(3) || sent.elapsed() < DELAY {
         return Err("packets cannot be delayed on this kernel: they arrive at once or never".to_owned());
     }
-    network.impair(&LINK, Impairment::default()).map_err(refused)
+    network.impair(&LINK, Impairment::default()).map_err(explained)
 }
 
 /// Two sockets, one in each machine.
@@ -123,9 +127,8 @@ struct Wire {
 
 impl Wire {
     fn between(from: &Machine, to: &Machine) -> io::Result<Wire> {
-        let open = |machine: &Machine| machine.network.inside(|| UdpSocket::bind((machine.ipv4, 0)))?;
-        let from = open(from)?;
-        let to = open(to)?;
+        let from = from.network.inside(|| UdpSocket::bind((from.ipv4, 0)))??;
+        let to = to.network.inside(|| UdpSocket::bind((to.ipv4, 0)))??;
         to.set_read_timeout(Some(TIMEOUT))?;
         let address = to.local_addr()?;
         Ok(Wire { from, to, address })

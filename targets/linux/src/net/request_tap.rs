@@ -18,6 +18,10 @@ use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+/// The offsets of the ports in a TCP header.
+const SOURCE_PORT: u32 = 0;
+const DESTINATION_PORT: u32 = 2;
+
 /// A fault of requests at one server. It ends when this is dropped.
 #[derive(Debug)]
 pub struct RequestTap {
@@ -57,15 +61,21 @@ impl RequestTap {
 }
 
 fn chains(ports: &BTreeSet<u16>) -> Vec<TapChain> {
-    let chain = |name, hook, offset| {
-        let rule = |port: &u16| {
-            let tcp =
-                Rule::new(format!("for the port {port}")).only_tcp().load_bytes(Header::Transport, offset, 2);
-            tcp.only_if(Comparison::Equal, &port.to_be_bytes())
-        };
-        TapChain { name, hook, rules: ports.iter().map(rule).collect() }
-    };
-    vec![chain("requests", Hook::Input, 2), chain("replies", Hook::Output, 0)]
+    vec![
+        TapChain { name: "requests", hook: Hook::Input, rules: port_rules(ports, DESTINATION_PORT) },
+        TapChain { name: "replies", hook: Hook::Output, rules: port_rules(ports, SOURCE_PORT) },
+    ]
+}
+
+/// Returns a rule for each port, which matches the segments that have it at this offset of their header.
+fn port_rules(ports: &BTreeSet<u16>, offset: u32) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    for port in ports {
+        let tcp =
+            Rule::new(format!("for the port {port}")).only_tcp().load_bytes(Header::Transport, offset, 2);
+        rules.push(tcp.only_if(Comparison::Equal, &port.to_be_bytes()));
+    }
+    rules
 }
 
 fn handle(

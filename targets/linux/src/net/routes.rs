@@ -62,28 +62,29 @@ pub(super) fn add(card: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
 
 /// Returns the requests for the rules. `resolver` is the text of resolv.conf(5).
 fn rules(resolver: &str) -> Vec<Message> {
-    let new = |priority, bits, table, action| {
-        let fixed = [IPV4, bits, 0, 0, table, 0, 0, action, 0, 0, 0, 0];
-        let mut message = Message::new(libc::RTM_NEWRULE, CREATE, &fixed, "add a routing rule");
-        message.native(rule::PRIORITY, priority);
-        message
-    };
-
     // The numbers are just before that of the main table, so that rules which a node adds come first.
-    let mut known = new(32_760, 0, libc::RT_TABLE_MAIN, rule::TO_TABLE);
+    let mut known = routing_rule(32_760, 0, libc::RT_TABLE_MAIN, rule::TO_TABLE);
     known.native(rule::SUPPRESS_PREFIX_LENGTH, 0);
-    let mut connections = new(32_761, 0, 0, rule::UNREACHABLE);
+    let mut connections = routing_rule(32_761, 0, 0, rule::UNREACHABLE);
     connections.put(rule::PROTOCOL, &[libc::IPPROTO_TCP as u8]);
 
     let servers =
         resolver.lines().filter_map(|line| line.strip_prefix("nameserver")?.split_whitespace().next());
     let lookups = servers.filter_map(|server| server.parse::<Ipv4Addr>().ok()).map(|server| {
-        let mut lookups = new(32_762, 32, 0, rule::UNREACHABLE);
+        let mut lookups = routing_rule(32_762, 32, 0, rule::UNREACHABLE);
         lookups.put(rule::DESTINATION, &server.octets());
         lookups.put(rule::DESTINATION_PORTS, [DNS.to_ne_bytes(); 2].as_flattened());
         lookups
     });
     [known, connections].into_iter().chain(lookups).collect()
+}
+
+/// Returns a request with a `struct fib_rule_hdr`, for a destination with this prefix length.
+fn routing_rule(priority: u32, bits: u8, table: u8, action: u8) -> Message {
+    let fixed = [IPV4, bits, 0, 0, table, 0, 0, action, 0, 0, 0, 0];
+    let mut message = Message::new(libc::RTM_NEWRULE, CREATE, &fixed, "add a routing rule");
+    message.native(rule::PRIORITY, priority);
+    message
 }
 
 /// Returns a request with a `struct rtmsg`, for a destination with this prefix length.

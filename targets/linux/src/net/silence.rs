@@ -22,12 +22,27 @@ use std::fs;
 use std::net::IpAddr;
 
 const PORTS: Set = Set { name: "ports", id: 1, kind: 13, length: 2 };
-/// For IPv4 and IPv6: the addresses of peers, `NFPROTO_…`, and the offset of the source address, which the
-/// destination follows.
-const PEERS: [(Set, u8, u32); 2] = [
-    (Set { name: "peers4", id: 2, kind: 7, length: 4 }, 2, 12),
-    (Set { name: "peers6", id: 3, kind: 8, length: 16 }, 10, 8),
+const PEERS: [Peers; 2] = [
+    Peers { set: Set { name: "peers4", id: 2, kind: 7, length: 4 }, protocol: 2, source: 12 },
+    Peers { set: Set { name: "peers6", id: 3, kind: 8, length: 16 }, protocol: 10, source: 8 },
 ];
+
+/// The addresses of the peers in IPv4 or in IPv6.
+struct Peers {
+    set: Set,
+    /// `NFPROTO_…`
+    protocol: u8,
+    /// The offset of the source address in a packet. The destination address follows it.
+    source: u32,
+}
+
+impl Peers {
+    /// Adds to a rule that the address at this offset must be that of a peer.
+    fn only_at(&self, rule: Rule, offset: u32) -> Rule {
+        let rule = rule.load(0, Property::Protocol).only_if(Comparison::Equal, &[self.protocol]);
+        rule.load_bytes(Header::Network, offset, self.set.length).only_in(self.set)
+    }
+}
 
 /// The silence of a machine without power. It lasts until this is dropped, or this process ends.
 #[derive(Debug)]
@@ -63,18 +78,14 @@ impl Silence {
     pub fn of_process(network: &Namespace, pid: u32, peers: &[IpAddr]) -> Result<Silence, NetError> {
         let mut input = vec![tcp().load_bytes(Header::Transport, 2, 2).only_in(PORTS)];
         let mut output = vec![tcp().load_bytes(Header::Transport, 0, 2).only_in(PORTS)];
-        for (set, protocol, source) in PEERS {
-            let peer_at = |rule: Rule, offset| {
-                let rule = rule.load(0, Property::Protocol).only_if(Comparison::Equal, &[protocol]);
-                rule.load_bytes(Header::Network, offset, set.length).only_in(set)
-            };
-            input.push(peer_at(Rule::new("for peers"), source));
-            output.push(peer_at(tcp(), source + set.length));
+        for version in PEERS {
+            input.push(version.only_at(Rule::new("for peers"), version.source));
+            output.push(version.only_at(tcp(), version.source + version.set.length));
         }
-        let mut silence = Silence::install(network, &[PORTS, PEERS[0].0, PEERS[1].0], input, output)?;
+        let mut silence = Silence::install(network, &[PORTS, PEERS[0].set, PEERS[1].set], input, output)?;
 
         // The peers come first, so that no connection to them is established after the sockets were listed.
-        let keys = PEERS.map(|(set, ..)| {
+        let keys = PEERS.map(|Peers { set, .. }| {
             let keys = peers.iter().map(|peer| match peer {
                 IpAddr::V4(address) => address.octets().to_vec(),
                 IpAddr::V6(address) => address.octets().to_vec(),
@@ -96,13 +107,11 @@ impl Silence {
         input: Vec<Rule>,
         output: Vec<Rule>,
     ) -> Result<Silence, NetError> {
-        let chain = |name, hook, rules: Vec<Rule>| {
-            let rules = rules.into_iter().map(|rule| rule.decide(Verdict::Drop)).collect();
-            // It comes before the filters of links, which would count these packets as delivered.
-            Chain { name, hook, priority: -1, rules }
-        };
         let mut table = Table::new(open(network, libc::NETLINK_NETFILTER)?, Family::Inet, "tribunal-silence");
-        table.make(sets, vec![chain("input", Hook::Input, input), chain("output", Hook::Output, output)])?;
+        table.make(
+            sets,
+            vec![dropping_chain("input", Hook::Input, input), dropping_chain("output", Hook::Output, output)],
+        )?;
 
         let network =
             network.try_clone().map_err(|error| NetError::new("keep a network namespace", error))?;
@@ -116,11 +125,11 @@ impl Silence {
     /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`). The silence ends all the same.
     pub fn end(self) -> Result<(), NetError> {
         let mut sockets = TcpSockets::of(&self.network)?;
-        let is_left = |socket: &&TcpSocket| {
-            socket.inode == 0 && self.own.as_ref().is_none_or(|own| own.contains(socket))
-        };
-        for socket in sockets.all()?.iter().filter(is_left) {
-            sockets.destroy(socket).map(drop)?;
+        for socket in sockets.all()? {
+            let is_closed = socket.inode == 0;
+            if is_closed && self.own.as_ref().is_none_or(|own| own.contains(&socket)) {
+                sockets.destroy(&socket)?;
+            }
         }
         Ok(())
     }
@@ -132,23 +141,33 @@ impl OwnSockets {
         let descriptors = process::tree_and_group(pid).into_iter().flat_map(|member| {
             fs::read_dir(format!("/proc/{}/fd", member.pid)).into_iter().flatten().flatten()
         });
-        let inode = |descriptor: fs::DirEntry| {
-            let target = fs::read_link(descriptor.path()).ok()?;
-            target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-        };
-        let inodes: BTreeSet<u32> = descriptors.filter_map(inode).collect();
+        let inodes: BTreeSet<u32> = descriptors.filter_map(|descriptor| socket_inode(&descriptor)).collect();
 
         let (sockets, others): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|socket| inodes.contains(&socket.inode));
-        let ports_of = |sockets: &[TcpSocket]| -> BTreeSet<u16> {
-            sockets.iter().filter(|socket| socket.listens()).map(TcpSocket::port).collect()
-        };
-        OwnSockets { ports: &ports_of(&sockets) - &ports_of(&others), sockets }
+        OwnSockets { ports: &listening_ports(&sockets) - &listening_ports(&others), sockets }
     }
 
     fn contains(&self, socket: &TcpSocket) -> bool {
         self.ports.contains(&socket.port()) || self.sockets.iter().any(|own| own.is(socket))
     }
+}
+
+/// Returns the inode number of the socket behind an entry of `/proc/PID/fd`.
+fn socket_inode(descriptor: &fs::DirEntry) -> Option<u32> {
+    let target = fs::read_link(descriptor.path()).ok()?;
+    target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+}
+
+fn listening_ports(sockets: &[TcpSocket]) -> BTreeSet<u16> {
+    sockets.iter().filter(|socket| socket.listens()).map(TcpSocket::port).collect()
+}
+
+/// Returns a chain that drops the packets which meet the conditions of one of these rules.
+fn dropping_chain(name: &'static str, hook: Hook, rules: Vec<Rule>) -> Chain {
+    let rules = rules.into_iter().map(|rule| rule.decide(Verdict::Drop)).collect();
+    // It comes before the filters of links, which would count these packets as delivered.
+    Chain { name, hook, priority: -1, rules }
 }
 
 fn tcp() -> Rule {

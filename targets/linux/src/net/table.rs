@@ -233,10 +233,6 @@ impl Table {
 
     /// Sends these requests as one batch, which the kernel applies completely or not at all.
     fn change(&mut self, changes: Vec<Message>) -> Result<(), NetError> {
-        let bracket = |kind, operation: &str| {
-            let [high, low] = request::SUBSYSTEM.to_be_bytes();
-            Message::new(kind, libc::NLM_F_REQUEST as u16, &[0, 0, high, low], operation)
-        };
         let mut batch = vec![bracket(request::BATCH_BEGIN, "begin a change of nftables rules")];
         batch.extend(changes);
         batch.push(bracket(request::BATCH_END, "complete a change of nftables rules"));
@@ -319,13 +315,19 @@ impl Table {
     }
 }
 
+/// Returns the request that begins or ends a batch.
+fn bracket(kind: u16, operation: &str) -> Message {
+    let [high, low] = request::SUBSYSTEM.to_be_bytes();
+    Message::new(kind, libc::NLM_F_REQUEST as u16, &[0, 0, high, low], operation)
+}
+
 /// Returns an element's key and the value of its counter.
 fn count(element: &[u8]) -> Option<(Vec<u8>, Traffic)> {
     let key = attribute(attribute(element, element::KEY)?, element::VALUE)?;
     let counter = attribute(attribute(element, element::EXPRESSION)?, expression::DATA)?;
-    let number = |kind| Some(u64::from_be_bytes(*attribute(counter, kind)?.first_chunk()?));
-    let traffic = Traffic { packets: number(element::PACKETS)?, bytes: number(element::BYTES)? };
-    Some((key.to_vec(), traffic))
+    let packets = u64::from_be_bytes(*attribute(counter, element::PACKETS)?.first_chunk()?);
+    let bytes = u64::from_be_bytes(*attribute(counter, element::BYTES)?.first_chunk()?);
+    Some((key.to_vec(), Traffic { packets, bytes }))
 }
 
 /// An nftables rule: conditions that a packet must meet, in order, and then a verdict. Its methods add one

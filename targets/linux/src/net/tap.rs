@@ -62,20 +62,22 @@ impl Tap {
             .or_else(|_| table(network, chains(), queue.number, Rule::queue_as_iptables))?;
 
         let worker = Worker { _table: table, queue, handle, held: Vec::new() };
-        let start = || {
-            let (alive, ended) = UnixStream::pair()?;
-            let thread =
-                std::thread::Builder::new().name("tap".to_owned()).spawn(move || worker.run(&ended))?;
-            Ok(Tap { alive: Some(alive), thread: Some(thread) })
-        };
-        start().map_err(|error: io::Error| NetError::new("start a thread for a packet queue", error))
+        Tap::start(worker).map_err(|error| NetError::new("start a thread for a packet queue", error))
+    }
+
+    fn start(worker: Worker<impl FnMut(&mut Packet) -> Handled + Send + 'static>) -> io::Result<Tap> {
+        let (alive, ended) = UnixStream::pair()?;
+        let thread = std::thread::Builder::new().name("tap".to_owned()).spawn(move || worker.run(&ended))?;
+        Ok(Tap { alive: Some(alive), thread: Some(thread) })
     }
 }
 
 impl Drop for Tap {
     fn drop(&mut self) {
         self.alive = None;
-        let _ended = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _panicked = thread.join();
+        }
     }
 }
 
@@ -85,17 +87,17 @@ fn table(
     queue: u16,
     lead: fn(Rule, u16) -> Rule,
 ) -> Result<Table, NetError> {
-    let chain = |TapChain { name, hook, rules }| Chain {
+    let chains = chains.into_iter().map(|TapChain { name, hook, rules }| Chain {
         name,
         hook,
         priority: PRIORITY,
         rules: rules.into_iter().map(|rule| lead(rule, queue)).collect(),
-    };
+    });
 
     let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
     let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
     let mut table = Table::new(socket, Family::Inet, &format!("tribunal-tap-{queue}"));
-    table.make(&[], chains.into_iter().map(chain).collect())?;
+    table.make(&[], chains.collect())?;
     Ok(table)
 }
 
@@ -115,7 +117,7 @@ impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
 
             let now = Instant::now();
             for (_, packet) in self.held.extract_if(.., |(due, _)| is_over || *due <= now) {
-                drop(packet.deliver());
+                let _lost = packet.deliver();
             }
             if is_over {
                 return;
@@ -127,7 +129,9 @@ impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
         match (self.handle)(&mut packet) {
             Handled::Deliver(further) => {
                 packet.deliver()?;
-                further.map_or(Ok(()), |further| self.queue.send(&further))?;
+                if let Some(further) = further {
+                    self.queue.send(&further)?;
+                }
             }
             Handled::Hold(time) => self.held.push((Instant::now() + time, packet)),
             Handled::Drop => {}

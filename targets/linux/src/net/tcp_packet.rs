@@ -30,15 +30,9 @@ impl<'p> TcpPacket<'p> {
             packet.get(4 * usize::from(ip[0] & 0xf)..usize::from(u16::from_be_bytes([ip[2], ip[3]])))?;
         let tcp: &[u8; HEADER] = segment.first_chunk()?;
 
-        let word = |bytes: &[u8; HEADER], at: usize| {
-            u32::from_be_bytes(std::array::from_fn(|place| bytes[at + place]))
-        };
-        let end = |address, port| {
-            SocketAddrV4::new(Ipv4Addr::from(word(ip, address)), (word(tcp, port) >> 16) as u16)
-        };
         Some(TcpPacket {
-            from: end(12, 0),
-            to: end(16, 2),
+            from: SocketAddrV4::new(Ipv4Addr::from(word(ip, 12)), u16::from_be_bytes([tcp[0], tcp[1]])),
+            to: SocketAddrV4::new(Ipv4Addr::from(word(ip, 16)), u16::from_be_bytes([tcp[2], tcp[3]])),
             sequence: word(tcp, 4),
             acknowledged: word(tcp, 8),
             flags: tcp[13],
@@ -79,10 +73,17 @@ impl<'p> TcpPacket<'p> {
     }
 }
 
+/// Reads the four bytes at this offset of a header.
+fn word(header: &[u8; HEADER], at: usize) -> u32 {
+    u32::from_be_bytes(std::array::from_fn(|index| header[at + index]))
+}
+
 /// Returns the checksum of RFC 1071.
 pub fn checksum(bytes: &[u8]) -> [u8; 2] {
-    let word = |pair: &[u8]| u32::from(pair[0]) << 8 | u32::from(pair.get(1).copied().unwrap_or(0));
-    let sum: u32 = bytes.chunks(2).map(word).sum();
+    let mut sum = 0;
+    for pair in bytes.chunks(2) {
+        sum += u32::from(u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or(0)]));
+    }
     let folded = (sum & 0xffff) + (sum >> 16);
     (!((folded + (folded >> 16)) as u16)).to_be_bytes()
 }

@@ -91,7 +91,10 @@ impl TcpSocket {
     /// Returns the address of the other end, if the connection is established. That of IPv4 is the same on
     /// sockets of both families.
     pub fn peer(&self) -> Option<IpAddr> {
-        let address = self.id.get(20..).filter(|_| self.state == ESTABLISHED)?;
+        if self.state != ESTABLISHED {
+            return None;
+        }
+        let address = &self.id[20..];
         Some(match i32::from(self.family) {
             libc::AF_INET => IpAddr::from(*address.first_chunk::<4>()?),
             _ => IpAddr::from(*address.first_chunk::<16>()?).to_canonical(),

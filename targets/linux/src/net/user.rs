@@ -34,8 +34,11 @@ pub fn enter_user_namespace() -> Result<(), String> {
              please report this bug"
         ));
     }
-    let tried =
-        attempt_in_child().and_then(|refusal| refusal.map_or_else(enter, |why| Err(io::Error::other(why))));
+    let tried = match attempt_in_child() {
+        Ok(None) => enter(),
+        Ok(Some(why)) => Err(io::Error::other(why)),
+        Err(error) => Err(error),
+    };
     tried.map_err(|why| format!("this user may not create namespaces: {why}; {}", advice()))
 }
 
@@ -55,9 +58,6 @@ pub fn advice() -> String {
         return "root lacks rights here, as in most containers: run the container with --privileged"
             .to_owned();
     }
-    let setting =
-        |path: &str| fs::read_to_string(path).map(|text| text.trim().to_owned()).unwrap_or_default();
-    let sysctl = |setting: &str| format!("run with sudo, or allow namespaces with `sudo sysctl {setting}`");
     if setting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" {
         let allow = sysctl("kernel.apparmor_restrict_unprivileged_userns=0");
         return format!("AppArmor forbids it: {allow}, or give the program a profile that says `userns,`");
@@ -71,11 +71,25 @@ pub fn advice() -> String {
     "run with sudo (in a container: with --privileged)".to_owned()
 }
 
+/// Returns a setting of the kernel; empty if it does not exist.
+fn setting(path: &str) -> String {
+    fs::read_to_string(path).unwrap_or_default().trim().to_owned()
+}
+
+/// Returns the advice to change a setting.
+fn sysctl(setting: &str) -> String {
+    format!("run with sudo, or allow namespaces with `sudo sysctl {setting}`")
+}
+
+/// Returns a function that adds the failed step to an error.
+fn step(what: &'static str) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::other(format!("{what}: {error}"))
+}
+
 /// Enters a new user namespace in which this user keeps its user and group id.
 pub(super) fn enter() -> io::Result<()> {
     // SAFETY: plain system calls that cannot fail.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    let step = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
     unshare(libc::CLONE_NEWUSER).map_err(step("create a user namespace"))?;
     // Without this the kernel does not let an ordinary user map its group (user_namespaces(7)).
     fs::write("/proc/self/setgroups", "deny").map_err(step("deny setgroups"))?;
@@ -97,7 +111,10 @@ fn attempt_in_child() -> io::Result<Option<String>> {
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         0 => {
-            let written = attempt().map_or_else(|why| writer.write_all(why.as_bytes()), |()| Ok(()));
+            let written = match attempt() {
+                Ok(()) => Ok(()),
+                Err(why) => writer.write_all(why.as_bytes()),
+            };
             // SAFETY: ends the copy without running the exit handlers of the original.
             unsafe { libc::_exit(i32::from(written.is_err())) }
         }
@@ -107,7 +124,8 @@ fn attempt_in_child() -> io::Result<Option<String>> {
             let read = reader.read_to_string(&mut why);
             // SAFETY: a null status is allowed, and the child is ours.
             unsafe { libc::waitpid(child, std::ptr::null_mut(), 0) };
-            read.map(|_| (!why.is_empty()).then_some(why))
+            read?;
+            Ok(if why.is_empty() { None } else { Some(why) })
         }
     }
 }

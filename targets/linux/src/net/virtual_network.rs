@@ -27,8 +27,9 @@ const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 pub const BRIDGE_NAME: &str = "tribunal";
 /// The name of the network interface in each machine.
 const CARD: &str = "eth0";
-/// The length of the network prefix, in IPv4 and IPv6.
-const BITS: (u8, u8) = (16, 64);
+/// The lengths of the network prefixes.
+const IPV4_PREFIX: u8 = 16;
+const IPV6_PREFIX: u8 = 64;
 /// With more machines, a machine would get the hub's address.
 const MAX_MACHINES: usize = 1000;
 /// The port to which probes are sent; no program listens to it (RFC 863).
@@ -85,9 +86,9 @@ impl VirtualNetwork {
             links.disable_link_local_address(BRIDGE_NAME)?;
             links.up(BRIDGE_NAME)?;
             let ours = addresses(0);
-            links.add_address(BRIDGE_NAME, ours.0.into(), BITS.0)?;
+            links.add_address(BRIDGE_NAME, ours.ipv4.into(), IPV4_PREFIX)?;
             // If the hub gets no IPv6 address, the machines would not get one either.
-            let six = links.add_address(BRIDGE_NAME, ours.1.into(), BITS.1).is_ok();
+            let six = links.add_address(BRIDGE_NAME, ours.ipv6.into(), IPV6_PREFIX).is_ok();
             let bridge = links.index(BRIDGE_NAME)?;
             let made = (0..machines).map(|place| Machine::create(&mut links, bridge, place, six));
             let machines = made.collect::<Result<Vec<Machine>, NetError>>()?;
@@ -95,11 +96,17 @@ impl VirtualNetwork {
             await_links(&machines).map_err(|error| NetError::new("open a socket on the bridge", error))?;
             Ok((machines, BridgeFilter::install(BRIDGE_NAME)?))
         })?;
-        let cut = BTreeSet::new();
-        let impaired = BTreeMap::new();
-        let repaired = BTreeMap::new();
-        let mut network =
-            VirtualNetwork { hub, machines, filter, impairer: None, seed, cut, impaired, repaired };
+
+        let mut network = VirtualNetwork {
+            hub,
+            machines,
+            filter,
+            impairer: None,
+            seed,
+            cut: BTreeSet::new(),
+            impaired: BTreeMap::new(),
+            repaired: BTreeMap::new(),
+        };
         let pairs = network.port_pairs(&network.pairs());
         network.filter.insert(PortPairSet::Seen, &pairs)?;
         Ok(network)
@@ -171,31 +178,34 @@ impl VirtualNetwork {
     /// # Errors
     /// If the kernel refuses.
     pub fn counts(&mut self, pairs: &[MachinePair]) -> Result<Vec<FrameCounts>, NetError> {
-        let carried = |pair| self.impairer.as_ref()?.change(|traffic, _| Some(traffic.switch.counts(pair)));
         // The kernel's counters must be read last: the kernel sees each frame first.
-        let carried: Vec<FrameCounts> = pairs.iter().map(|pair| carried(*pair).unwrap_or_default()).collect();
+        let carried: Vec<FrameCounts> = pairs.iter().map(|pair| self.counts_of_impairer(*pair)).collect();
         let dropped = self.filter.counts(PortPairSet::Cut)?;
         let seen = self.filter.counts(PortPairSet::Seen)?;
         let withheld = self.filter.counts(PortPairSet::Detour)?;
-        let of = |counts: &BTreeMap<PortPair, Traffic>, port_pair| {
-            counts.get(&port_pair).copied().unwrap_or_default()
-        };
-        Ok(pairs
-            .iter()
-            .zip(self.port_pairs(pairs))
-            .zip(carried)
-            .map(|((pair, port_pair), carried)| {
-                let mut counts = self.repaired.get(pair).copied().unwrap_or_default();
-                counts += effective(carried, withheld.get(&port_pair).copied());
-                counts += FrameCounts {
-                    dropped: of(&dropped, port_pair).packets,
-                    passed: of(&seen, port_pair).packets,
-                    bytes: of(&seen, port_pair).bytes,
-                    ..FrameCounts::default()
-                };
-                counts
-            })
-            .collect())
+
+        let mut all = Vec::new();
+        for ((pair, port_pair), carried) in pairs.iter().zip(self.port_pairs(pairs)).zip(carried) {
+            let dropped = dropped.get(&port_pair).copied().unwrap_or_default();
+            let seen = seen.get(&port_pair).copied().unwrap_or_default();
+            let mut counts = self.repaired.get(pair).copied().unwrap_or_default();
+            counts += effective(carried, withheld.get(&port_pair).copied());
+            counts += FrameCounts {
+                dropped: dropped.packets,
+                passed: seen.packets,
+                bytes: seen.bytes,
+                ..FrameCounts::default()
+            };
+            all.push(counts);
+        }
+        Ok(all)
+    }
+
+    fn counts_of_impairer(&self, pair: MachinePair) -> FrameCounts {
+        match &self.impairer {
+            Some(impairer) => impairer.change(|traffic, _| traffic.switch.counts(pair)),
+            None => FrameCounts::default(),
+        }
     }
 
     /// Sends a datagram that no program receives over each of these links, so that even an idle link shows
@@ -220,7 +230,11 @@ impl VirtualNetwork {
             };
         }
         if let Some(impairer) = &self.impairer {
-            impairer.change(|traffic, _| pairs.iter().for_each(|pair| traffic.switch.set_cut(*pair, cut)));
+            impairer.change(|traffic, _| {
+                for pair in pairs {
+                    traffic.switch.set_cut(*pair, cut);
+                }
+            });
         }
     }
 
@@ -252,13 +266,13 @@ impl VirtualNetwork {
             pairs.iter().copied().filter(|pair| self.impaired.contains_key(pair)).collect();
         let Some(impairer) = &self.impairer else { return Ok(()) };
         let did: Vec<FrameCounts> = impairer.change(|traffic, sockets| {
-            let released = old.iter().map(|pair| traffic.switch.stop_impairing(*pair));
-            released
-                .map(|(counts, frames)| {
-                    frame_impairer::send(sockets, frames);
-                    counts
-                })
-                .collect()
+            let mut all = Vec::new();
+            for pair in &old {
+                let (counts, frames) = traffic.switch.stop_impairing(*pair);
+                frame_impairer::send(sockets, frames);
+                all.push(counts);
+            }
+            all
         });
         let pairs = self.port_pairs(&old);
         let withheld = self.filter.counts(PortPairSet::Detour)?;
@@ -275,16 +289,18 @@ impl VirtualNetwork {
     }
 
     fn port_pairs(&self, pairs: &[MachinePair]) -> Vec<PortPair> {
-        let port = |place: usize| self.machines[place].port;
-        pairs.iter().map(|(from, to)| PortPair { from: port(*from), to: port(*to) }).collect()
+        pairs
+            .iter()
+            .map(|(from, to)| PortPair { from: self.machines[*from].port, to: self.machines[*to].port })
+            .collect()
     }
 }
 
 impl Machine {
     /// Creates the machine with this index; `links` are the hub's.
     fn create(links: &mut Links, bridge: u32, place: usize, six: bool) -> Result<Machine, NetError> {
-        let refused = |error| NetError::new("create a network namespace", error);
-        let network = Namespace::create().map_err(refused)?;
+        let network =
+            Namespace::create().map_err(|error| NetError::new("create a network namespace", error))?;
         let name = format!("n{}", place + 1);
         let here = End { name: &name, mac: mac(MAX_MACHINES + 2 + place) };
         let there = End { name: CARD, mac: mac(place) };
@@ -293,28 +309,29 @@ impl Machine {
         offload::disable_offloads(&name)?;
         links.up(&name)?;
         let port = links.index(&name)?;
-        let (four, address) = addresses(place + 1);
+
+        let Addresses { ipv4, ipv6 } = addresses(place + 1);
         let probe = within(&network, || {
             let mut links = Links::here()?;
             links.up("lo")?;
             links.disable_link_local_address(CARD)?;
             offload::disable_offloads(CARD)?;
             links.up(CARD)?;
-            links.add_address(CARD, four.into(), BITS.0)?;
-            routes::add(links.index(CARD)?, addresses(0).0)?;
+            links.add_address(CARD, ipv4.into(), IPV4_PREFIX)?;
+            routes::add(links.index(CARD)?, addresses(0).ipv4)?;
             if six {
-                links.add_address(CARD, address.into(), BITS.1)?;
+                links.add_address(CARD, ipv6.into(), IPV6_PREFIX)?;
             }
-            let probe = UdpSocket::bind((four, 0)).and_then(|probe| {
+            let probe = UdpSocket::bind((ipv4, 0)).and_then(|probe| {
                 probe.set_nonblocking(true)?;
                 Ok(probe)
             });
-            probe.map_err(|error| NetError::new(format!("open a socket at {four}"), error))
+            probe.map_err(|error| NetError::new(format!("open a socket at {ipv4}"), error))
         })?;
         Ok(Machine {
             network: Arc::new(network),
-            ipv4: four,
-            ipv6: six.then_some(address),
+            ipv4,
+            ipv6: if six { Some(ipv6) } else { None },
             port,
             mac: there.mac,
             probe,
@@ -331,15 +348,19 @@ impl Machine {
 /// neighbour solicitations: any number of machines, in any number of simultaneous runs, can communicate with
 /// the kernel's default limits, and no such request is mistaken for traffic of the tested system.
 fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), NetError> {
-    let (four, six) = addresses(0);
-    let speaks_six = machines.iter().any(|machine| machine.ipv6.is_some());
-    let hub = [Some(IpAddr::V4(four)), speaks_six.then_some(IpAddr::V6(six))];
-    let hub = hub.into_iter().flatten().map(|address| (address, mac(MAX_MACHINES + 1)));
+    let ours = addresses(0);
+    let hub_mac = mac(MAX_MACHINES + 1);
+    let mut all = vec![(IpAddr::V4(ours.ipv4), hub_mac)];
+    if machines.iter().any(|machine| machine.ipv6.is_some()) {
+        all.push((IpAddr::V6(ours.ipv6), hub_mac));
+    }
+
     let cards = machines.iter().flat_map(|machine| machine.addresses().map(|address| (address, machine.mac)));
     let cards: Vec<(IpAddr, Mac)> = cards.collect();
     links.add_neighbours(BRIDGE_NAME, &cards)?;
-    let all: Vec<(IpAddr, Mac)> = hub.chain(cards).collect();
-    for machine in machines.iter() {
+    all.extend(cards);
+
+    for machine in machines {
         let others: Vec<(IpAddr, Mac)> = all.iter().copied().filter(|(_, mac)| *mac != machine.mac).collect();
         within(&machine.network, || Links::here()?.add_neighbours(CARD, &others))?;
     }
@@ -350,16 +371,18 @@ fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), 
 /// activates a link some time after both ends are up, and drops its frames until then. A link that stays down
 /// is left for its users to report.
 fn await_links(machines: &[Machine]) -> std::io::Result<()> {
-    let hub = UdpSocket::bind((addresses(0).0, 0))?;
+    let hub = UdpSocket::bind((addresses(0).ipv4, 0))?;
     hub.set_read_timeout(Some(Duration::from_millis(5)))?;
     let address = hub.local_addr()?;
     let deadline = Instant::now() + ACTIVATION_TIMEOUT;
     for machine in machines {
-        let has_arrived = || {
+        loop {
             let _dropped = machine.probe.send_to(&[], address);
-            std::iter::from_fn(|| hub.recv_from(&mut []).ok()).any(|(_, from)| from.ip() == machine.ipv4)
-        };
-        while !has_arrived() && Instant::now() < deadline {}
+            let mut received = std::iter::from_fn(|| hub.recv_from(&mut []).ok());
+            if received.any(|(_, from)| from.ip() == machine.ipv4) || Instant::now() >= deadline {
+                break;
+            }
+        }
     }
     Ok(())
 }
@@ -388,13 +411,18 @@ fn within<T: Send>(
     entered.map_err(|error| NetError::new("enter a network namespace", error)).and_then(|done| done)
 }
 
+struct Addresses {
+    ipv4: Ipv4Addr,
+    ipv6: Ipv6Addr,
+}
+
 /// Returns the addresses of the machine with this number; zero is the hub.
-fn addresses(number: usize) -> (Ipv4Addr, Ipv6Addr) {
+fn addresses(number: usize) -> Addresses {
     let number = u16::try_from(number).expect("there are at most a thousand machines");
     let [high, low] = number.to_be_bytes();
-    let four = if number == 0 { Ipv4Addr::new(10, 77, 255, 254) } else { Ipv4Addr::new(10, 77, high, low) };
+    let ipv4 = if number == 0 { Ipv4Addr::new(10, 77, 255, 254) } else { Ipv4Addr::new(10, 77, high, low) };
     let last = if number == 0 { 0xffff } else { number };
-    (four, Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, last))
+    Addresses { ipv4, ipv6: Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, last) }
 }
 
 /// Returns the MAC address of the interface with this number: locally administered, and recognisable.

@@ -63,12 +63,12 @@ pub fn host_file(name: &str) -> io::Result<Option<Vec<u8>>> {
             found = Some((u32::from_be_bytes([a, b, c, d]), u16::from_be_bytes([e, f])));
         }
     }
-    Ok(found.map(|(size, item)| {
-        let mut contents = vec![0; size as usize];
-        files.select(item);
-        files.read(&mut contents);
-        contents
-    }))
+
+    let Some((size, item)) = found else { return Ok(None) };
+    let mut contents = vec![0; size as usize];
+    files.select(item);
+    files.read(&mut contents);
+    Ok(Some(contents))
 }
 
 /// Makes all following random numbers of the kernel depend on this seed, and on nothing that happens later.

@@ -20,13 +20,26 @@ pub const PAUSE: u64 = 1_000_000;
 const MAX_STOPS: u32 = 20_000;
 /// How many more it then gets for each [`PAUSE`].
 const STOPS_OF_BUSY: u32 = 64;
-/// After so many real nanoseconds of work without a stop, a thread is examined for a loop of up to so many
-/// instructions. A step takes microseconds, so this costs a thread that computes a few percent.
-const EXAMINATIONS: [(u64, usize); 5] =
-    [(3_000_000, 24), (60_000_000, 256), (SECOND / 2, 2_048), (SECOND * 3 / 2, 8_192), (LONGEST_WORK, 8_192)];
-/// After so many it is stopped at an arbitrary point, and then waits for so long in virtual time.
+/// When a thread that does not stop is examined for a loop. A step takes microseconds, so this costs a thread
+/// that computes a few percent.
+const EXAMINATIONS: [Examination; 5] = [
+    Examination { after_work: 3_000_000, longest_loop: 24 },
+    Examination { after_work: 60_000_000, longest_loop: 256 },
+    Examination { after_work: SECOND / 2, longest_loop: 2_048 },
+    Examination { after_work: SECOND * 3 / 2, longest_loop: 8_192 },
+    Examination { after_work: LONGEST_WORK, longest_loop: 8_192 },
+];
+/// After `LONGEST_WORK` a thread is stopped at an arbitrary point, and then waits for `PAUSE_OF_WORKING` in
+/// virtual time.
 const LONGEST_WORK: u64 = 3 * SECOND;
 const PAUSE_OF_WORKING: u64 = 20 * PAUSE;
+
+struct Examination {
+    /// The real CPU time that the thread has used without a stop, in nanoseconds.
+    after_work: u64,
+    /// The number of instructions in the longest loop that is looked for.
+    longest_loop: usize,
+}
 
 pub struct Turn<'t> {
     scheduler: &'t mut Scheduler,
@@ -213,14 +226,20 @@ impl Turn<'_> {
                 return interrupt(tracee).unwrap_or_else(|| self.leave_kernel());
             }
 
-            let Some((time, longest)) = examinations.next_if(|(time, _)| worked >= *time) else { continue };
+            let Some(examination) = examinations.next_if(|next| worked >= next.after_work) else { continue };
             // A program with a long loop may spin in it for each request, and should not take seconds each
             // time.
-            let known = if *time > EXAMINATIONS[0].0 { self.machine.longest_spin } else { 0 };
-            if let Some(halt) = interrupt(tracee).or_else(|| self.examine(known.max(*longest))) {
+            let known = if examination.after_work > EXAMINATIONS[0].after_work {
+                self.machine.longest_spin
+            } else {
+                0
+            };
+            if let Some(halt) =
+                interrupt(tracee).or_else(|| self.examine(known.max(examination.longest_loop)))
+            {
                 return halt;
             }
-            if *time == LONGEST_WORK || self.machine.inexact.is_some() {
+            if examination.after_work == LONGEST_WORK || self.machine.inexact.is_some() {
                 return self.stop_anywhere();
             }
             tracee.resume(0);

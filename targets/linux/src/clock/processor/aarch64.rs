@@ -172,12 +172,13 @@ pub fn address(registers: &user_regs_struct) -> u64 {
 /// duration is repeated with the time that remains, but only if the thread does nothing else before: after
 /// another call it would wait for the whole duration again.
 pub fn is_in_system_call(pid: i32, registers: &user_regs_struct) -> bool {
-    let is_call = |at: u64| {
-        let mut code = [0; SYSTEM_CALL.len()];
-        memory::read(pid, at, &mut code).is_ok() && code == SYSTEM_CALL
-    };
     let waits = WAITS.iter().any(|number| number.cast_unsigned() == registers.regs[8]);
-    is_call(registers.pc.wrapping_sub(4)) || !waits && is_call(registers.pc)
+    has_system_call_at(pid, registers.pc.wrapping_sub(4)) || !waits && has_system_call_at(pid, registers.pc)
+}
+
+fn has_system_call_at(pid: i32, address: u64) -> bool {
+    let mut code = [0; SYSTEM_CALL.len()];
+    memory::read(pid, address, &mut code).is_ok() && code == SYSTEM_CALL
 }
 
 /// Changes the registers of a stopped thread so that it makes the system call with this number. `at` is the

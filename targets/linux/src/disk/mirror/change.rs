@@ -7,11 +7,15 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
-/// The device and the inode number of an ordinary file.
-pub type FileId = (u64, u64);
+/// Identifies an ordinary file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileId {
+    pub device: u64,
+    pub inode: u64,
+}
 
 pub fn id_of(metadata: &Metadata) -> FileId {
-    (metadata.dev(), metadata.ino())
+    FileId { device: metadata.dev(), inode: metadata.ino() }
 }
 
 /// A name in an ordinary directory.

@@ -43,8 +43,8 @@ impl Layers {
     /// Gives the files whose twins have these numbers their durable contents, and forgets all.
     pub fn restore(&mut self, changed: &BTreeSet<u64>) -> io::Result<()> {
         let all = std::mem::take(&mut self.files).into_values();
-        for it in all.filter(|it| changed.contains(&it.number)) {
-            copy_contents(&it.durable, &it.file)?;
+        for adopted in all.filter(|adopted| changed.contains(&adopted.number)) {
+            copy_contents(&adopted.durable, &adopted.file)?;
         }
         Ok(())
     }
@@ -59,8 +59,8 @@ impl Mirror {
             return Ok(());
         }
         if self.layers.files.len() >= MAX_FILES {
-            let oldest = self.layers.files.iter().min_by_key(|it| it.1.order).map(|it| *it.0);
-            for file in oldest {
+            let oldest = self.layers.files.iter().min_by_key(|(_, adopted)| adopted.order);
+            if let Some((&file, _)) = oldest {
                 self.release(file)?;
             }
         }
@@ -112,7 +112,8 @@ impl Mirror {
     /// Takes the twins from all, because the layers are mounted anew, and their files get other ids.
     pub fn release_layers(&mut self) -> io::Result<()> {
         self.layers.mapped.clear();
-        let in_order: BTreeMap<_, _> = self.layers.files.iter().map(|(file, it)| (it.order, *file)).collect();
+        let in_order: BTreeMap<_, _> =
+            self.layers.files.iter().map(|(file, adopted)| (adopted.order, *file)).collect();
         for file in in_order.into_values() {
             self.release(file)?;
         }

@@ -138,7 +138,8 @@ impl Mirror {
 
     /// Sets the time by which data ages.
     pub fn set_time(&mut self, now: Duration) -> io::Result<()> {
-        (self.now, self.volume.state().stopped) = (now, Some(now));
+        self.now = now;
+        self.volume.state().stopped = Some(now);
         if now < self.collected_at + COLLECT_INTERVAL {
             return Ok(());
         }
@@ -190,7 +191,9 @@ impl Mirror {
                 return None;
             }
         };
-        self.counters.writes += u64::from(matches!(change, Change::Write { .. }));
+        if matches!(change, Change::Write { .. }) {
+            self.counters.writes += 1;
+        }
 
         let error = self.faults.error_of_write(grows)?;
         self.counters.errors += 1;
@@ -199,9 +202,7 @@ impl Mirror {
 
     /// Repeats a change that the kernel has made.
     pub fn repeat(&mut self, change: &Change) -> io::Result<()> {
-        let number = |file: FileId| self.number(file);
-        let is_known = |place: &Place| place.before.as_ref().is_some_and(|file| self.has(id_of(file)));
-        let Some(subject) = number(change.subjects()[0]) else { return Ok(()) };
+        let Some(subject) = self.number(change.subjects()[0]) else { return Ok(()) };
 
         match change {
             Change::Write { path, range, is_direct, .. } => {
@@ -216,25 +217,36 @@ impl Mirror {
             Change::Allocate { range, zeroes, extends, .. } => {
                 self.volume.allocate(subject, range.clone(), *zeroes, *extends)?;
             }
-            Change::Create(place) => self.create(subject, &place.name, &place.path).map(drop)?,
-            Change::Link { file, to } => {
-                number(id_of(file)).map(|file| self.volume.link(file, subject, &to.name)).transpose()?;
+            Change::Create(place) => {
+                self.create(subject, &place.name, &place.path)?;
             }
-            Change::Remove(place) if is_known(place) => self.volume.remove(subject, &place.name)?,
-            Change::Rename { from, to, occupied } if is_known(from) => {
-                let target = number(to.directory).ok_or(io::ErrorKind::CrossesDevices)?;
+            Change::Link { file, to } => {
+                if let Some(number) = self.number(id_of(file)) {
+                    self.volume.link(number, subject, &to.name)?;
+                }
+            }
+            Change::Remove(place) if self.had_twin(place) => self.volume.remove(subject, &place.name)?,
+            Change::Rename { from, to, occupied } if self.had_twin(from) => {
+                let target = self.number(to.directory).ok_or(io::ErrorKind::CrossesDevices)?;
                 self.volume.rename((subject, &from.name), (target, &to.name), *occupied)?;
             }
-            Change::Rename { to, .. } if is_known(to) => {
-                number(to.directory).map(|directory| self.volume.remove(directory, &to.name)).transpose()?;
+            Change::Rename { to, .. } if self.had_twin(to) => {
+                if let Some(directory) = self.number(to.directory) {
+                    self.volume.remove(directory, &to.name)?;
+                }
             }
             Change::Remove(_) | Change::Rename { .. } => {}
         }
 
-        for file in change.deleted() {
+        if let Some(file) = change.deleted() {
             self.forget(file);
         }
         Ok(())
+    }
+
+    /// Returns whether the file that was at a place before a change has a twin.
+    fn had_twin(&self, place: &Place) -> bool {
+        place.before.as_ref().is_some_and(|file| self.has(id_of(file)))
     }
 
     fn forget(&mut self, file: FileId) {
@@ -274,7 +286,7 @@ impl Mirror {
 
     /// Records that a descriptor of a file is closed.
     pub fn close(&mut self, file: FileId) {
-        for number in self.number(file) {
+        if let Some(number) = self.number(file) {
             self.volume.release(number, false);
         }
     }
@@ -337,7 +349,8 @@ impl Mirror {
 
     /// Makes durable what a sync covers. Syncs may finish in any order.
     pub fn finish_sync(&mut self, sync: PendingSync) -> io::Result<()> {
-        sync.0.map_or(Ok(()), |sync| self.volume.state().guarded(|state| state.finish_sync(sync)))
+        let PendingSync(Some(sync)) = sync else { return Ok(()) };
+        self.volume.state().guarded(|state| state.finish_sync(sync))
     }
 
     /// Loses the unsynced changes or, with a seed, a random part of them. The programs of the node must be

@@ -5,6 +5,7 @@ use super::copies::{SavedAttributes, copy_contents, make_like};
 use super::{FileId, Mirror, Twin, id_of};
 use crate::disk::handle::Handle;
 use crate::disk::inodes::ROOT;
+use crate::disk::volume::ListedEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
@@ -49,7 +50,7 @@ impl Restoration<'_> {
     }
 
     fn list_durable(&mut self, directory: u64, path: &Path) -> io::Result<()> {
-        for (_, _, name) in self.mirror.volume.list(directory)? {
+        for ListedEntry { name, .. } in self.mirror.volume.list(directory)? {
             if directory == ROOT && self.mirror.layers.is_twin(&name) {
                 continue;
             }
@@ -77,7 +78,9 @@ impl Restoration<'_> {
                 self.attributes.insert(number, SavedAttributes::of(&ordinary, &metadata));
             }
             // An attempt to delete it may have left older ones.
-            Some(number) => drop(self.attributes.remove(&number)),
+            Some(number) => {
+                self.attributes.remove(&number);
+            }
             None => {}
         }
 
@@ -87,10 +90,12 @@ impl Restoration<'_> {
                 self.prune(&path.join(entry?.file_name()), stays)?;
             }
         }
-        match number.filter(|_| stays) {
-            Some(number) => drop(self.paths.insert(number, path.to_owned())),
-            None if metadata.is_dir() => fs::remove_dir(ordinary)?,
-            None => fs::remove_file(ordinary)?,
+        if stays && let Some(number) = number {
+            self.paths.insert(number, path.to_owned());
+        } else if metadata.is_dir() {
+            fs::remove_dir(ordinary)?;
+        } else {
+            fs::remove_file(ordinary)?;
         }
         Ok(())
     }

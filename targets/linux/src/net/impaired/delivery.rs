@@ -73,7 +73,9 @@ impl<T: Traffic> Drop for DeliveryThread<T> {
     fn drop(&mut self) {
         let _ended = self.wake.shutdown(std::net::Shutdown::Both);
         // The thread never panics; if it did, it has ended all the same.
-        let _panicked = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            let _panicked = thread.join();
+        }
     }
 }
 

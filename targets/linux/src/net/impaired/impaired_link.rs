@@ -158,8 +158,11 @@ impl<F: Frame> ImpairedLink<F> {
     /// Returns when the next frame will arrive, if no other is sent before; `None` if no frame is in transit,
     /// or all are held until the faults change.
     pub fn next_due(&self) -> Option<Instant> {
+        if self.impairment.hold {
+            return None;
+        }
         let waiting = self.queue.front().into_iter().chain(&self.overtaken);
-        waiting.map(|(due, _)| *due).min().filter(|_| !self.impairment.hold)
+        waiting.map(|(due, _)| *due).min()
     }
 
     fn enqueue(&mut self, due: Instant, frame: F) {

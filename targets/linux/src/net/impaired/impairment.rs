@@ -26,13 +26,15 @@ pub struct Impairment {
     pub hold: bool,
 }
 
+fn share(permille: u16) -> f64 {
+    f64::from(permille) / 1000.0
+}
+
 impl From<LinkFault> for Impairment {
     fn from(impairment: LinkFault) -> Impairment {
-        let share = |permille: u16| f64::from(permille) / 1000.0;
-        let millis = |millis: u32| Duration::from_millis(u64::from(millis));
         Impairment {
-            delay: millis(impairment.delay_ms),
-            jitter: millis(impairment.jitter_ms),
+            delay: Duration::from_millis(impairment.delay_ms.into()),
+            jitter: Duration::from_millis(impairment.jitter_ms.into()),
             loss: share(impairment.loss),
             duplicate: share(impairment.duplicate),
             reorder: share(impairment.reorder),

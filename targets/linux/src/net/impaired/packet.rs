@@ -120,10 +120,9 @@ impl Injector {
     /// # Errors
     /// If it is not an IP packet, or cannot be delivered.
     pub fn inject(&self, packet: &[u8]) -> io::Result<()> {
-        let malformed = || io::Error::from(io::ErrorKind::InvalidData);
         match (packet.first().map(|first| first >> 4), &self.six) {
             (Some(4), _) => {
-                let to = packet.get(16..).and_then(<[u8]>::first_chunk).ok_or_else(malformed)?;
+                let to = packet.get(16..).and_then(<[u8]>::first_chunk).ok_or(io::ErrorKind::InvalidData)?;
                 // SAFETY: a structure of numbers, for which zeros are good values.
                 let mut address: libc::sockaddr_in = unsafe { std::mem::zeroed() };
                 address.sin_family = libc::AF_INET as u16;
@@ -131,14 +130,14 @@ impl Injector {
                 send_to(&self.four, packet, &address)
             }
             (Some(6), Some(six)) => {
-                let to = packet.get(24..).and_then(<[u8]>::first_chunk).ok_or_else(malformed)?;
+                let to = packet.get(24..).and_then(<[u8]>::first_chunk).ok_or(io::ErrorKind::InvalidData)?;
                 // SAFETY: a structure of numbers, for which zeros are good values.
                 let mut address: libc::sockaddr_in6 = unsafe { std::mem::zeroed() };
                 address.sin6_family = libc::AF_INET6 as u16;
                 address.sin6_addr.s6_addr = *to;
                 send_to(six, packet, &address)
             }
-            _ => Err(malformed()),
+            _ => Err(io::ErrorKind::InvalidData.into()),
         }
     }
 }

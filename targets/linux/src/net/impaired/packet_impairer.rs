@@ -60,7 +60,9 @@ impl PacketImpairer {
     pub fn stop_impairing(&self, from: IpAddr) -> FrameCounts {
         self.thread.change(|traffic, _| {
             let Some(mut link) = traffic.links.remove(&from) else { return FrameCounts::default() };
-            link.flush().into_iter().for_each(arrive);
+            for packet in link.flush() {
+                arrive(packet);
+            }
             link.counts
         })
     }
@@ -105,7 +107,9 @@ impl Traffic for ImpairedLinks {
 
     fn deliver(&mut self, _: &[Arc<Queue>], now: Instant) {
         for link in self.links.values_mut() {
-            std::iter::from_fn(|| link.take_due(now)).for_each(arrive);
+            while let Some(packet) = link.take_due(now) {
+                arrive(packet);
+            }
         }
     }
 

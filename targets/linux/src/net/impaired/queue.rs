@@ -65,13 +65,13 @@ impl Queue {
     /// If the kernel refuses: it has no nfnetlink_queue, or this process has no CAP_NET_ADMIN there.
     pub fn open(network: &Namespace) -> Result<Queue, NetError> {
         let operation = "open a packet queue";
-        let refused = |error: io::Error| NetError::new(operation, error);
         let opened = network
             .inside(|| Ok((Socket::open(libc::NETLINK_NETFILTER)?, Injector::open()?)))
             .and_then(|opened| opened);
-        let (mut socket, injector) = opened.map_err(refused)?;
-        socket.set_receive_buffer(BUFFER).map_err(refused)?;
-        let mut why = refused(io::ErrorKind::AddrInUse.into());
+        let (mut socket, injector) = opened.map_err(|error| NetError::new(operation, error))?;
+        socket.set_receive_buffer(BUFFER).map_err(|error| NetError::new(operation, error))?;
+
+        let mut why = NetError::new(operation, io::ErrorKind::AddrInUse.into());
         for number in NUMBERS {
             match socket.request_all(vec![configuration(number, operation)]) {
                 Ok(()) => return Ok(Queue { socket, injector, number }),
@@ -100,7 +100,10 @@ impl Queue {
             let bytes = attribute(attributes, PAYLOAD).unwrap_or_default().to_vec();
             Some(Packet { queue: Arc::clone(self), waits: Some(waits), bytes, is_changed: false })
         });
-        packet.map_or_else(|| self.next(buffer), |packet| Ok(Some(packet)))
+        match packet {
+            Some(packet) => Ok(Some(packet)),
+            None => self.next(buffer),
+        }
     }
 
     /// Sends an IP packet from the queue's network namespace, whatever sender it names.
@@ -161,7 +164,8 @@ impl Packet {
 
     /// Gives the packet other bytes, with their own headers.
     pub(crate) fn replace(&mut self, bytes: Vec<u8>) {
-        (self.bytes, self.is_changed) = (bytes, true);
+        self.bytes = bytes;
+        self.is_changed = true;
     }
 
     /// Delivers the packet: the kernel accepts it. A duplicate is sent again.
@@ -193,7 +197,7 @@ impl Frame for Packet {
         self.bytes.len()
     }
 
-    /// The network header is not is_changed: without it the packet would not arrive here.
+    /// The network header is never corrupted: without it the packet would not arrive here.
     fn header_length(&self) -> usize {
         match self.bytes.first() {
             Some(first) if first >> 4 == 4 => usize::from(first & 0xf) * 4,

@@ -39,7 +39,8 @@ impl Switch {
     /// that are still in transit, which the caller must send.
     pub fn stop_impairing(&mut self, pair: MachinePair) -> (FrameCounts, Vec<OutgoingFrame>) {
         let Some(mut link) = self.links.remove(&pair) else { return (FrameCounts::default(), Vec::new()) };
-        let frames = link.flush().into_iter().map(|frame| (pair.1, frame)).collect();
+        let (_, receiver) = pair;
+        let frames = link.flush().into_iter().map(|frame| (receiver, frame)).collect();
         (link.counts, frames)
     }
 
@@ -72,7 +73,9 @@ impl Switch {
     pub fn take_due(&mut self, now: Instant) -> Vec<OutgoingFrame> {
         let mut leaving = Vec::new();
         for ((_, port), link) in &mut self.links {
-            leaving.extend(std::iter::from_fn(|| link.take_due(now)).map(|frame| (*port, frame)));
+            while let Some(frame) = link.take_due(now) {
+                leaving.push((*port, frame));
+            }
         }
         leaving
     }

@@ -13,6 +13,10 @@ const NO_ERROR: u8 = 0;
 const SERVER_FAILURE: u8 = 2;
 const NAME_ERROR: u8 = 3;
 
+fn readable(byte: &u8) -> char {
+    if byte.is_ascii_graphic() { char::from(*byte) } else { '?' }
+}
+
 /// The first question of a query, or of the response to one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query<'m> {
@@ -25,17 +29,22 @@ pub struct Query<'m> {
 impl<'m> Query<'m> {
     /// Returns `None` if the message has no whole question.
     pub fn parse(message: &'m [u8]) -> Option<Query<'m>> {
-        message.get(4..6).filter(|count| *count != [0, 0])?;
+        let questions = message.get(4..6)?;
+        if questions == [0, 0] {
+            return None;
+        }
 
         let mut labels = Vec::new();
         let mut at = HEADER;
         while let length @ 1..=LONGEST_LABEL = usize::from(*message.get(at)?) {
-            let readable = |byte: &u8| if byte.is_ascii_graphic() { char::from(*byte) } else { '?' };
             labels.push(message.get(at + 1..=at + length)?.iter().map(readable).collect::<String>());
             at += 1 + length;
         }
 
-        let bytes = message.get(..=at + ADDRESS.len()).filter(|_| message[at] == 0)?;
+        if message[at] != 0 {
+            return None;
+        }
+        let bytes = message.get(..=at + ADDRESS.len())?;
         Some(Query { name: labels.join("."), bytes })
     }
 

@@ -6,7 +6,6 @@
 //! ```
 
 use super::{NameFault, Query};
-use crate::net::impaired::queue::Packet;
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
 use crate::net::table::{Comparison, Header, Hook, Property, Rule};
@@ -30,16 +29,8 @@ impl NameTap {
     /// # Errors
     /// If the kernel refuses.
     pub fn install(network: &Namespace, fault: NameFault) -> Result<NameTap, NetError> {
-        let responses = || {
-            let udp = Rule::new("for responses of name servers").load(0, Property::Transport);
-            let udp = udp.only_if(Comparison::Equal, &[libc::IPPROTO_UDP as u8]);
-            let rule =
-                udp.load_bytes(Header::Transport, 0, 2).only_if(Comparison::Equal, &PORT.to_be_bytes());
-            vec![TapChain { name: "responses", hook: Hook::Input, rules: vec![rule] }]
-        };
-
         let (report, names) = mpsc::channel();
-        let handle = move |packet: &mut Packet| {
+        let tap = Tap::install(network, &response_chains, move |packet| {
             let Some((name, changed)) = under_fault(packet.bytes(), fault) else {
                 return Handled::Deliver(None);
             };
@@ -49,14 +40,22 @@ impl NameTap {
             }
             packet.replace(changed);
             Handled::Deliver(None)
-        };
-        Ok(NameTap { _tap: Tap::install(network, &responses, handle)?, names })
+        })?;
+        Ok(NameTap { _tap: tap, names })
     }
 
     /// Returns the names whose lookups were hit since the last call.
     pub fn take_names(&self) -> Vec<String> {
         self.names.try_iter().collect()
     }
+}
+
+/// Returns the chain that takes the responses of name servers.
+fn response_chains() -> Vec<TapChain> {
+    let udp = Rule::new("for responses of name servers").load(0, Property::Transport);
+    let udp = udp.only_if(Comparison::Equal, &[libc::IPPROTO_UDP as u8]);
+    let rule = udp.load_bytes(Header::Transport, 0, 2).only_if(Comparison::Equal, &PORT.to_be_bytes());
+    vec![TapChain { name: "responses", hook: Hook::Input, rules: vec![rule] }]
 }
 
 /// Returns the name that an IPv4 packet with a response is about, and the packet with the response of a fault

@@ -83,7 +83,7 @@ fn read_any(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
             if let Some(id) = call.socket_of(transfer) {
                 return sockets::transfers::receive(call, id, transfer);
             }
-            if let Some(place) = call.scheduler.find_timer(TimerId::File(descriptor.id.1)) {
+            if let Some(place) = call.scheduler.find_timer(TimerId::File(descriptor.id.inode)) {
                 return timers::read(call, place, transfer);
             }
             if let Some(place) = signal_files::refresh(call, descriptor) {

@@ -1,6 +1,6 @@
 //! What outlasts the programs on machines: the network, the disks, the crash points and the places.
 
-use crate::disk::internal::Mirror;
+use crate::disk::internal::{FileId, Mirror};
 use crate::virtual_time::network::Network;
 use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};
@@ -24,7 +24,7 @@ pub struct Shared {
     pub crash_points: CrashPoints,
     pub places: Places,
     /// The files of the Unix sockets that programs of this world have made.
-    pub own_sockets: std::collections::BTreeSet<(u64, u64)>,
+    pub own_sockets: std::collections::BTreeSet<FileId>,
     /// Draws the order in which names give the addresses of replicas.
     pub names_rng: Rng,
     pub first_start: KillAtFirstStart,

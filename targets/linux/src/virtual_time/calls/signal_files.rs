@@ -21,8 +21,8 @@ pub fn signalfd4(call: &mut Call<'_>, mut number: i32, set: u64, size: u64, flag
     call.scheduler.signal_files.retain(|file| !file.channel.is_abandoned());
 
     if number == -1 {
-        let mut channel;
-        (channel, number) = call.open_channel(flags)?;
+        let (mut channel, opened) = call.open_channel(flags)?;
+        number = opened;
         channel.block_writes();
         call.scheduler.signal_files.push(SignalFile {
             users: Vec::new(),
@@ -44,7 +44,7 @@ pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<us
     let files = &mut call.scheduler.signal_files;
     let place = files
         .iter()
-        .position(|file| descriptor.kind == Kind::Socket && file.channel.inode == descriptor.id.1)?;
+        .position(|file| descriptor.kind == Kind::Socket && file.channel.inode == descriptor.id.inode)?;
     let file = &mut files[place];
     let pending = pending(call.tracee);
 
@@ -86,24 +86,38 @@ pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Ou
     call.wait(Waiting::Signal, libc::EAGAIN)
 }
 
+/// A field with its offsets in `siginfo_t` and in `signalfd_siginfo`.
+#[derive(Clone, Copy)]
+struct Field {
+    from: usize,
+    to: usize,
+    length: usize,
+}
+
 /// Turns a `siginfo_t` into a `signalfd_siginfo`.
 fn converted(taken: &[u8]) -> [u8; INFO] {
     let [signal, code] = [0, 2].map(|place| i32::from_ne_bytes(taken.as_chunks().0[place]));
-    // Each field has its two offsets and its length. A value is reported both as a number and as an address.
-    let head = (0, 0, 12);
-    let sender = (16, 12, 8);
-    let number = (24, 44, 4);
-    let address = (24, 48, 8);
-    let fields: &[(usize, usize, usize)] = match code {
-        libc::SI_TIMER => &[head, (16, 24, 4), (20, 32, 4), number, address],
+    // A value is reported both as a number and as an address.
+    let head = Field { from: 0, to: 0, length: 12 };
+    let sender = Field { from: 16, to: 12, length: 8 };
+    let number = Field { from: 24, to: 44, length: 4 };
+    let address = Field { from: 24, to: 48, length: 8 };
+    let timer = Field { from: 16, to: 24, length: 4 };
+    let overruns = Field { from: 20, to: 32, length: 4 };
+    let status = Field { from: 24, to: 40, length: 4 };
+    let band = Field { from: 16, to: 28, length: 4 };
+    let descriptor = Field { from: 24, to: 20, length: 4 };
+
+    let fields: &[Field] = match code {
+        libc::SI_TIMER => &[head, timer, overruns, number, address],
         ..=-1 => &[head, sender, number, address],
-        1..=6 if signal == libc::SIGCHLD => &[head, sender, (24, 40, 4)],
-        1..=6 => &[head, (16, 28, 4), (24, 20, 4)],
+        1..=6 if signal == libc::SIGCHLD => &[head, sender, status],
+        1..=6 => &[head, band, descriptor],
         _ => &[head, sender],
     };
 
     let mut info = [0; INFO];
-    for &(from, to, length) in fields {
+    for &Field { from, to, length } in fields {
         info[to..][..length].copy_from_slice(&taken[from..][..length]);
     }
     info

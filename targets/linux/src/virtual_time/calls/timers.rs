@@ -33,7 +33,7 @@ impl Call<'_> {
     }
 
     fn timer_file(&mut self, number: i32) -> Result<usize, i32> {
-        let (_, inode) = self.descriptor(number)?.id;
+        let inode = self.descriptor(number)?.id.inode;
         self.scheduler.find_timer(TimerId::File(inode)).ok_or(libc::EINVAL)
     }
 

@@ -89,7 +89,7 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
                 return sockets::transfers::send(call, id, transfer);
             }
             call.stay_inside(transfer.name)?;
-            let is_timer = call.scheduler.find_timer(TimerId::File(file.id.1)).is_some();
+            let is_timer = call.scheduler.find_timer(TimerId::File(file.id.inode)).is_some();
             require(!is_timer && signal_files::refresh(call, file).is_none(), libc::EINVAL)?;
             write_stream(call, transfer)
         }

@@ -20,7 +20,7 @@ impl Network {
     pub fn deliver(&mut self) {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= self.now) {
             match first.remove_entry() {
-                (_, Event::Arrival(packet)) if self.online.contains(&packet.hosts.1) => {
+                (_, Event::Arrival(packet)) if self.online.contains(&packet.receiver()) => {
                     if let Some(packet) = self.tamper(packet, true) {
                         self.arrive(packet);
                     }
@@ -138,7 +138,7 @@ impl Network {
     /// `SO_REUSEPORT` any of them.
     fn receiver(&self, packet: &Packet, is_of_kind: impl Fn(&Socket) -> bool) -> Option<SocketId> {
         let mut fitting: Vec<_> = self
-            .at_port(packet.hosts.1, packet.to.port())
+            .at_port(packet.receiver(), packet.to.port())
             .filter(|(_, socket)| {
                 is_of_kind(socket)
                     && socket.covers(socket.local.ip(), packet.to.ip())

@@ -101,10 +101,21 @@ enum Event {
 
 #[derive(Debug, Clone)]
 struct Packet {
+    /// The machines that send and receive it.
     hosts: (Host, Host),
     from: SocketAddr,
     to: SocketAddr,
     body: Body,
+}
+
+impl Packet {
+    fn sender(&self) -> Host {
+        self.hosts.0
+    }
+
+    fn receiver(&self) -> Host {
+        self.hosts.1
+    }
 }
 
 #[derive(Debug, Clone)]

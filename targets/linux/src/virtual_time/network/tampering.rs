@@ -104,7 +104,7 @@ impl Network {
         }
         let body = Body::Segment { caller: id, is_for_caller: is_for_server, segment: response };
         let response =
-            Packet { hosts: (packet.hosts.1, packet.hosts.0), from: packet.to, to: packet.from, body };
+            Packet { hosts: (packet.receiver(), packet.sender()), from: packet.to, to: packet.from, body };
         if is_for_server {
             self.carry(response);
         } else {

@@ -34,7 +34,7 @@ impl Network {
     pub(super) fn count(&mut self, packet: &Packet, bytes: u64) {
         let Some((kind, port)) = packet.kind() else { return };
         let is_reply = matches!(packet.body, Body::Segment { is_for_caller: true, .. });
-        let (caller, server) = if is_reply { (packet.hosts.1, packet.hosts.0) } else { packet.hosts };
+        let (caller, server) = if is_reply { (packet.receiver(), packet.sender()) } else { packet.hosts };
         let caller = self.end(caller);
         if kind == "data" && !is_reply {
             self.requests.drain(..self.requests.len().saturating_sub(MAX_PACKETS));
@@ -85,7 +85,7 @@ impl Packet {
     /// Returns whether it has data from a node for the controller's machine, other than the node's status for
     /// Tribunal.
     pub(super) fn is_data_for_clients(&self, network: &Network) -> bool {
-        let is_answer = self.hosts.0 != CONTROLLER && network.end(self.hosts.1) == CONTROLLER;
+        let is_answer = self.sender() != CONTROLLER && network.end(self.receiver()) == CONTROLLER;
         is_answer
             && self.from.port() != network.control_port
             && matches!(self.kind(), Some(("data" | "datagram", _)))
@@ -93,8 +93,9 @@ impl Packet {
 
     /// Describes a packet that is sent now; `None` if it is not recorded. Its arrival is still open.
     pub(super) fn traced(&self, network: &Network) -> Option<TracedPacket> {
-        let is_wanted =
-            self.hosts.0 != CONTROLLER && self.hosts.1 != CONTROLLER && network.traced.len() < MAX_PACKETS;
+        let is_wanted = self.sender() != CONTROLLER
+            && self.receiver() != CONTROLLER
+            && network.traced.len() < MAX_PACKETS;
         if !is_wanted {
             return None;
         }

@@ -89,12 +89,15 @@ impl Appearances {
     /// Returns the numbers that a file shows.
     pub fn id(&mut self, file: FileId) -> FileId {
         let next = self.devices.len() as u32 + 1;
-        let (device, last) = self.devices.entry(file.0).or_insert((libc::makedev(0, next), FIRST_INODE));
+        let last = self
+            .devices
+            .entry(file.device)
+            .or_insert(FileId { device: libc::makedev(0, next), inode: FIRST_INODE });
         let inode = self.files.entry(file).or_default().inode.get_or_insert_with(|| {
-            *last += 1;
-            *last
+            last.inode += 1;
+            last.inode
         });
-        (*device, *inode)
+        FileId { device: last.device, inode: *inode }
     }
 
     /// Returns the time that a file shows in place of a real one; `None` if the real one is older than the
@@ -107,7 +110,7 @@ impl Appearances {
 
         let times = &mut self.files.entry(seen.file).or_default().times;
         if times[stamp as usize].is_none() {
-            let earlier = self.of_layers.get(&(seen.host, seen.file.1));
+            let earlier = self.of_layers.get(&(seen.host, seen.file.inode));
             times[stamp as usize] = match earlier {
                 Some(earlier) if seen.is_regular => earlier[stamp as usize],
                 _ => None,
@@ -178,8 +181,9 @@ impl Appearances {
 
     /// Keeps the times of the files in a layer of a container for its next start.
     pub fn unmount_layer(&mut self, host: Host, device: u64) {
-        for (file, appearance) in self.files.range_mut((device, 0)..=(device, u64::MAX)) {
-            let kept = self.of_layers.entry((host, file.1)).or_default();
+        let on_device = FileId { device, inode: 0 }..=FileId { device, inode: u64::MAX };
+        for (file, appearance) in self.files.range_mut(on_device) {
+            let kept = self.of_layers.entry((host, file.inode)).or_default();
             for (kept, time) in kept.iter_mut().zip(std::mem::take(&mut appearance.times)) {
                 *kept = time.or(*kept);
             }

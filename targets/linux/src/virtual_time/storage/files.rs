@@ -97,8 +97,10 @@ impl Files {
 
     /// Returns the file of a disk that has this inode number, or else one that no disk has.
     pub fn with_inode(&self, inode: u64) -> FileId {
-        let mut files = self.roots.values().map(|(_, device)| (*device, inode));
-        files.find(|file| self.disks.values().any(|disk| disk.has(*file))).unwrap_or((0, inode))
+        let mut files = self.roots.values().map(|(_, device)| FileId { device: *device, inode });
+        files
+            .find(|file| self.disks.values().any(|disk| disk.has(*file)))
+            .unwrap_or(FileId { device: 0, inode })
     }
 
     /// Records that a program can change a file through memory from now on.

@@ -30,13 +30,19 @@ pub struct Channel {
     pub inode: u64,
     /// Whether it has been too full for what has arrived.
     pub awaits_room: bool,
-    /// The process and the number by which the program has used its end last.
-    holder: (Weak<OwnedFd>, i32),
+    holder: Holder,
     /// How many bytes of [`FILLER`] precede what the program writes.
     filler: usize,
     /// Whether the program can get no more bytes through it, and whether it can write no more.
     pub has_ended_stream: bool,
     pub has_ended_writes: bool,
+}
+
+/// The process and the descriptor by which the program has used its end last.
+#[derive(Debug)]
+struct Holder {
+    process: Weak<OwnedFd>,
+    number: i32,
 }
 
 /// Sends on a socket without waiting, and without `SIGPIPE`.
@@ -105,7 +111,7 @@ impl Channel {
         set_buffer(&of_program, BUFFER);
         set_buffer(&end, BUFFER);
         let inode = of_program.metadata()?.ino();
-        let holder = (Rc::downgrade(process), kept);
+        let holder = Holder { process: Rc::downgrade(process), number: kept };
         Ok(Ok((
             Channel {
                 end: Some(end.into()),
@@ -127,13 +133,13 @@ impl Channel {
 
     /// Records by which descriptor the program uses its end.
     pub fn seen_as(&mut self, process: &Rc<OwnedFd>, number: i32) {
-        self.holder = (Rc::downgrade(process), number);
+        self.holder = Holder { process: Rc::downgrade(process), number };
     }
 
     /// Returns a copy of the program's end, if it is still where it was. A copy that is kept would hide that
     /// it is closed.
     pub fn of_program(&self) -> Option<File> {
-        let file = File::from(borrow(&*self.holder.0.upgrade()?, self.holder.1).ok()?);
+        let file = File::from(borrow(&*self.holder.process.upgrade()?, self.holder.number).ok()?);
         if !file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode) {
             return None;
         }

@@ -45,7 +45,7 @@ impl Call<'_> {
 
     /// Returns the record of what the node writes outside its disk, unless a power cut reaches this file.
     pub(super) fn outside_files(&mut self, file: FileId) -> Option<&mut OutsideFiles> {
-        let is_in_layer = self.machine.layers.get(&file.0) == Some(&true);
+        let is_in_layer = self.machine.layers.get(&file.device) == Some(&true);
         if is_in_layer || self.shared.files.disk_of(file).is_some() {
             return None;
         }
@@ -94,7 +94,7 @@ impl Call<'_> {
             && *self
                 .machine
                 .layers
-                .entry(file.id.0)
+                .entry(file.id.device)
                 .or_insert_with(|| is_on_layer_mount(self.tracee, file) == Some(true));
         if !is_in_layer || !self.shared.files.disks.contains_key(&host) {
             return Ok(());

@@ -4,6 +4,7 @@
 //! As there, the position of an entry is a hash of its name, so it stays valid while others come and go.
 #![expect(unsafe_code, reason = "getdents64(2)")]
 
+use crate::disk::internal::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::schedule::descriptors::Kind;
 use std::ffi::CStr;
@@ -67,7 +68,9 @@ fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&m
     while let Some(group) = groups.next_if(|group| bytes.len() + total_size(group) <= room as usize) {
         position = groups.peek().map_or(END, |next| next[0].position);
         for Placed { entry, .. } in group {
-            let (_, inode) = appearances.id((directory.id.0, u64::from_ne_bytes(entry.as_chunks().0[0])));
+            let real =
+                FileId { device: directory.id.device, inode: u64::from_ne_bytes(entry.as_chunks().0[0]) };
+            let inode = appearances.id(real).inode;
             entry[..LENGTH].copy_from_slice([inode, position].map(u64::to_ne_bytes).as_flattened());
             convert(entry);
             bytes.extend_from_slice(entry);

@@ -2,6 +2,7 @@
 //! a call.
 
 use super::paths::path_of;
+use crate::disk::internal::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::storage::Writer;
 use crate::virtual_time::trace::instructions;
@@ -49,7 +50,8 @@ pub fn mmap(
 /// Handles a call that makes memory writable. A recorded mapping may belong to another process, or be gone.
 /// Following its file then only costs time.
 pub fn mprotect(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
-    let before_end = call.machine.protected.range(..(address.saturating_add(length), (0, 0)));
+    let first_behind = (address.saturating_add(length), FileId { device: 0, inode: 0 });
+    let before_end = call.machine.protected.range(..first_behind);
     let overlapping: Vec<_> = before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key).collect();
     for (begin, file) in overlapping {
         call.machine.protected.remove(&(begin, file));

@@ -33,12 +33,15 @@ pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 15] = call.words(result)?;
     let [device, inode, _links, mode, group, _, _, block_size, _, times @ ..] = &mut words;
-    // That is the size of the buffer of stdio, which some libraries never flush.
-    if call.shared.files.assertions.has((*device, *inode)) {
+    let real = FileId { device: *device, inode: *inode };
+    // The block size is the size of the buffer of stdio, which some libraries never flush.
+    if call.shared.files.assertions.has(real) {
         *block_size = 1;
     }
 
-    (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, &TIMES_OF_STAT, times);
+    let shown = disguise(call, real, *mode as u32, &TIMES_OF_STAT, times);
+    *device = shown.device;
+    *inode = shown.inode;
     if let Some([shown_user, shown_group]) = call.owner_of_files() {
         *mode = *mode & LOW | shown_user << 32;
         *group = shown_group;
@@ -62,11 +65,11 @@ pub fn statx(
     let mut words: [u64; 19] = call.words(result)?;
     let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
-    let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
-    let (shown_device, shown_inode) = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
-    *device = u64::from(libc::major(shown_device)) | u64::from(libc::minor(shown_device)) << 32;
-    *inode = shown_inode;
-    *mount = shown_device;
+    let real = FileId { device: libc::makedev(*device as u32, (*device >> 32) as u32), inode: *inode };
+    let shown = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
+    *device = u64::from(libc::major(shown.device)) | u64::from(libc::minor(shown.device)) << 32;
+    *inode = shown.inode;
+    *mount = shown.device;
     if let Some([user, group]) = call.owner_of_files() {
         // The user shares its word with the number of links, and the group with the mode.
         *links = *links & LOW | user << 32;

@@ -31,7 +31,7 @@ impl Call<'_> {
         if transfer.descriptor.kind != Kind::Socket {
             return None;
         }
-        let id = network.find(transfer.descriptor.id.1)?;
+        let id = network.find(transfer.descriptor.id.inode)?;
         let process = &self.scheduler.process(self.thread.leader).handle;
         network.socket(id)?.channel.as_mut()?.seen_as(process, transfer.number);
 
