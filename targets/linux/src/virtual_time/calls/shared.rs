@@ -1,6 +1,6 @@
 //! What outlasts the programs on machines: the network, the disks, the crash points and the places.
 
-use crate::disk::internal::Mirror;
+use crate::disk::internal::{FileId, Mirror};
 use crate::virtual_time::network::Network;
 use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};
@@ -24,7 +24,7 @@ pub struct Shared {
     pub crash_points: CrashPoints,
     pub places: Places,
     /// The files of the Unix sockets that programs of this world have made.
-    pub own_sockets: std::collections::BTreeSet<(u64, u64)>,
+    pub own_sockets: std::collections::BTreeSet<FileId>,
     /// Draws the order in which names give the addresses of replicas.
     pub names_rng: Rng,
     pub first_start: KillAtFirstStart,
@@ -84,7 +84,8 @@ impl Shared {
                 Answer::Packets(network.now, network.traced.drain(..count).collect())
             }
             Request::ResetConnections { host, others, accepted_only, port } => {
-                Answer::Count(network.reset_connections(host, &others, accepted_only.then_some(port)))
+                let accepted_at = if accepted_only { Some(port) } else { None };
+                Answer::Count(network.reset_connections(host, &others, accepted_at))
             }
             Request::Tamper(number, rule) => {
                 let failures = std::mem::take(&mut network.failures);
@@ -96,7 +97,7 @@ impl Shared {
             Request::TakeHits(number, ends) => {
                 let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
                 if ends {
-                    let delays = network.tamperers.remove(&number).is_some_and(|it| it.delays());
+                    let delays = network.tamperers.remove(&number).is_some_and(|tamperer| tamperer.delays());
                     // Otherwise the packets that are held belong to a fault that stays.
                     if delays || network.tamperers.is_empty() {
                         network.release(None);

@@ -39,7 +39,8 @@ pub fn pwritev2(
     options: i32,
 ) -> Outcome {
     let transfer = Transfer::of_vector(call, number, buffers, count)?.with_options(options);
-    write_any(call, &transfer, (offset != -1).then_some(offset as u64), options)
+    let offset = if offset == -1 { None } else { Some(offset as u64) };
+    write_any(call, &transfer, offset, options)
 }
 
 pub fn sendto(
@@ -88,7 +89,7 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
                 return sockets::transfers::send(call, id, transfer);
             }
             call.stay_inside(transfer.name)?;
-            let is_timer = call.scheduler.find_timer(TimerId::File(file.id.1)).is_some();
+            let is_timer = call.scheduler.find_timer(TimerId::File(file.id.inode)).is_some();
             require(!is_timer && signal_files::refresh(call, file).is_none(), libc::EINVAL)?;
             write_stream(call, transfer)
         }

@@ -30,13 +30,19 @@ pub struct Channel {
     pub inode: u64,
     /// Whether it has been too full for what has arrived.
     pub awaits_room: bool,
-    /// The process and the number by which the program has used its end last.
-    holder: (Weak<OwnedFd>, i32),
+    holder: Holder,
     /// How many bytes of [`FILLER`] precede what the program writes.
     filler: usize,
     /// Whether the program can get no more bytes through it, and whether it can write no more.
     pub has_ended_stream: bool,
     pub has_ended_writes: bool,
+}
+
+/// The process and the descriptor by which the program has used its end last.
+#[derive(Debug)]
+struct Holder {
+    process: Weak<OwnedFd>,
+    number: i32,
 }
 
 /// Sends on a socket without waiting, and without `SIGPIPE`.
@@ -105,7 +111,7 @@ impl Channel {
         set_buffer(&of_program, BUFFER);
         set_buffer(&end, BUFFER);
         let inode = of_program.metadata()?.ino();
-        let holder = (Rc::downgrade(process), kept);
+        let holder = Holder { process: Rc::downgrade(process), number: kept };
         Ok(Ok((
             Channel {
                 end: Some(end.into()),
@@ -127,13 +133,13 @@ impl Channel {
 
     /// Records by which descriptor the program uses its end.
     pub fn seen_as(&mut self, process: &Rc<OwnedFd>, number: i32) {
-        self.holder = (Rc::downgrade(process), number);
+        self.holder = Holder { process: Rc::downgrade(process), number };
     }
 
     /// Returns a copy of the program's end, if it is still where it was. A copy that is kept would hide that
     /// it is closed.
     pub fn of_program(&self) -> Option<File> {
-        let file = File::from(borrow(&*self.holder.0.upgrade()?, self.holder.1).ok()?);
+        let file = File::from(borrow(&*self.holder.process.upgrade()?, self.holder.number).ok()?);
         if !file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode) {
             return None;
         }
@@ -168,7 +174,9 @@ impl Channel {
     /// Lets the program read the end of the stream. Returns whether that is new.
     pub fn end_stream(&mut self) -> bool {
         let is_new = !std::mem::replace(&mut self.has_ended_stream, true);
-        let _closed = self.end.as_ref().filter(|_| is_new).map(|end| end.shutdown(Shutdown::Write));
+        if is_new && let Some(end) = &self.end {
+            let _closed = end.shutdown(Shutdown::Write);
+        }
         is_new
     }
 
@@ -177,7 +185,9 @@ impl Channel {
         // Afterwards, `close` could not leave the byte that it needs for an error.
         self.fill(1);
         self.has_ended_writes = true;
-        let _closed = self.end.as_ref().map(|end| end.shutdown(Shutdown::Read));
+        if let Some(end) = &self.end {
+            let _closed = end.shutdown(Shutdown::Read);
+        }
     }
 
     /// Returns whether `POLLHUP` means that the program has closed its end. The end of both directions looks
@@ -198,7 +208,11 @@ impl Channel {
     /// Undoes [`Channel::block_writes`].
     pub fn allow_writes(&mut self) {
         let mut filler = vec![0; std::mem::take(&mut self.filler)];
-        let _closed = self.end.as_ref().filter(|_| !filler.is_empty()).map(|end| receive(end, &mut filler));
+        if !filler.is_empty()
+            && let Some(end) = &self.end
+        {
+            let _closed = receive(end, &mut filler);
+        }
     }
 
     /// Closes the supervisor's end. `poll` reports that to the program, with or without an error.
@@ -209,7 +223,9 @@ impl Channel {
         } else {
             self.allow_writes();
         }
-        (self.end, self.has_ended_stream, self.has_ended_writes) = (None, true, true);
+        self.end = None;
+        self.has_ended_stream = true;
+        self.has_ended_writes = true;
     }
 }
 

@@ -33,14 +33,18 @@ pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 15] = call.words(result)?;
     let [device, inode, _links, mode, group, _, _, block_size, _, times @ ..] = &mut words;
-    // That is the size of the buffer of stdio, which some libraries never flush.
-    if call.shared.files.assertions.has((*device, *inode)) {
+    let real = FileId { device: *device, inode: *inode };
+    // The block size is the size of the buffer of stdio, which some libraries never flush.
+    if call.shared.files.assertions.has(real) {
         *block_size = 1;
     }
 
-    (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, &TIMES_OF_STAT, times);
-    if let Some([own_user, own_group]) = call.owner_of_files() {
-        (*mode, *group) = (*mode & LOW | own_user << 32, own_group);
+    let shown = disguise(call, real, *mode as u32, &TIMES_OF_STAT, times);
+    *device = shown.device;
+    *inode = shown.inode;
+    if let Some([shown_user, shown_group]) = call.owner_of_files() {
+        *mode = *mode & LOW | shown_user << 32;
+        *group = shown_group;
     }
     call.write_words(result, words).map(|()| Step::Execute)
 }
@@ -61,12 +65,15 @@ pub fn statx(
     let mut words: [u64; 19] = call.words(result)?;
     let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
-    let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
+    let real = FileId { device: libc::makedev(*device as u32, (*device >> 32) as u32), inode: *inode };
     let shown = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
-    (*device, *inode, *mount) =
-        (u64::from(libc::major(shown.0)) | u64::from(libc::minor(shown.0)) << 32, shown.1, shown.0);
+    *device = u64::from(libc::major(shown.device)) | u64::from(libc::minor(shown.device)) << 32;
+    *inode = shown.inode;
+    *mount = shown.device;
     if let Some([user, group]) = call.owner_of_files() {
-        (*links, *mode) = (*links & LOW | user << 32, *mode & !LOW | group);
+        // The user shares its word with the number of links, and the group with the mode.
+        *links = *links & LOW | user << 32;
+        *mode = *mode & !LOW | group;
     }
     call.write_words(result, words).map(|()| Step::Execute)
 }
