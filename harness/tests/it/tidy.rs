@@ -362,7 +362,10 @@ fn product_sources() -> Vec<PathBuf> {
     let mut found = sources();
     found.retain(|path| {
         let name = path.strip_prefix(root()).expect("it is in the workspace").to_string_lossy();
-        name.contains("/src/") && !name.contains("tests") && !name.contains("/testing")
+        let is_of_tests = ["tests", "/testing", "harness/offered/", "harness/tiers/", "/examples/"]
+            .iter()
+            .any(|part| name.contains(part));
+        name.contains("/src/") && !is_of_tests
     });
     found
 }

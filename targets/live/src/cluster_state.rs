@@ -271,11 +271,10 @@ impl ClusterState {
 
     /// Returns the running nodes that last reported to be leader.
     pub fn primaries(&self) -> Vec<NodeId> {
-        let leads = |state: &ProcessState| {
+        self.members_where(|state| {
             let status = state.serving.as_ref().and_then(|serving| serving.status.as_ref());
             state.runs() && !state.paused && status.is_some_and(|status| status.primary)
-        };
-        self.members_where(leads)
+        })
     }
 
     /// Returns the term, epoch or view that each running node reported last.

@@ -7,6 +7,12 @@
 //! For each connection, `stream.rs` puts the bytes in order, and `conversation.rs` passes them to the module
 //! in `protocols/` that understands them. That module reports where requests are, and which data shows that
 //! one was executed.
+//!
+//! Request faults act on TCP segments, not in a proxy. A proxy would have to carry every connection from the
+//! start of a run, cost time without any fault, and accept connections that the server refuses. One
+//! `Tamperer` without I/O decides what happens to each segment, on real and on simulated networks. Only the
+//! simulator has a `Witness`, which follows connections before a fault: in the kernel, that would slow down
+//! every request.
 
 mod conversation;
 mod protocols;

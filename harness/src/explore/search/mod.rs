@@ -2,6 +2,11 @@
 //! been.
 //!
 //! Each run leaves [`Record`]s. The [`Ledger`] is their sum, and a corpus keeps them for later searches.
+//!
+//! A search is a sweep that adds strikes to each test. The world injects them without the controller, so a
+//! strike changes nothing until it hits. `shrink` can therefore find the strike that matters by bisection.
+//! Snapshots would avoid repeating the start of each run, but would have to copy sockets, files and
+//! namespaces.
 
 mod actions;
 mod aim;

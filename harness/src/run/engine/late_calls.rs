@@ -3,6 +3,9 @@
 //! At the timeout, the client goes on as a new process, and generators learn that the outcome is unknown. The
 //! history records no completion then, but the answer if one still comes. So it has more known outcomes, and
 //! clients do not wait for them.
+//!
+//! The main loop, not the cluster, times out calls that may be answered late. So `--late-answers` works on
+//! all targets, and the generator of the main phase sees only the timeout.
 
 use history::internal::CallName;
 use history::{ProcessId, Time};

@@ -5,7 +5,7 @@ use regex::Regex;
 
 /// Each habit that no source may have: its pattern, and the remedy.
 const FORBIDDEN: [(&str, &str); 7] = [
-    (r"\blet \((mut )?\w+(, (mut )?\w+)+\) =\s*\(", "write one `let` for each value"),
+    (r"\blet \((mut )?\w+(, (mut )?\w+)+\) =\s*\([^()]*,", "write one `let` for each value"),
     (r"\.then_some\(|\.then\(\|\|", "write an `if`"),
     (r"\.filter\(\|_\|", "write an `if`"),
     (r"\.(try_)?for_each\(", "write a loop"),

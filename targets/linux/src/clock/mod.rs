@@ -24,6 +24,10 @@
 //!
 //! The stub is machine code for x86-64 and ARM64. On other processors this module compiles, and
 //! [`check_support`] returns the reason why clock faults are unavailable.
+//!
+//! Clocks are changed in the vDSO of a process. The system clock is shared and would stay wrong after a kill;
+//! libfaketime misses static and running programs. Deadlines and new programs are intercepted with seccomp,
+//! not with ptrace: a tracer would stop at every reading of a changed clock, and so slow the node down.
 
 mod change;
 mod error;

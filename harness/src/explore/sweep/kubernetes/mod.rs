@@ -5,6 +5,9 @@
 //! receives results and runs. So no volume is shared, and the only record of a sweep is its usual directory.
 //! A pod goes on without the controller, and exits only when its results are in that directory. Logs could
 //! not carry them: they are rotated, and vanish with the pod.
+//!
+//! In a sweep on Kubernetes, files and results pass through `kubectl exec`: logs are rotated and vanish with
+//! their pod, and a ConfigMap holds 1 MiB. A pod exits only when its results are recorded.
 
 mod controller;
 mod inputs;

@@ -1,4 +1,6 @@
 //! Links that delay, lose or change what they carry, in user space.
+//!
+//! Packets are impaired in user space: many kernels lack `netem`, and it counts per device, not per peer.
 
 pub(crate) mod delivery;
 pub(crate) mod frame_impairer;

@@ -1,6 +1,10 @@
 //! The users of a container. An ordinary user's namespace has only one id, so the others exist only here.
 //!
 //! Each file seems to belong to the thread that looks at it, and the kernel checks permissions as for root.
+//!
+//! A container in a world is an ordinary machine, whose supervisor has one thread that enters the image.
+//! Users are simulated in `calls/users.rs`: real ones would need ranges in `/etc/subuid` and a privileged
+//! helper, and would leave files that the user cannot remove.
 
 use super::{Call, Outcome, Step, require};
 

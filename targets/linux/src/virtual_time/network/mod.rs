@@ -3,6 +3,10 @@
 //! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what
 //! programs do with sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and
 //! timers do.
+//!
+//! A TCP or UDP socket in a world is one end of a pair of Unix sockets. So the kernel still does `epoll`,
+//! `fork` and the passing of descriptors, and the supervisor implements only the protocol. The kernel's own
+//! TCP would run its timers in real time.
 
 mod busy_polls;
 mod containers;

@@ -1,5 +1,10 @@
 //! Acts on the processes and network namespaces of containers, on the machine where they run. Requests and
 //! answers are data, so that this works in the controller as well as in a helper container.
+//!
+//! The containers of a Compose file get their faults from a `Site`, which takes serialisable requests. It
+//! runs in the controller if the controller is root on the engine's machine, and else in a helper container.
+//! The controller stays on the user's machine, because suites, checks and client programs need the user's
+//! files and programs.
 
 use super::control::ContainerControl;
 use super::network::{Attachment, ContainerNetwork};

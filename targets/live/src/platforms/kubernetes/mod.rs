@@ -5,6 +5,10 @@
 //! containers there (`machines.rs`), and an ordinary one opens the connections of clients. `disruptions.rs`
 //! has the faults that Kubernetes itself offers. `deployment.rs` plans what a run creates, so that it touches
 //! nothing of others.
+//!
+//! Pods get their faults from the same `Site` (`platforms/containers/`), in a helper pod on each machine. The
+//! kubelet starts their processes, so an `Orchestrator` only reports new ones. Clients run on the user's
+//! machine, and an ordinary pod opens their connections.
 
 mod claim;
 mod confinement;
