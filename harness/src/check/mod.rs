@@ -14,6 +14,7 @@ pub mod read_ahead;
 pub(crate) mod read_history;
 pub mod readings;
 pub(crate) mod rules;
+pub(crate) mod scenario;
 pub mod signs;
 pub mod statistics;
 mod statuses;

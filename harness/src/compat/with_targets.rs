@@ -64,6 +64,7 @@ macro_rules! test_args {
                     dry_run: false,
                     disk_model: None,
                     processors: None,
+                    scenario: None,
                     strikes: Vec::new(),
                     services: Vec::new(),
                     suite_interval: None,

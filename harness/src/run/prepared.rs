@@ -477,6 +477,9 @@ impl PreparedTest {
         if let Faults::File { text, .. } = &spec.faults {
             self.run_directory.write(NEMESIS_FILE, text.as_bytes())?;
         }
+        if let Some(source) = &spec.scenario {
+            self.run_directory.write(crate::spec::scenario::FILE, source.text.as_bytes())?;
+        }
         if let Some(given) = &spec.operations {
             self.run_directory.write(operations::FILE, given.text().as_bytes())?;
         }
@@ -498,7 +501,11 @@ impl PreparedTest {
         let clients = self.assembly.concurrency;
         let has_rate =
             self.assembly.workload.name != workloads::own::NONE && !self.assembly.application.own_model;
-        if reached < 0.75 * rate && self.spec().operations.is_none() && has_rate {
+        if reached < 0.75 * rate
+            && self.spec().operations.is_none()
+            && self.spec().scenario.is_none()
+            && has_rate
+        {
             Some(format!(
                 "only {reached:.0} of {rate} operations per second were sent, because all {clients} clients waited for \
                  replies; increase --concurrency or reduce --rate"

@@ -5,7 +5,7 @@ use super::engine::EndReason;
 use super::engine::places::Explored;
 use crate::check::claims::{self, Demands};
 use crate::check::reach::Reach;
-use crate::check::rules;
+use crate::check::{rules, scenario};
 use crate::store::observations::Observer;
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
@@ -85,8 +85,13 @@ impl Assembly {
             reports.push(named);
         }
 
+        if self.scenario.is_some() {
+            scenario::conclude(&mut reports, Some(&self.course), &history, &faults.basic_kinds());
+        } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {
+            scenario::excuse_brevity(&mut reports, &history, &faults.basic_kinds());
+        }
         let demands = Demands {
-            faults: faults.required(|_| true),
+            faults: faults.required(|_| self.scenario.is_none()),
             recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
             has_custom_operations: self.application.operations.is_some(),
             unreachable_file: None,

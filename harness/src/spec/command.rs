@@ -18,7 +18,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         system, set, client_option, on, workload, command, expect, keys, key_dist, ops_per_key, txn_length, lease, retry, faults,
         swarm, delay_threads, allow_missing, operations, nodes, concurrency, rate, time_limit, chosen_defaults, nemesis_interval,
         disk_model, processors, first_start, strikes, steps, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
-        store, time_budget, keep_data, services, suite,
+        store, time_budget, keep_data, services, suite, scenario,
     } = args;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
     words.settings([("--set", set), ("--client-option", client_option)]);
@@ -40,6 +40,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--timeout", *timeout, usual(1_000, drawn));
     words.span("--late-answers", *late_answers, usual(0, *swarm));
     words.files(faults, operations.as_ref());
+    words.if_some("--scenario", scenario.as_ref().map(|source| source.file.display()));
     words.if_some("--nemesis", faults.list());
     words.if_some("--disk-model", *disk_model);
     words.if_some("--first-start", *first_start);

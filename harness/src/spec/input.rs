@@ -1,7 +1,7 @@
 //! The parts of a test that users can write into files.
 
 use super::faults::{NEMESIS_FILE, PLAN_FILE};
-use super::{TestSpec, operations};
+use super::{TestSpec, operations, scenario};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use nemesis::Plan;
@@ -119,6 +119,9 @@ impl TestSpec {
         if let Some(Input::Text { file, .. }) = &mut self.operations {
             files.push((file, operations::FILE));
         }
+        if let Some(source) = &mut self.scenario {
+            files.push((&mut source.file, scenario::FILE));
+        }
         files
     }
 
@@ -127,6 +130,9 @@ impl TestSpec {
     pub(crate) fn naming_copies(mut self, run: &Path) -> TestSpec {
         if self.operations.is_some() {
             self.operations = Some(Input::unread(run.join(operations::FILE)));
+        }
+        if self.scenario.is_some() {
+            self.scenario = Some(scenario::Source { file: run.join(scenario::FILE), text: String::new() });
         }
         self.faults = match self.faults {
             Faults::File { .. } => Faults::File { file: run.join(NEMESIS_FILE), text: String::new() },
@@ -143,6 +149,9 @@ impl TestSpec {
         }
         if let Faults::File { file, text } | Faults::Plan(Input::Text { file, text }) = &mut self.faults {
             *text = read(file)?;
+        }
+        if let Some(source) = &mut self.scenario {
+            *source = scenario::Source::read(&source.file)?;
         }
         Ok(self)
     }

@@ -10,6 +10,7 @@ mod input;
 pub(crate) mod manifests;
 pub(crate) mod operations;
 pub(crate) mod passwords;
+pub(crate) mod preset;
 pub(crate) mod programs;
 pub(crate) mod protocol_settings;
 pub(crate) mod rules;
@@ -105,6 +106,9 @@ pub struct TestSpec {
     pub lease: Option<Duration>,
     /// The operations to repeat instead of generated ones.
     pub operations: Option<Input<Operations>>,
+    /// The steps that replace generated operations and faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scenario: Option<scenario::Source>,
     /// The number of clients, or a multiple of the number of nodes such as `2n`.
     pub concurrency: Option<String>,
     /// The operations per second of all clients together; 0 for no limit.
@@ -212,6 +216,7 @@ impl TestSpec {
             txn_length: None,
             lease: None,
             operations: None,
+            scenario: None,
             concurrency: None,
             rate: DEFAULT_RATE,
             timeout: None,
@@ -257,6 +262,7 @@ impl TestSpec {
     pub fn following(self, operations: Operations, faults: Faults) -> TestSpec {
         TestSpec {
             operations: Some(Input::Value(operations)),
+            scenario: None,
             faults,
             keys: None,
             key_dist: None,
@@ -268,6 +274,11 @@ impl TestSpec {
             branch: Vec::new(),
             ..self
         }
+    }
+
+    /// Returns whether a plan or a scenario says which faults come when.
+    pub(crate) fn has_written_steps(&self) -> bool {
+        self.faults.is_plan() || self.scenario.is_some()
     }
 
     /// Returns the operations per second of all clients together; `None` for no limit.
@@ -348,6 +359,18 @@ impl TestSpec {
         if !self.steps.is_empty() && !self.can_have_steps() {
             let why = "it requires --on sim and a command after --, and excludes other faults and workloads";
             return refuse("--step", why);
+        }
+        let has_other_steps = self.faults != Faults::Default
+            || self.operations.is_some()
+            || self.nemesis_interval.is_some()
+            || self.swarm;
+        if self.scenario.is_some()
+            && (has_other_steps || !self.command.is_empty() || !self.strikes.is_empty())
+        {
+            return refuse(
+                "--scenario",
+                "its steps are the only calls and faults; leave out --nemesis, --nemesis-interval, --plan, --operations, --swarm, --strike and a command",
+            );
         }
         if !self.branch.is_empty() && !on.replays_exactly {
             return refuse("--branch", "it requires --on sim or --on vm");

@@ -198,7 +198,7 @@ fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError
 }
 
 /// Returns the workload that is run if none is chosen.
-pub(super) fn default_workload(args: &TestSpec, system: &SystemSpec, rules: &Rules) -> String {
+pub fn default_workload(args: &TestSpec, system: &SystemSpec, rules: &Rules) -> String {
     let first = match system {
         SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
         SystemSpec::Defined(definition)

@@ -8,7 +8,7 @@ use super::protocol_settings::ProtocolSettings;
 use super::rules::Rules;
 use super::themes::Theme;
 use super::{
-    DEFAULT_RATE, DEFAULT_TIME_LIMIT, DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, scenario, setup,
+    DEFAULT_RATE, DEFAULT_TIME_LIMIT, DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, preset, setup,
 };
 use history::Rng;
 use protocols::Timing;
@@ -136,7 +136,7 @@ fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
 
 /// Returns whether the system has a scenario that draws this option.
 fn scenario_sets(system: &SystemSpec, option: &str) -> bool {
-    let Some(scenario) = scenario::of(system) else { return false };
+    let Some(scenario) = preset::of(system) else { return false };
     scenario.options.keys().any(|name| history::typed::name(name) == option)
 }
 

@@ -9,6 +9,7 @@ use crate::faults::{self, Injector};
 use crate::lost_hosts::LostHosts;
 use crate::message_logs;
 use crate::node::EXIT_TIMEOUT;
+use crate::node::calm::CLOSE_INTERVAL;
 use crate::node::log_lines::LogLines;
 use crate::platform::Platform;
 use crate::worker::{self, Job};
@@ -616,6 +617,13 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
                 }
             }
         }
+    }
+
+    fn watch_leaders(&self, closely: bool) -> Duration {
+        let Some(Running { cluster, .. }) = &self.running else { return Duration::ZERO };
+        cluster.calm.watch_closely(closely);
+        // Each node is asked at once, but a distant one takes time to respond.
+        if cluster.hosts.simulation().is_some() { 2 * CLOSE_INTERVAL } else { 15 * CLOSE_INTERVAL }
     }
 
     fn has_pending_faults(&self) -> bool {

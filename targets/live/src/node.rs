@@ -668,7 +668,7 @@ impl Node {
                     tracing::debug!("cannot shorten a log of {}: {error}", self.id());
                 }
             }
-            sleep(self.status_interval()).await;
+            calm.await_interval(self.status_interval()).await;
             if self.hosts.simulation().is_some() {
                 calm.pause().await;
             }

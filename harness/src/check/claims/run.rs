@@ -36,6 +36,10 @@ impl Demands {
         if !test.nemesis_optional {
             faults.extend(test.planned_faults().map(str::to_owned));
         }
+        // A scenario passes if its steps have happened. It need not read what it has written.
+        if test.spec().is_some_and(|spec| spec.scenario.is_some()) {
+            faults.clear();
+        }
         let listed = files::optional(files::read(&run.path, outside::FILE)).unwrap_or_default();
         let outside: Vec<OutsideFile> = serde_json::from_slice(&listed).unwrap_or_default();
         Demands {

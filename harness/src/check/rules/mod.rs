@@ -33,6 +33,7 @@ pub use suite::log::{
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::claims::{self, Demands};
 use crate::check::extra_input;
+use crate::check::scenario;
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
@@ -243,6 +244,17 @@ pub fn with_coverage(
         checkers::internal::blame_old_data(&mut anomaly.story);
     }
     reports.extend(of_faults(test, history));
+    match test.spec() {
+        Some(spec) if spec.scenario.is_some() => {
+            let stored = files::optional(files::read(&run.path, scenario::FILE)).unwrap_or_default();
+            let course = serde_json::from_slice(&stored).ok();
+            scenario::conclude(&mut reports, course.as_ref(), history, &test.nemesis);
+        }
+        Some(spec) if spec.has_written_steps() && spec.operations.is_some() => {
+            scenario::excuse_brevity(&mut reports, history, &test.nemesis)
+        }
+        _ => {}
+    }
     if let Some(report) = claims::of_run(history, &reports, &Demands::of(run, test)) {
         reports.push(report);
     }

@@ -163,6 +163,10 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub plan: Option<PathBuf>,
+    /// Take the steps of a scenario instead of random calls and faults: a file (see
+    /// docs/reference/scenarios.md), or the name of a classic one
+    #[arg(long, value_name = "FILE", help_heading = "Faults")]
+    pub scenario: Option<PathBuf>,
     /// Average duration of a fault, and of the pause before the next fault of its kind [default: 5s]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Faults", hide_short_help = true)]
     pub nemesis_interval: Option<Duration>,

@@ -7,7 +7,7 @@ use crate::explore::Listener;
 use crate::explore::search::{self, Guide, Ledger, Promise, Record};
 use crate::run::Test;
 use crate::spec::faults::strikes::NONE;
-use crate::spec::{TestSpec, passwords, scenario, setup};
+use crate::spec::{TestSpec, passwords, preset, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
 use std::sync::atomic::AtomicBool;
@@ -84,7 +84,7 @@ impl Guidance {
         let has_killed_first_start =
             explored.as_ref().is_some_and(|explored| explored.survey.first_start.is_some());
 
-        let weight = system.and_then(|system| scenario::of(&system)?.weight);
+        let weight = system.and_then(|system| preset::of(&system)?.weight);
         let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
         let mut has_new_symptom = false;
         for symptom in ended.signs.symptoms.keys() {

@@ -3,7 +3,7 @@
 
 use super::shard;
 use crate::spec::syntax::Syntax;
-use crate::spec::{Target, TestSpec, compose, passwords, programs, scenario};
+use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
 use cluster::HarnessError;
 use history::formats::read_text;
 use history::internal::{Access, CallTrigger};
@@ -390,7 +390,7 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
     let mut combinations = Vec::new();
     for system in std::mem::take(&mut all.systems) {
         let scenarios = match systems::internal::find(&system) {
-            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on, is_search),
+            Ok(SystemSpec::Defined(definition)) => preset::for_sweep(&definition, on, is_search),
             _ => Vec::new(),
         };
         for scenario in &scenarios {

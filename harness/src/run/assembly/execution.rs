@@ -3,6 +3,7 @@
 use super::Assembly;
 use crate::backends::Disks;
 use crate::check::rules::progress::ProgressChecks;
+use crate::check::scenario;
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
@@ -12,6 +13,7 @@ use crate::run::parts::observation::{Observation, ProgressLine};
 use crate::run::parts::pace::Pace;
 use crate::run::parts::progress_checks::AwaitProgress;
 use crate::run::parts::replacements::AwaitReplacements;
+use crate::run::parts::scenario::ScenarioSteps;
 use crate::run::parts::waits::LogWaits;
 use crate::spec::faults::{self, PlannedFaults};
 use crate::store::observations::Observer;
@@ -116,6 +118,12 @@ impl Assembly {
 
         // The workload for an API waits for the recovery itself.
         let recovery = if is_api(&self.workload) { None } else { Some(self.patience().unwrap_or_default()) };
+        if let Some(scenario) = &self.scenario {
+            let run = recording.directory.map(|directory| directory.path.as_path());
+            let steps =
+                ScenarioSteps::new(scenario, &mut self.course, &self.system, run, rng.split("scenario"));
+            parts.insert(0, Box::new(steps));
+        }
         let engine = Engine {
             state: State::new(cluster, config, clients, Journal::new(recording.events), stop),
             workload: &mut self.workload,
@@ -131,6 +139,11 @@ impl Assembly {
             && !rounds.steps.is_empty()
         {
             directory.extend_plan(&rounds.steps)?;
+        }
+        if self.scenario.is_some()
+            && let Some(directory) = recording.directory
+        {
+            directory.write_json(scenario::FILE, &self.course)?;
         }
         Ok(ended.reason)
     }

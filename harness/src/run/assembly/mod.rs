@@ -16,8 +16,10 @@ use super::engine::places::Places;
 use super::parts::interruptions::Interruptions;
 use super::test::Test;
 use crate::backends::Deployed;
+use crate::check::scenario::Course;
 use crate::spec::faults::{FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::Check;
+use crate::spec::scenario::Scenario;
 use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::ApplicationFacts;
 use cluster::HarnessError;
@@ -49,6 +51,9 @@ pub struct Assembly {
     pub checks: Vec<Check>,
     pub application: ApplicationFacts,
     pub places: Places,
+    pub scenario: Option<Scenario>,
+    /// How far the run has followed the scenario.
+    pub course: Course,
 }
 
 impl Assembly {
@@ -62,7 +67,11 @@ impl Assembly {
         let rng = Rng::new(self.seed);
         let (deployed, support) = self.create(run)?;
         let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
-        let faults = planner.plan(&self.requested, &rng)?;
+        let mut faults = planner.plan(&self.requested, &rng)?;
+        if self.scenario.is_some() {
+            // The steps were only examples. The scenario adds the real ones during the run.
+            faults.plan.0.clear();
+        }
 
         if let Some(interruptions) = self.interruptions() {
             interruptions.check(&support)?;
@@ -93,8 +102,8 @@ impl Assembly {
             spec.first_start = None;
         }
 
-        spec.nemesis_interval = if spec.faults.is_plan() { None } else { Some(faults.interval) };
-        if !spec.faults.is_written() {
+        spec.nemesis_interval = if spec.has_written_steps() { None } else { Some(faults.interval) };
+        if !spec.faults.is_written() && spec.scenario.is_none() {
             spec.faults = Faults::List(faults.nemesis.clone());
             spec.swarm = false;
         }

@@ -3,21 +3,24 @@
 use super::{Assembly, bursts};
 use crate::backends::nodes::maelstrom_programs;
 use crate::check::limits;
+use crate::check::scenario::Course;
 use crate::report::results;
 use crate::run::engine::places::Places;
 use crate::run::test::Test;
 use crate::spec::faults::{self, RequestedFaults, strikes};
 use crate::spec::rules::{Check, Method, Rules};
+use crate::spec::scenario::Scenario;
 use crate::spec::{
-    Faults, Operations, TestSpec, api, first_start, passwords, programs, scenario, setup, suite, swarm,
+    Faults, Operations, TestSpec, api, first_start, passwords, preset, programs, setup, suite, swarm,
 };
 use crate::store::run_directory::ApplicationFacts;
 use cluster::HarnessError;
 use history::Rng;
+use std::time::Duration;
 use systems::internal::SystemSpec;
-use workloads::Workload;
 use workloads::api::is_api;
 use workloads::own::NONE;
+use workloads::{Schedule, Workload};
 
 impl Assembly {
     /// Validates a test, and lets its seed choose what is left open. Each step needs the results of those
@@ -30,6 +33,8 @@ impl Assembly {
         let system = find_system(&test)?;
         resolve_options(&mut test.spec, &system)?;
         let given = given_variant(&test.spec);
+
+        let scenario = follow_scenario(&mut test.spec, &system)?;
 
         // What the seed and the defaults add.
         let seed = test.spec.seed.unwrap_or_else(random_seed);
@@ -53,12 +58,13 @@ impl Assembly {
         let (workload, level) = choose_workload(&test, &system, &rng)?;
         let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
         let spares = setup::spares(spec, &system, nodes, &requested)?;
-        let workload = match &spec.operations {
+        let workload = match (&scenario, &spec.operations) {
+            (Some(scenario), _) => workload_of_scenario(scenario, workload, spec, &system)?,
             _ if is_api(&workload) => workload,
-            Some(given) => {
+            (None, Some(given)) => {
                 Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
             }
-            None => bursts::of_seed(workload, spec, &rng),
+            (None, None) => bursts::of_seed(workload, spec, &rng),
         };
         let checks = choose_checks(&test, &system, &workload);
         let application = describe_application(&test, &system, nodes, &workload, &checks)?;
@@ -85,6 +91,8 @@ impl Assembly {
             checks,
             application,
             places,
+            scenario,
+            course: Course::default(),
         })
     }
 }
@@ -111,6 +119,42 @@ fn resolve_options(spec: &mut TestSpec, system: &SystemSpec) -> Result<(), Harne
     Ok(())
 }
 
+/// Parses the scenario of a test, and lets it choose the number of nodes and the workload unless the user
+/// has.
+fn follow_scenario(spec: &mut TestSpec, system: &SystemSpec) -> Result<Option<Scenario>, HarnessError> {
+    let Some(source) = &spec.scenario else { return Ok(None) };
+    let scenario = source.parse()?;
+    if let Some(needed) = scenario.nodes {
+        let nodes = *spec.nodes.get_or_insert(needed);
+        if nodes != needed {
+            let why = format!("it is written for {needed} nodes, and the test has {nodes}");
+            return Err(HarnessError::new(format!("follow the scenario {}", source.file.display()), why));
+        }
+    }
+    if spec.workload.is_none() {
+        spec.workload = scenario.workload(spec, system);
+    }
+    Ok(Some(scenario))
+}
+
+/// Returns the workload with only its checkers and its final reads, unless the scenario asks for its load.
+fn workload_of_scenario(
+    scenario: &Scenario,
+    mut workload: Workload,
+    spec: &TestSpec,
+    system: &SystemSpec,
+) -> Result<Workload, HarnessError> {
+    if let Some(source) = &spec.scenario {
+        scenario.check_calls(&workload, system).map_err(|mistake| source.refuse(&mistake))?;
+    }
+    if !scenario.has_load {
+        let kinds = scenario.call_kinds();
+        workload.calls.retain(|kind| kinds.contains(kind));
+        workload.main = Box::new(Schedule::new(Vec::new()));
+    }
+    Ok(workload)
+}
+
 /// Names the faults and the seed, as far as the user has given them.
 fn given_variant(spec: &TestSpec) -> String {
     let list = match &spec.faults {
@@ -127,7 +171,7 @@ fn random_seed() -> u64 {
 
 /// Fills in what the definition's scenario draws, the defaults of the system, and last what a swarm draws.
 fn draw_settings(spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSpec, HarnessError> {
-    let mut spec = scenario::draw(spec, system, seed)?;
+    let mut spec = preset::draw(spec, system, seed)?;
     spec.nodes = setup::given_nodes(&spec, system)?;
     let spec = api::with_defaults(spec, system);
     let spec = faults::with_rate_of_applications(spec, system);
@@ -136,7 +180,7 @@ fn draw_settings(spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestS
 
 /// Reads the definition again if a swarm or a scenario may have drawn some of its settings.
 fn with_drawn_settings(system: SystemSpec, test: &Test) -> Result<SystemSpec, HarnessError> {
-    let has_drawn = test.spec.swarm || scenario::of(&system).is_some();
+    let has_drawn = test.spec.swarm || preset::of(&system).is_some();
     if has_drawn && test.protocol.is_none() {
         return setup::system(&test.spec);
     }
@@ -165,7 +209,12 @@ fn choose_workload(
     if let Some(make) = &test.workload {
         return Ok((make(&setup::settings(&test.spec, system), rng), None));
     }
-    let (workload, level) = setup::workload(&test.spec, system, rng)?;
+    let mut spec = std::borrow::Cow::Borrowed(&test.spec);
+    if spec.scenario.is_some() {
+        // The load goes on for as long as the steps take.
+        spec.to_mut().time_limit = Duration::from_secs(24 * 3600);
+    }
+    let (workload, level) = setup::workload(&spec, system, rng)?;
     Ok((workload, Some(level)))
 }
 

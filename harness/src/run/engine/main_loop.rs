@@ -7,7 +7,7 @@
 
 use super::part::{Notice, Part};
 use super::places::Places;
-use super::state::{Action, POLL_INTERVAL, State};
+use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use crate::spec::faults::strikes;
 use cluster::HarnessError;
 use cluster::internal::Reported;
@@ -47,7 +47,7 @@ impl Engine<'_> {
             let mut wake_up = end;
             if let Some(executor) = plan.as_deref_mut() {
                 let next_fault = self.record_due_faults(executor)?;
-                wake_up = wake_up.min(next_fault);
+                wake_up = wake_up.min(next_fault).min(self.state.requests.wake_up);
             }
             match self.record_due_calls(phase)? {
                 GeneratorStep::Wait(next_call) => wake_up = wake_up.min(next_call),
@@ -77,7 +77,7 @@ impl Engine<'_> {
         }
         let now = self.state.now();
         for part in &mut self.parts {
-            part.adjust_plan(executor, now, &self.state);
+            part.adjust_plan(executor, now, &mut self.state);
         }
         for fault in std::mem::take(&mut self.state.faults.skipped) {
             executor.record_skipped(&fault);
@@ -139,6 +139,9 @@ impl Engine<'_> {
 
     /// Records the calls that are due, and puts them into the outbox. Returns the generator's last step.
     fn record_due_calls(&mut self, phase: Phase) -> Result<GeneratorStep, HarnessError> {
+        for request in std::mem::take(&mut self.state.requests.calls) {
+            self.record_call(request, phase)?;
+        }
         while !self.state.clients.free.is_empty() {
             let context = Context {
                 now: self.state.now(),
@@ -152,20 +155,27 @@ impl Engine<'_> {
             };
             let GeneratorStep::Call { process, call, node } = step else { return Ok(step) };
 
-            let State { clients, cluster, journal, .. } = &mut self.state;
-            clients.begin(process, &call)?;
+            let State { clients, cluster, journal, config, .. } = &mut self.state;
             let node = node.unwrap_or_else(|| clients.choose_node(process, journal.tally.calls, *cluster));
-            self.record(Event::Invoke { process, node, call: call.clone() })?;
-            self.record_step_before(&call)?;
-
-            // In the final phase a client waits for a late answer itself.
-            if phase == Phase::Main {
-                let timeout = self.state.now() + self.state.config.timeout;
-                self.state.clients.late.begin(process, timeout);
-            }
-            self.state.outbox.push(Action::Call { process, node, call });
+            let timeout = config.timeout;
+            self.record_call(CallRequest { process, node, call, timeout }, phase)?;
         }
         Ok(GeneratorStep::Wait(Time::NEVER))
+    }
+
+    fn record_call(&mut self, request: CallRequest, phase: Phase) -> Result<(), HarnessError> {
+        let CallRequest { process, node, ref call, timeout } = request;
+        self.state.clients.begin(process, call)?;
+        self.record(Event::Invoke { process, node, call: call.clone() })?;
+        self.record_step_before(call)?;
+
+        // In the final phase a client waits for a late answer itself.
+        if phase == Phase::Main {
+            let times_out = self.state.now() + timeout;
+            self.state.clients.late.begin(process, times_out);
+        }
+        self.state.outbox.push(Action::Call(request));
+        Ok(())
     }
 
     fn record_step_before(&mut self, call: &Call) -> Result<(), HarnessError> {
@@ -178,7 +188,7 @@ impl Engine<'_> {
     /// Writes the history, then passes everything in the outbox to the cluster, even if a part of that fails.
     /// If the history cannot be written, only repairs are passed on.
     pub(super) fn execute_outbox(&mut self) -> Result<(), HarnessError> {
-        let State { cluster, config, clients, faults, journal, outbox, .. } = &mut self.state;
+        let State { cluster, clients, faults, journal, outbox, .. } = &mut self.state;
         let mut first_error = journal.events.flush();
         if outbox.is_empty() {
             return first_error;
@@ -194,8 +204,8 @@ impl Engine<'_> {
                     }
                     begun
                 }
-                Action::Call { process, node, call } if is_recorded => {
-                    cluster.invoke(process, node, call, config.timeout + clients.late.patience)
+                Action::Call(CallRequest { process, node, call, timeout }) if is_recorded => {
+                    cluster.invoke(process, node, call, timeout + clients.late.patience)
                 }
                 _ => Ok(()),
             };

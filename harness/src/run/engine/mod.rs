@@ -23,4 +23,4 @@ pub use config::{EndReason, RunConfig};
 pub use journal::{EventStore, Journal, history_write_error};
 pub use main_loop::Engine;
 pub use part::{Notice, Overtime, Part};
-pub use state::{POLL_INTERVAL, State};
+pub use state::{CallRequest, POLL_INTERVAL, State};

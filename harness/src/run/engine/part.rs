@@ -24,8 +24,9 @@ pub trait Part {
         Ok(())
     }
 
-    /// May add steps to the plan, or postpone it, just before the due steps are taken.
-    fn adjust_plan(&mut self, _executor: &mut Executor, _now: Time, _state: &State<'_>) {}
+    /// May add steps to the plan, or postpone it, just before the due steps are taken. It may also request
+    /// calls.
+    fn adjust_plan(&mut self, _executor: &mut Executor, _now: Time, _state: &mut State<'_>) {}
 
     /// Returns a step that must be taken just before this call is sent.
     fn step_before(&self, _call: &Call) -> Option<Step> {

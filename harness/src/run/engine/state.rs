@@ -24,15 +24,32 @@ pub struct State<'r> {
     pub journal: Journal<'r>,
     /// The calls and faults that are recorded, and not yet passed to the cluster.
     pub outbox: Vec<Action>,
+    pub requests: Requests,
     /// Becomes true when the user interrupts the run.
     pub stop: &'r AtomicBool,
     /// Whether a simulated protocol has violated one of its invariants.
     pub is_violated: bool,
 }
 
+/// What parts request for the current iteration of the loop.
+pub struct Requests {
+    /// Calls that are sent before those of the workload.
+    pub calls: Vec<CallRequest>,
+    /// When the next iteration must begin at the latest.
+    pub wake_up: Time,
+}
+
+/// A call of a process that has no open one.
+pub struct CallRequest {
+    pub process: ProcessId,
+    pub node: NodeId,
+    pub call: Call,
+    pub timeout: Duration,
+}
+
 /// A call or a fault that is executed once its record has been written.
 pub enum Action {
-    Call { process: ProcessId, node: NodeId, call: Call },
+    Call(CallRequest),
     Fault(Fault),
 }
 
@@ -52,6 +69,7 @@ impl<'r> State<'r> {
             faults: Faults::default(),
             journal,
             outbox: Vec::new(),
+            requests: Requests { calls: Vec::new(), wake_up: Time::NEVER },
             stop,
             is_violated: false,
         }

@@ -60,7 +60,7 @@ impl Part for BranchPoints {
 
         // A given plan was not chosen by a seed, and stays.
         let mut from = now;
-        if !self.spec.faults.is_plan() {
+        if !self.spec.has_written_steps() {
             // The engine may have slept past the moment until its next fault, which the new seed must replace
             // too.
             let begin = executor.start_time();

@@ -485,7 +485,7 @@ impl Part for Option<ByHand> {
         Ok(())
     }
 
-    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
         let Some(by_hand) = self else { return };
         let at = Time::ZERO + now.since(executor.start_time());
         let is_applied = state.outbox.is_empty() && !state.cluster.has_pending_faults();

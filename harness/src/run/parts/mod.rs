@@ -9,4 +9,5 @@ pub mod observation;
 pub mod pace;
 pub mod progress_checks;
 pub mod replacements;
+pub mod scenario;
 pub mod waits;

@@ -47,7 +47,7 @@ impl Part for Pace {
         Ok(())
     }
 
-    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
         if executor.next_due() <= now {
             self.hold(executor, now, state.is_leaderless());
         }

@@ -33,7 +33,7 @@ impl Part for AwaitProgress<'_> {
         Ok(())
     }
 
-    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
         let Some(checks) = &mut self.checks else { return };
         if state.faults.unrepaired.is_empty() && state.faults.in_progress == 0 {
             checks.watch(now);

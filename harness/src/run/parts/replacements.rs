@@ -8,7 +8,7 @@ use nemesis::internal::Executor;
 pub struct AwaitReplacements;
 
 impl Part for AwaitReplacements {
-    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
         postpone_after_repairs(executor, now, state, || state.faults.in_progress > 0);
     }
 }

@@ -11,7 +11,7 @@ pub mod strikes;
 mod tolerated;
 
 pub use planned::{FaultPlanner, PlannedFaults, has_outside_load};
-pub use requested::RequestedFaults;
+pub use requested::{RequestedFaults, with_hint};
 pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
 
 use super::TestSpec;

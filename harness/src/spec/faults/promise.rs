@@ -1,7 +1,7 @@
 //! Decides whether a system has promised to recover by itself from the faults of a run.
 
 use super::tolerated::documented_faults;
-use crate::spec::scenario;
+use crate::spec::preset;
 use checkers::{FaultSpan, fault_spans};
 use cluster::internal::FaultSupport;
 use history::internal::{HOLD, Kind};
@@ -30,7 +30,7 @@ pub fn beyond_promise(
 /// Returns the faults that the scenario of a system lists, or else those that the system documents.
 fn promised_faults(system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
     let documented = documented_faults(system, support).unwrap_or_default();
-    let Some(listed) = scenario::of(system).and_then(|scenario| scenario.faults.as_ref()) else {
+    let Some(listed) = preset::of(system).and_then(|scenario| scenario.faults.as_ref()) else {
         return documented;
     };
     match super::registry(system).parse_list(&listed.join(",")) {

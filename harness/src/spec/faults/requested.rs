@@ -2,7 +2,7 @@
 
 use super::registry;
 use crate::backends::interface::Disks;
-use crate::spec::{Faults, Input, TestSpec, scenario, suggest};
+use crate::spec::{Faults, Input, TestSpec, preset, suggest};
 use cluster::HarnessError;
 use history::internal::{Kind, Trigger};
 use history::{FaultKind, MessageKind, Rng};
@@ -28,7 +28,7 @@ pub(super) fn faults_of_scenario<'s>(spec: &TestSpec, system: &'s SystemSpec) ->
     if spec.faults != Faults::Default {
         return None;
     }
-    let scenario = scenario::of(system)?;
+    let scenario = preset::of(system)?;
     let faults = scenario.faults.as_ref()?;
     Some((&scenario.name, if faults.is_empty() { "none".to_owned() } else { faults.join(",") }))
 }
@@ -50,6 +50,11 @@ impl RequestedFaults {
             // requests.
             super::steps::failures(spec, system)?;
             return Ok(RequestedFaults::Plan(super::steps::plan()));
+        }
+        if let Some(source) = &spec.scenario {
+            let plan =
+                source.parse()?.sample_plan(system, nodes).map_err(|mistake| source.refuse(&mistake))?;
+            return Ok(RequestedFaults::Plan(plan));
         }
         if let Some((name, list)) = faults_of_scenario(spec, system) {
             return RequestedFaults::of_list(&list, system)
@@ -228,7 +233,7 @@ fn documented_kinds(system: &SystemSpec) -> Vec<Kind> {
 }
 
 /// Returns the text of an error, with the kind that was probably meant.
-pub(super) fn with_hint(error: &FaultError) -> String {
+pub fn with_hint(error: &FaultError) -> String {
     match error {
         FaultError::UnknownKind { name, known } => {
             let hint = suggest::hint(name, known.iter().map(String::as_str));

@@ -3,7 +3,7 @@
 
 use super::registry;
 use super::requested::with_hint;
-use crate::spec::{DEFAULT_RATE, Faults, TestSpec, scenario};
+use crate::spec::{DEFAULT_RATE, Faults, TestSpec, preset};
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::FaultKind;
@@ -52,7 +52,7 @@ pub fn with_rate_of_applications(spec: TestSpec, system: &SystemSpec) -> TestSpe
     let is_open = spec.rate == DEFAULT_RATE
         && !spec.chosen_defaults.rate
         && spec.faults == Faults::Default
-        && scenario::of(system).is_none();
+        && preset::of(system).is_none();
     let has_operations =
         system.application().has_client && spec.command.is_empty() && spec.operations.is_none();
     if is_open && has_operations && is_application(system) { TestSpec { rate: RATE, ..spec } } else { spec }

@@ -26,6 +26,12 @@ pub trait Cluster: crate::Cluster {
         Vec::new()
     }
 
+    /// Begins or ends a time in which a change of the leader must be noticed at once. Returns how long it
+    /// takes until [`primaries`](crate::Cluster::primaries) is up to date.
+    fn watch_leaders(&self, _closely: bool) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// Returns where the nodes are, if the name of the target does not say that.
     fn place(&self) -> Option<String> {
         None

@@ -9,23 +9,47 @@ use tokio::time::{Instant, timeout};
 const UNREST: Duration = Duration::from_secs(3);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
+/// How often a status is requested while the leaders are watched closely.
+pub const CLOSE_INTERVAL: Duration = Duration::from_millis(10);
+
 #[derive(Clone)]
-pub struct Calm(watch::Sender<Instant>);
+pub struct Calm {
+    began: watch::Sender<Instant>,
+    is_watched_closely: watch::Sender<bool>,
+}
 
 impl Calm {
     pub fn begin() -> Calm {
-        Calm(watch::Sender::new(Instant::now()))
+        Calm { began: watch::Sender::new(Instant::now()), is_watched_closely: watch::Sender::new(false) }
     }
 
     /// Records a fault, a repair, or a change of a status.
     pub fn end(&self) {
-        self.0.send_replace(Instant::now());
+        self.began.send_replace(Instant::now());
+    }
+
+    /// Begins or ends a time in which a change of a status must be noticed at once.
+    pub fn watch_closely(&self, closely: bool) {
+        self.is_watched_closely.send_replace(closely);
+        self.end();
+    }
+
+    /// Waits for the usual time between two requests of a status, or less if it is watched closely.
+    pub async fn await_interval(&self, usual: Duration) {
+        let mut is_watched_closely = self.is_watched_closely.subscribe();
+        let interval = if *is_watched_closely.borrow() { CLOSE_INTERVAL } else { usual };
+        let watch_begins =
+            async { while is_watched_closely.changed().await.is_ok() && !*is_watched_closely.borrow() {} };
+        let _watched_or_over = timeout(interval, watch_begins).await;
     }
 
     /// Waits for a part of the time that it has lasted, or until it ends.
     pub async fn pause(&self) {
-        let mut begun = self.0.subscribe();
-        let pause = begun.borrow().elapsed().saturating_sub(UNREST) / 3;
-        let _ended_or_over = timeout(pause.min(LONGEST_PAUSE), begun.changed()).await;
+        if *self.is_watched_closely.borrow() {
+            return;
+        }
+        let mut began = self.began.subscribe();
+        let pause = began.borrow().elapsed().saturating_sub(UNREST) / 3;
+        let _ended_or_over = timeout(pause.min(LONGEST_PAUSE), began.changed()).await;
     }
 }

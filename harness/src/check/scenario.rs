@@ -1,0 +1,205 @@
+//! Decides whether a run with written steps has tested anything: one of a scenario, or of a plan with given
+//! operations.
+//!
+//! Such a run may be as short as its author likes. So the usual demands on the numbers of operations make way
+//! for the question whether each step has happened.
+
+use checkers::coverage::{Coverage, FaultCoverage};
+use checkers::{Anomaly, Budget, Checker, Report, Verdict};
+use history::internal::CallName;
+use history::{Event, FaultKind, History, Key, Phase};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The name of the report.
+pub const NAME: &str = "scenario";
+/// The name of the file in the run directory with the [`Course`].
+pub const FILE: &str = "scenario.json";
+/// How the summary of the report begins if a step has not come about.
+pub const NOT_TESTED: &str = "not tested";
+/// The names of the reports that count operations.
+const COVERAGE: &str = "coverage";
+const OPERATIONS: &str = "operations";
+
+/// How far a run has followed its scenario.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Course {
+    /// The number of steps, and of those that have happened.
+    pub steps: usize,
+    pub taken: usize,
+    /// The step that has not come about, if there is one.
+    pub stuck: Option<Remark>,
+    /// The calls whose outcomes contradict a `must`.
+    pub violated: Vec<Remark>,
+    /// The nodes that each name stood for at the end.
+    pub names: BTreeMap<String, String>,
+    pub failover_ms: Option<u64>,
+    pub has_load: bool,
+    pub likely_mistake: Option<String>,
+}
+
+/// What has happened at a step.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Remark {
+    pub line: usize,
+    pub step: String,
+    pub what: String,
+    /// The events of the call, if there is one.
+    pub events: Vec<usize>,
+}
+
+impl Remark {
+    fn text(&self) -> String {
+        format!("line {}, `{}`: {}", self.line, self.step, self.what)
+    }
+}
+
+/// Adds the report on a scenario. `course` is `None` if the run has not stored it. `planned` are the kinds of
+/// its faults.
+pub fn conclude(
+    reports: &mut Vec<Report>,
+    course: Option<&Course>,
+    history: &History,
+    planned: &[FaultKind],
+) {
+    let Some(course) = course else {
+        reports.push(Report::unknown(NAME, format!("the run has no {FILE}; let it finish")));
+        return;
+    };
+    if course.stuck.is_some() {
+        // These would only list what the missing steps have not done.
+        reports.retain(|report| report.verdict != Verdict::Unknown);
+    } else if !course.has_load {
+        reports.retain(|report| report.checker != COVERAGE && report.checker != OPERATIONS);
+        reports.push(coverage(history, planned, missing_in_scenario(history)));
+    }
+
+    let has_anomaly = reports.iter().any(|report| report.verdict == Verdict::Invalid);
+    reports.push(report(course, has_anomaly, history));
+}
+
+fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
+    let mut summary = match &course.stuck {
+        Some(stuck) if has_anomaly => format!("stopped at {}", stuck.text()),
+        Some(stuck) => format!("{NOT_TESTED}: {}", stuck.text()),
+        None if course.taken < course.steps => {
+            format!("the run ended after {} of {} steps", course.taken, course.steps)
+        }
+        None => format!("all {} steps happened", course.steps),
+    };
+    let names: Vec<String> = course.names.iter().map(|(name, nodes)| format!("{name} = {nodes}")).collect();
+    if !names.is_empty() {
+        summary.push_str(&format!(" ({})", names.join(", ")));
+    }
+    if (has_anomaly || !course.violated.is_empty())
+        && let Some(mistake) = &course.likely_mistake
+    {
+        summary.push_str(&format!("; likely mistake: {mistake}"));
+    }
+
+    let mut anomalies = Vec::new();
+    for remark in &course.violated {
+        let mut events = remark.events.clone();
+        events.retain(|event| *event < history.entries().len());
+        anomalies.push(Anomaly {
+            name: "unexpected outcome".to_owned(),
+            key: None,
+            story: format!("The scenario is violated at {}.", remark.text()),
+            events,
+            circles: Vec::new(),
+        });
+    }
+    if !anomalies.is_empty() {
+        Report::invalid(NAME, summary, anomalies)
+    } else if course.stuck.is_some() || course.taken < course.steps {
+        Report::unknown(NAME, summary)
+    } else {
+        Report::valid(NAME, summary)
+    }
+}
+
+/// Replaces the usual coverage of a run whose plan and operations are given, if each of them has done its
+/// part.
+pub fn excuse_brevity(reports: &mut [Report], history: &History, planned: &[FaultKind]) {
+    let usual =
+        reports.iter_mut().find(|report| report.checker == COVERAGE && report.verdict == Verdict::Unknown);
+    let Some(usual) = usual else { return };
+    let written = coverage(history, planned, missing_in_operations(history));
+    if written.verdict == Verdict::Valid {
+        *usual = written;
+    }
+}
+
+/// Returns the coverage of written steps: the run is complete, each kind of fault took effect, and nothing is
+/// `missing`.
+fn coverage(history: &History, planned: &[FaultKind], missing: Option<String>) -> Report {
+    let of_faults = FaultCoverage(Coverage { planned: planned.to_vec(), calls: Vec::new() });
+    let report = of_faults.check(history, &Budget::new(Duration::MAX, usize::MAX));
+    if report.verdict != Verdict::Valid {
+        return report;
+    }
+    match missing.or_else(|| unread_key(history)) {
+        Some(why) => Report::unknown(COVERAGE, why),
+        None => {
+            let successes = history.ops().filter(|op| op.outcome.is_ok()).count();
+            Report::valid(
+                COVERAGE,
+                format!(
+                    "{successes} of {} written operations and final reads succeeded, {}",
+                    history.ops().len(),
+                    report.summary
+                ),
+            )
+        }
+    }
+}
+
+/// Returns the index of the first event of the final phase, or the length of a history without one.
+fn final_phase(history: &History) -> usize {
+    let entries = history.entries();
+    entries.iter().position(|entry| entry.event == Event::Phase(Phase::Final)).unwrap_or(entries.len())
+}
+
+fn missing_in_scenario(history: &History) -> Option<String> {
+    let final_phase = final_phase(history);
+    if !history.ops().any(|op| op.outcome.is_ok() && op.invoked < final_phase) {
+        return Some("no call of the scenario succeeded; add one such as `n1: write x -> ok`".to_owned());
+    }
+    if !history.ops().any(|op| op.outcome.is_ok() && op.invoked > final_phase) {
+        return Some("nothing succeeded after the last repair; see the nodes' logs".to_owned());
+    }
+    None
+}
+
+/// Given operations have no expectations, so each kind must succeed, and a read must do so after the last
+/// fault has begun.
+fn missing_in_operations(history: &History) -> Option<String> {
+    let made: BTreeSet<CallName> = history.ops().map(|op| CallName::of(op.call)).collect();
+    let succeeded: BTreeSet<CallName> =
+        history.ops().filter(|op| op.outcome.is_ok()).map(|op| CallName::of(op.call)).collect();
+    if made != succeeded {
+        return Some("a kind of operation never succeeded".to_owned());
+    }
+
+    let last_fault = history
+        .entries()
+        .iter()
+        .rposition(|entry| matches!(&entry.event, Event::Inject(fault) if !fault.is_repair()));
+    let has_late_read =
+        history.ops().any(|op| op.outcome.is_ok() && op.call.is_read() && Some(op.invoked) > last_fault);
+    if has_late_read { None } else { Some("no read succeeded after the last fault".to_owned()) }
+}
+
+/// Names a key on which no operation of the final phase has succeeded.
+fn unread_key(history: &History) -> Option<String> {
+    let final_phase = final_phase(history);
+    let mut is_read: BTreeMap<Key, bool> = BTreeMap::new();
+    for op in history.ops().filter(|op| op.invoked > final_phase) {
+        for key in op.call.keys() {
+            *is_read.entry(key).or_default() |= op.outcome.is_ok();
+        }
+    }
+    let (key, _) = is_read.into_iter().find(|(_, is_read)| !is_read)?;
+    Some(format!("{key} could not be read after the last repair; see the nodes' logs"))
+}

@@ -1,0 +1,274 @@
+//! Takes the steps of a scenario, one after the other.
+//!
+//! Each iteration of the engine polls the current step. A step that is not done within its limit has not come
+//! about. That is no anomaly: the main phase ends, and the run has not tested the scenario.
+
+mod calls;
+mod faults;
+mod logs;
+mod names;
+
+use crate::check::scenario::{Course, Remark};
+use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
+use crate::spec::faults::registry;
+use crate::spec::scenario::{Line, Pick, Scenario, Step, Wait};
+use calls::{CallProgress, Calls};
+use cluster::HarnessError;
+use faults::Faults;
+use history::{Event, ProcessId, Rng, Time};
+use logs::Logs;
+use names::Names;
+use nemesis::internal::Executor;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+use systems::internal::SystemSpec;
+
+/// How long a step may take until a failover is measured.
+const FIRST_LIMIT: Duration = Duration::from_secs(30);
+/// How many failovers a step may take afterwards, and the least time that this gives it.
+const FAILOVERS_OF_LIMIT: u32 = 20;
+const SHORTEST_LIMIT: Duration = Duration::from_secs(5);
+/// How often a step looks at something that causes no event.
+const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The result of polling a step.
+enum Poll {
+    Done,
+    /// The step is polled again at this time, or after an earlier event. The text says what it lacks, if its
+    /// limit ends first.
+    Waiting(Time, &'static str),
+    /// The step cannot come about, for this reason.
+    Stuck(String),
+}
+
+/// The part that follows a scenario, and notes its [`Course`].
+pub struct ScenarioSteps<'r> {
+    scenario: &'r Scenario,
+    course: &'r mut Course,
+    current: Current,
+    names: Names<'r>,
+    calls: Calls<'r>,
+    faults: Faults,
+    logs: Logs,
+    /// The least time that the system has taken to replace a leader.
+    failover: Option<Duration>,
+    /// The limit of steps that start nodes.
+    start_limit: Duration,
+    rng: Rng,
+}
+
+/// What the current step has done so far.
+#[derive(Default)]
+struct Current {
+    began: Option<Time>,
+    /// The end of a wait for a time.
+    ends: Option<Time>,
+    has_requested_faults: bool,
+    call: CallProgress,
+    /// The clients of the load that have begun a write during the step.
+    writers: BTreeSet<ProcessId>,
+    has_seen_write: bool,
+}
+
+impl<'r> ScenarioSteps<'r> {
+    /// `run` is the run directory, unless the run has no files.
+    pub fn new(
+        scenario: &'r Scenario,
+        course: &'r mut Course,
+        system: &'r SystemSpec,
+        run: Option<&Path>,
+        rng: Rng,
+    ) -> ScenarioSteps<'r> {
+        *course = Course {
+            steps: scenario.lines.len(),
+            has_load: scenario.has_load,
+            likely_mistake: scenario.likely_mistake.clone(),
+            ..Course::default()
+        };
+        let start_seconds = match system {
+            SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
+            _ => 0,
+        };
+        ScenarioSteps {
+            scenario,
+            course,
+            current: Current::default(),
+            names: Names::new(&system.application().roles),
+            calls: Calls::new(scenario),
+            faults: Faults::new(registry(system), rng.split("faults")),
+            logs: Logs::new(scenario, run),
+            failover: None,
+            start_limit: Duration::from_secs(start_seconds).max(FIRST_LIMIT),
+            rng,
+        }
+    }
+
+    /// Returns whether no further step is taken. The expectations of calls in the background belong to the
+    /// last step.
+    fn is_over(&self) -> bool {
+        let is_complete = self.course.taken == self.course.steps && !self.calls.has_open_expectations();
+        is_complete || self.course.stuck.is_some()
+    }
+
+    fn limit_of(&self, line: &Line) -> Duration {
+        let failover = self.failover.unwrap_or_default();
+        match (line.limit, self.failover) {
+            (Some(limit), _) => limit.duration(failover),
+            (None, Some(_)) if !line.step.is_fault() => (FAILOVERS_OF_LIMIT * failover).max(SHORTEST_LIMIT),
+            (None, _) => self.start_limit,
+        }
+    }
+
+    /// Takes all steps that are possible now. Returns when the next may be.
+    fn advance(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Time {
+        while self.course.stuck.is_none()
+            && let Some(line) = self.scenario.lines.get(self.course.taken)
+        {
+            let began = *self.current.began.get_or_insert(now);
+            let limit = self.limit_of(line);
+            // These end by themselves.
+            let has_limit =
+                !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open();
+
+            let what = match self.poll(line, executor, now, state) {
+                Poll::Done => {
+                    self.course.taken += 1;
+                    self.current = Current::default();
+                    continue;
+                }
+                Poll::Waiting(until, _) if !has_limit => return until,
+                Poll::Waiting(until, _) if now < self.current.call.began.unwrap_or(began) + limit => {
+                    return until.min(now + POLL_INTERVAL);
+                }
+                Poll::Waiting(_, lacking) => {
+                    format!("{} within {limit:.1?}", self.current.call.obstacle.as_deref().unwrap_or(lacking))
+                }
+                Poll::Stuck(why) => why,
+            };
+            self.course.stuck =
+                Some(Remark { line: line.number, step: line.text.clone(), what, events: Vec::new() });
+        }
+        if self.is_over() { now } else { Time::NEVER }
+    }
+
+    fn poll(&mut self, line: &'r Line, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Poll {
+        // The engine records faults before calls, so a fault must wait until the calls before it are sent.
+        if line.step.is_fault() && !state.requests.calls.is_empty() {
+            return Poll::Waiting(now, "an earlier call was not sent");
+        }
+        let failover = self.failover.unwrap_or_default();
+
+        match &line.step {
+            Step::Name { name, pick, of, except } => {
+                let poll = self.names.give(name, *pick, of, except, now, state, &mut self.rng);
+                if matches!(poll, Poll::Done) && *pick == Pick::Leader && line.step.awaits_new_leader() {
+                    self.measure_failover(now);
+                }
+                poll
+            }
+            Step::Call { .. } => {
+                let timeout = line.limit.map(|limit| limit.duration(failover));
+                self.calls.poll(line, timeout, &mut self.current.call, &mut self.names, now, state)
+            }
+            Step::Wait(wait) => self.poll_wait(wait, executor, now, state),
+            _ if !self.current.has_requested_faults => {
+                self.current.has_requested_faults = true;
+                if let Err(why) = self.faults.request(line, &self.names, failover, executor, now, state) {
+                    return Poll::Stuck(why);
+                }
+                // Changes of the network that follow each other reach the cluster together.
+                let next = self.scenario.lines.get(self.course.taken + 1);
+                if !self.faults.needs_results() && next.is_some_and(|next| next.step.is_fault()) {
+                    return Poll::Done;
+                }
+                Poll::Waiting(now, "the fault was not injected")
+            }
+            _ => self.faults.poll(line.in_background, executor, now, state),
+        }
+    }
+
+    fn poll_wait(&mut self, wait: &Wait, executor: &Executor, now: Time, state: &State<'_>) -> Poll {
+        match wait {
+            Wait::Time { shortest, longest } => {
+                let failover = self.failover.unwrap_or_default();
+                let ends = *self.current.ends.get_or_insert_with(|| {
+                    now + self.rng.span(shortest.duration(failover), longest.duration(failover))
+                });
+                if now >= ends { Poll::Done } else { Poll::Waiting(ends, "") }
+            }
+            Wait::Answers if self.calls.are_answered(state) => Poll::Done,
+            Wait::Answers => Poll::Waiting(Time::NEVER, "a call had no outcome"),
+            Wait::Faults => self.faults.poll_all(executor, now, state),
+            Wait::Write if self.current.has_seen_write => Poll::Done,
+            Wait::Write => Poll::Waiting(Time::NEVER, "no write succeeded"),
+            Wait::Log { nodes, text } => self.logs.poll(&self.names.resolve(nodes, state), text, now),
+        }
+    }
+
+    /// Notes the time from the last fault to the leader that was just seen, if that leader is new.
+    fn measure_failover(&mut self, now: Time) {
+        let Some(fault) = self.faults.last_request else { return };
+        let took = now.since(fault);
+        // A leader that was there at once has not replaced another. It counts only until one has.
+        let has_waited = self.names.has_waited_for_leader();
+        let failover = match self.failover {
+            Some(known) if has_waited => known.min(took),
+            Some(known) => known,
+            None => took,
+        };
+        self.failover = Some(failover);
+        self.course.failover_ms = Some(failover.as_millis() as u64);
+    }
+
+    fn follow(&mut self, event: &Event, index: usize) {
+        match event {
+            Event::Invoke { process, call, .. } if self.scenario.has_load && !call.is_read() => {
+                self.current.writers.insert(*process);
+            }
+            Event::Complete { process, outcome } if self.scenario.has_load => {
+                self.current.has_seen_write |= self.current.writers.remove(process) && outcome.is_ok();
+            }
+            _ => {}
+        }
+        self.calls.follow(event, index, &mut self.current.call, self.course);
+        self.faults.follow(event, self.course);
+    }
+}
+
+impl Part for ScenarioSteps<'_> {
+    fn notice(&mut self, notice: &Notice<'_>, state: &State<'_>) -> Result<(), HarnessError> {
+        match notice {
+            Notice::Recorded { event, .. } if !self.is_over() => {
+                if matches!(event, Event::Invoke { .. } | Event::Inject(_)) {
+                    self.logs.skip_to_end(self.course.taken, state);
+                }
+                self.follow(event, state.journal.events.next_index() as usize);
+            }
+            Notice::PlanEnds => {
+                self.names.stop_watching(state);
+                self.course.names = self.names.described();
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
+        state.requests.wake_up = self.advance(executor, now, state);
+    }
+
+    fn ends_main_phase(&self) -> bool {
+        self.is_over()
+    }
+
+    /// The steps have their own limits, so the time limit of the test does not apply.
+    fn overtime(
+        &mut self,
+        _: &mut Executor,
+        goes_on: bool,
+        state: &mut State<'_>,
+    ) -> Result<Overtime, HarnessError> {
+        Ok(if goes_on { Overtime::Until(state.now() + FIRST_LIMIT) } else { Overtime::Over })
+    }
+}

@@ -1,0 +1,209 @@
+//! Scenarios: files with steps that happen one after the other (docs/reference/scenarios.md).
+//!
+//! A scenario is data. [`Scenario::parse`] checks its syntax, and `fit.rs` checks it against a system, both
+//! before anything starts. `run/parts/scenario/` then takes its steps.
+
+mod calls;
+pub mod classics;
+mod faults;
+mod fit;
+mod parse;
+#[cfg(test)]
+mod tests;
+
+pub use calls::{CallTemplate, Expectation, Expected};
+pub use faults::{connection_faults, fault_step, with_nodes_and_times};
+
+use cluster::HarnessError;
+use history::formats::decode_text;
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The extension of scenario files.
+pub const EXTENSION: &str = "scenario";
+/// The name of the copy in a run directory.
+pub const FILE: &str = "steps.scenario";
+/// The largest file, in bytes.
+const MAX_BYTES: u64 = 256 << 10;
+
+/// The text of a scenario, as a test has it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// The path of its file, or the name of a classic scenario.
+    pub file: PathBuf,
+    pub text: String,
+}
+
+impl Source {
+    /// Reads a file, or finds the classic scenario with this name.
+    pub fn read(file: &Path) -> Result<Source, HarnessError> {
+        if !file.is_file()
+            && let Some(classic) = file.to_str().and_then(classics::find)
+        {
+            return Ok(classic.source());
+        }
+        match read_text(file) {
+            Ok(text) => Ok(Source { file: file.to_owned(), text }),
+            Err(why) => {
+                let names = classics::ALL.iter().map(|classic| classic.name);
+                let hint = super::suggest::hint(&file.to_string_lossy(), names);
+                Err(HarnessError::new(
+                    format!("read the scenario {}", file.display()),
+                    format!("{why}{hint}"),
+                ))
+            }
+        }
+    }
+
+    pub fn parse(&self) -> Result<Scenario, HarnessError> {
+        Scenario::parse(&self.text).map_err(|mistake| self.refuse(&mistake))
+    }
+
+    /// Returns the error for a mistake in this scenario.
+    pub fn refuse(&self, mistake: &Mistake) -> HarnessError {
+        let why = format!("line {}: {}", mistake.line, mistake.why);
+        HarnessError::new(format!("follow the scenario {}", self.file.display()), why)
+            .advise("See docs/reference/scenarios.md for the steps.")
+    }
+}
+
+fn read_text(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let file = File::open(path).map_err(|why| why.to_string())?;
+    file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|why| why.to_string())?;
+    if bytes.len() as u64 > MAX_BYTES {
+        return Err(format!("it is larger than {} KiB", MAX_BYTES >> 10));
+    }
+    decode_text(&bytes)
+}
+
+/// What is wrong with a line of a scenario.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mistake {
+    /// The number of the line, from 1.
+    pub line: usize,
+    pub why: String,
+}
+
+/// A parsed scenario.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Scenario {
+    /// The first comment, if it precedes all steps.
+    pub title: Option<String>,
+    /// What the comment `Likely mistake: …` says.
+    pub likely_mistake: Option<String>,
+    /// The number of nodes that it is written for.
+    pub nodes: Option<u16>,
+    /// Whether the workload makes its usual calls meanwhile.
+    pub has_load: bool,
+    pub lines: Vec<Line>,
+}
+
+/// A step, with its place in the file.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Line {
+    pub number: usize,
+    /// The line without its comment.
+    pub text: String,
+    pub step: Step,
+    /// How long the step may take, if the line says that.
+    pub limit: Option<Length>,
+    /// Whether the next step follows without waiting for this one.
+    pub in_background: bool,
+}
+
+/// Words that stand for nodes: names of the scenario, nodes such as `n2`, roles, or `all`.
+pub type Nodes = Vec<String>;
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Step {
+    /// Gives a name to some of the nodes `of`, except for the nodes `except`.
+    Name {
+        name: String,
+        pick: Pick,
+        of: Nodes,
+        except: Nodes,
+    },
+    /// Sends a call to each of the nodes in turn, `times` times.
+    Call {
+        to: Target,
+        call: CallTemplate,
+        times: u32,
+        expectation: Option<Expectation>,
+    },
+    /// A fault or the repair of a kind, in the notation of faults.
+    Fault(String),
+    RepairAll,
+    Start(Nodes),
+    Resume(Nodes),
+    /// Cuts all links except those within each of these groups.
+    Connect(Vec<Nodes>),
+    Wait(Wait),
+}
+
+/// Which of some nodes get a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pick {
+    /// The leader among them, as soon as there is exactly one.
+    Leader,
+    /// One that the seed chooses.
+    One,
+    All,
+}
+
+/// The receivers of a call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Target {
+    /// The node that leads when the call is sent.
+    Leader,
+    Nodes(Nodes),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Wait {
+    /// A time that the seed draws between these two.
+    Time { shortest: Length, longest: Length },
+    /// The outcomes of all calls in the background.
+    Answers,
+    /// The events for which faults in the background wait, and the starts of nodes.
+    Faults,
+    /// The success of a write of the load that begins during this step.
+    Write,
+    /// A text in the log of one of these nodes, written since the last call or fault began.
+    Log { nodes: Nodes, text: String },
+}
+
+/// A length of time.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Length {
+    Fixed(Duration),
+    /// A multiple of the time that the system has taken to replace a leader.
+    Failovers(f64),
+}
+
+impl Length {
+    pub fn duration(self, failover: Duration) -> Duration {
+        match self {
+            Length::Fixed(duration) => duration,
+            Length::Failovers(count) => failover.mul_f64(count),
+        }
+    }
+}
+
+impl Step {
+    /// Returns whether it injects or repairs faults.
+    pub fn is_fault(&self) -> bool {
+        matches!(self, Step::Fault(_) | Step::RepairAll | Step::Start(_) | Step::Resume(_) | Step::Connect(_))
+    }
+
+    /// Returns whether it waits for a leader other than an earlier one, and so measures a failover.
+    pub fn awaits_new_leader(&self) -> bool {
+        matches!(self, Step::Name { pick: Pick::Leader, of, except, .. } if !except.is_empty() || *of != [ALL])
+    }
+}
+
+/// The word for all nodes.
+pub const ALL: &str = "all";
