@@ -1,6 +1,6 @@
 // A sharded store with two-phase commit and strict two-phase locking. ../README.md describes the mistakes.
 #pragma once
-#include "../common/net.h"
+#include "../runtime/net.h"
 
 #define MAX_OPERATIONS 64
 

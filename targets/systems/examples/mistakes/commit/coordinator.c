@@ -1,7 +1,7 @@
 // The coordinator, with presumed abort: it logs only commits, and any other finished transaction has aborted.
 //
 // It sends each PREPARE and each decision once. A participant that misses the decision queries it.
-#include "../common/journal.h"
+#include "../runtime/journal.h"
 #include "commit.h"
 
 enum { MAX_ACTIVE = 256 };

@@ -2,7 +2,7 @@
 //
 // A transaction takes all its locks when it prepares, and keeps them until its decision arrives. Reads take shared locks.
 // A conflict leads to a no vote at once, so there are no deadlocks.
-#include "../common/journal.h"
+#include "../runtime/journal.h"
 #include "commit.h"
 
 typedef struct {

@@ -1,6 +1,6 @@
 // A store of registers on Raft. ../README.md describes the mistakes.
 #pragma once
-#include "../common/net.h"
+#include "../runtime/net.h"
 
 #define MAX_BATCH 64
 

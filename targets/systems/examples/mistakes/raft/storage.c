@@ -1,5 +1,5 @@
 // The persistent state. Each change is a record in a journal, which a restart replays.
-#include "../common/journal.h"
+#include "../runtime/journal.h"
 #include "raft.h"
 
 typedef struct {
