@@ -16,7 +16,7 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
     let mut kept: Vec<bool> = items.iter().map(|item| item.returned != NEVER).collect();
     let mut observers = FxHashMap::default();
     for (item, _) in items.iter().zip(&kept).filter(|(_, kept)| **kept) {
-        note(item, &mut observers);
+        count_observer(item, &mut observers);
     }
 
     // A change that is kept may itself have observed another one.
@@ -30,11 +30,12 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
             {
                 *kept = true;
                 grown = true;
-                note(item, &mut observers);
+                count_observer(item, &mut observers);
             }
         }
     }
 
+    // Each observer needs at most one change, so surplus copies of an unknown change are dropped.
     let mut equal: FxHashMap<Action, usize> = FxHashMap::default();
     let mut pruned = Vec::new();
     for (item, _) in items.iter().zip(kept).filter(|(_, kept)| *kept) {
@@ -52,17 +53,17 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
 
 /// Removes every change of a list or text with an unknown outcome that no operation can have observed. Lists
 /// and texts are read as a whole and only grow until they are replaced, so the next read returns every piece
-/// written, unless the piece was replaced before. `left` returns the piece that a change wrote, `saw` the
-/// pieces that a read returned.
+/// written, unless the piece was replaced before. `written` returns the piece that a change wrote, `saw`
+/// the pieces that a read returned.
 pub(crate) fn prune_sequence<A>(
     mut items: Vec<Item<A>>,
-    left: impl Fn(&A) -> Option<Value>,
+    written: impl Fn(&A) -> Option<Value>,
     saw: impl for<'a> Fn(&'a A) -> &'a [Value],
 ) -> Vec<Item<A>> {
     // For each piece of a change of unknown outcome, the last return of a read that found the piece.
     let unknown = items.iter().filter(|item| item.returned == NEVER);
     let mut read: FxHashMap<Value, u32> =
-        unknown.filter_map(|item| left(&item.action)).map(|piece| (piece, 0)).collect();
+        unknown.filter_map(|item| written(&item.action)).map(|piece| (piece, 0)).collect();
     if !read.is_empty() {
         for item in &items {
             for piece in saw(&item.action) {
@@ -73,7 +74,7 @@ pub(crate) fn prune_sequence<A>(
         }
     }
     items.retain(|item| {
-        item.returned != NEVER || left(&item.action).is_none_or(|piece| item.invoked < read[&piece])
+        item.returned != NEVER || written(&item.action).is_none_or(|piece| item.invoked < read[&piece])
     });
     items
 }
@@ -86,7 +87,7 @@ struct Observers {
 }
 
 /// Counts an operation among the observers of the value that it saw.
-fn note(item: &Item<Action>, observers: &mut FxHashMap<Option<Value>, Observers>) {
+fn count_observer(item: &Item<Action>, observers: &mut FxHashMap<Option<Value>, Observers>) {
     if let Some(saw) = item.action.saw() {
         let observers = observers.entry(saw).or_default();
         observers.count += 1;

@@ -63,8 +63,8 @@ impl Seen {
     }
 }
 
-/// The sum of amounts over the history. It is exact, because later amounts may bring a large sum back into 64
-/// bits.
+/// The prefix sums of amounts over the history. They have 128 bits and do not wrap, because later amounts may
+/// bring a large sum back into 64 bits.
 #[derive(Default)]
 struct Sum {
     /// The index of each event and the sum up to it.
@@ -193,6 +193,7 @@ fn check(history: &History, with_increments: bool) -> Report {
         let mut seen: Vec<Seen> = ops.iter().filter_map(|op| Seen::of(op, with_increments)).collect();
         reads += seen.len();
 
+        // Only a result strictly between its bounds needs the search: each bound is itself a possible sum.
         let mut inside = Vec::new();
         for result in &seen {
             let (low, high) = increments.bounds(result);
@@ -217,6 +218,7 @@ fn check(history: &History, with_increments: bool) -> Report {
         }
         anomalies.extend(search.impossible(key, &ops, &increments, inside));
 
+        // The last two checks apply only as long as the counter cannot have decreased.
         seen.retain(|result| increments.shrinks.is_none_or(|shrinks| result.completed < shrinks));
         backwards(key, &seen, &mut anomalies);
         overlapping(key, seen, &mut anomalies);
@@ -246,7 +248,7 @@ fn amount(op: &Op<'_>) -> Option<i64> {
 
 /// Searches for increments that add up to each result.
 struct SumSearch {
-    /// The steps that are left. They do not depend on the time, so neither does the verdict.
+    /// The steps that are left. Counting steps instead of time keeps the verdict deterministic.
     steps: usize,
     /// The number of results with too many possible sums.
     undecided: usize,
@@ -337,8 +339,8 @@ impl SumSearch {
     }
 }
 
-/// Finds operations that began at a lower value than one that had ended before them. They must be in the
-/// order of their invocation.
+/// Finds operations that found a lower value in the counter than an operation that had completed before they
+/// were invoked. `seen` must be sorted by invocation.
 fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
     let mut ended: Vec<&Seen> = seen.iter().collect();
     ended.sort_unstable_by_key(|result| result.completed);
@@ -364,7 +366,8 @@ fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
     }
 }
 
-/// Finds increments of a growing counter of which neither began at the sum of the other or above.
+/// Finds lost updates in a growing counter: two increments, neither of which can have started from a value
+/// that includes the other. For example, +1 returned 5 and +2 returned 6.
 fn overlapping(key: Key, mut seen: Vec<Seen>, anomalies: &mut Vec<Anomaly>) {
     seen.retain(|result| result.added > 0);
     seen.sort_by_key(|result| result.count);

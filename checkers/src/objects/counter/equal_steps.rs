@@ -8,6 +8,8 @@
 //! Every step must then be assigned an increment that was open between these times, each increment at most
 //! once, and no increment that returned may be left over. It is always optimal to take the one that returns
 //! first.
+//!
+//! The file also has [`within_bounds`], a necessary condition for counters with any increments.
 
 use crate::objects::counter::Action;
 use crate::{Item, NEVER, Violation};
@@ -56,54 +58,59 @@ pub(crate) fn check(initial: i64, items: &[Item<Action>]) -> Option<Result<(), V
 
 /// The time limits of each step, as event indexes.
 struct Windows {
-    /// By the number of earlier steps: the latest invocation of a read of that many or fewer.
+    /// `not_until[k]` is the latest invocation of a read of at most `k` steps. Step `k + 1` comes after it.
     not_until: Vec<Option<u32>>,
-    /// By the number of the step: the earliest return of a read of that many or more, and the invocation of
-    /// that read.
-    by: Vec<(u32, u32)>,
+    /// `deadlines[k]` is the return and the invocation of the first read to return `k` steps or more. Step
+    /// `k` comes before that return.
+    deadlines: Vec<(u32, u32)>,
 }
 
 impl Windows {
     fn of(reads: Vec<Read>) -> Windows {
         let most = reads.iter().map(|read| read.steps as usize).max().unwrap_or(0);
-        let mut windows = Windows { not_until: vec![None; most + 1], by: vec![(NEVER, NEVER); most + 1] };
+        let mut windows =
+            Windows { not_until: vec![None; most + 1], deadlines: vec![(NEVER, NEVER); most + 1] };
         for read in reads {
             let steps = read.steps as usize;
             windows.not_until[steps] = windows.not_until[steps].max(Some(read.invoked));
-            windows.by[steps] = windows.by[steps].min((read.returned, read.invoked));
+            windows.deadlines[steps] = windows.deadlines[steps].min((read.returned, read.invoked));
         }
         for steps in 1..=most {
             windows.not_until[steps] = windows.not_until[steps].max(windows.not_until[steps - 1]);
         }
         for steps in (0..most).rev() {
-            windows.by[steps] = windows.by[steps].min(windows.by[steps + 1]);
+            windows.deadlines[steps] = windows.deadlines[steps].min(windows.deadlines[steps + 1]);
         }
         windows
     }
 
-    /// Assigns an increment to every step.
+    /// Assigns an increment to every step. `adds` has the invocation and the return of each increment, and
+    /// is sorted.
     fn fill(&self, adds: &[(u32, u32)]) -> Result<(), Violation> {
         let mut later = adds.iter().peekable();
+        // The unassigned increments invoked so far, as (return, invocation), with the earliest return on top.
         let mut open: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
-        for step in 1..self.by.len() {
+        for step in 1..self.deadlines.len() {
             let not_until = self.not_until[step - 1];
-            let (by, reader) = self.by[step];
+            let (deadline, reader) = self.deadlines[step];
             if let Some(earlier_reader) = not_until
-                && by < earlier_reader
+                && deadline < earlier_reader
             {
-                return Err(backwards(reader, by, earlier_reader));
+                return Err(backwards(reader, deadline, earlier_reader));
             }
-            while let Some((invoked, returned)) = later.next_if(|(invoked, _)| *invoked < by) {
+            while let Some((invoked, returned)) = later.next_if(|(invoked, _)| *invoked < deadline) {
                 open.push(Reverse((*returned, *invoked)));
             }
             match (open.pop(), not_until) {
-                (None, _) => return Err(too_many(reader, by, step - 1)),
+                (None, _) => return Err(too_many(reader, deadline, step - 1)),
                 (Some(Reverse((returned, add))), Some(reader)) if returned < reader => {
                     return Err(missed(add, returned, reader));
                 }
                 _ => {}
             }
         }
+
+        // No read saw the remaining increments, so none of them may have returned before a read was invoked.
         let Some(reader) = self.not_until.last().copied().flatten() else { return Ok(()) };
         let left = open.into_iter().map(|Reverse((returned, invoked))| (invoked, returned));
         let earliest = left.chain(later.copied()).min_by_key(|(_, returned)| *returned);

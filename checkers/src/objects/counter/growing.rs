@@ -1,17 +1,18 @@
 //! Decides linearizability of a counter that only grows, or only falls, by steps that may differ.
 //!
-//! Then the results of the reads determine their order, and between two of them the increments must add up to
-//! the difference. So before each result a set of increments has taken effect, which contains the set before
-//! the result earlier in that order. An order exists if and only if no operation has to come before one that
-//! returned before it was invoked. For a set `S` before a result that means:
+//! A *result* is a value that a read returned, and a *step* is the absolute amount of an increment. Since the
+//! counter moves in one direction, the results determine the order of the reads, and the increments between
+//! two results must add up to their difference. So each result has a *set* of increments that took effect
+//! before it, and this set contains the set of the previous result. A linearization exists if and only if no
+//! operation has to come before one that returned before it was invoked. For the set `S` of a result:
 //! * `S` contains all increments that returned before a read of this or an earlier result was invoked;
 //! * `S` contains none that was invoked after a read of this or a later result had returned;
 //! * no increment outside returned before one in `S` was invoked.
 //!
-//! All possible sets are followed from result to result. Of equal increments, the one that returns first is
-//! always taken first, and a set is dropped if another one has the same steps and leaves more time for the
-//! others. So there are few sets: they have the same sum and differ only in increments that are open at that
-//! time.
+//! The algorithm *follows* all possible sets: it extends each set of one result to the sets of the next. Of
+//! equal increments, the one that returns first is always taken first, and a set is dropped if another set
+//! has the same steps and leaves more time for the remaining increments. So there are few sets: they have the
+//! same sum and differ only in increments that are open (invoked, but not returned) at that time.
 //!
 //! With many clients or unknown outcomes there are many sets nevertheless. So at first only the most
 //! promising ones are followed from each result to the next. If one of them reaches the last result, there is
@@ -52,10 +53,10 @@ struct Read {
     invoked: u32,
 }
 
-/// The reads of one result.
+/// The reads that returned one result, with the time limits for the increments before them.
 #[derive(Clone, Copy)]
 struct Seen {
-    /// The sum of the increments before them.
+    /// The distance of the result from the initial value, which the increments before it must add up to.
     sum: u64,
     /// The latest invocation of a read of this or an earlier result.
     invoked: u32,
@@ -166,12 +167,14 @@ struct UnreturnedAdds {
 struct Sets<'b> {
     /// The increments that returned, by their invocations.
     adds: Vec<Add>,
-    /// The largest step first.
+    /// The increments of unknown outcome, grouped by step, with the largest step first.
     unknown: Vec<UnreturnedAdds>,
-    /// The sets, each by what is needed to continue it: how many unknown increments of each step it has, and
-    /// then the increments that had begun and are not in it.
+    /// The sets of the current result. The first `unknown.len()` numbers of a set count how many increments
+    /// of each group in `unknown` it contains. The other numbers are the indexes in `adds` of the increments
+    /// that had been invoked and are *not* in the set.
     sets: Vec<Box<[u32]>>,
-    /// The sets before the next result, as far as they were found, by the steps that are in them.
+    /// The sets found so far for the next result. The key is the set with each index in `adds` replaced by
+    /// the step of that increment, so sets with the same key contain the same steps.
     next: FxHashMap<Box<[u64]>, Vec<Box<[u32]>>>,
     limits: Limits<'b>,
 }
@@ -206,11 +209,11 @@ impl Limits<'_> {
 /// Equal increments that can be added to a set.
 struct EqualAdds {
     by: u64,
-    /// The indexes of those that returned, in the selection that is sorted by steps.
+    /// The increments that returned, as a range in the list `open` of [`Sets::choose`].
     known: Range<usize>,
-    /// The class of the unknown ones.
+    /// The index of this step in [`Sets::unknown`]. Only meaningful if `unknown_count` is not 0.
     unknown_class: usize,
-    /// The number of the unknown ones.
+    /// The number of increments of unknown outcome that can still be added.
     unknown_count: u32,
     /// The sum of all smaller steps that can be added.
     smaller: u64,
@@ -234,7 +237,7 @@ impl<'b> Sets<'b> {
         Sets { adds, unknown, sets: vec![empty], next: FxHashMap::default(), limits }
     }
 
-    /// Follows at most so many sets from result to result. Returns `None` if the budget is used up.
+    /// Follows at most `most` sets from result to result. Returns `None` if the budget is used up.
     fn follow(mut self, results: &[Seen], most: usize) -> Option<Followed> {
         let mut sum = 0;
         let mut begun = 0;
@@ -242,8 +245,8 @@ impl<'b> Sets<'b> {
         for seen in results {
             let before = begun;
             begun += self.adds[begun..].partition_point(|add| add.invoked < seen.deadline.returned);
-            // These began after a read had returned the result, and so must not have returned before another
-            // did.
+            // An increment invoked after the deadline comes after all reads of this result. So it must not
+            // have returned before the last of these reads was invoked.
             let mut later = self.adds[begun..].iter().take_while(|add| add.invoked < seen.invoked);
             if !later.all(|add| add.returned > seen.invoked) {
                 return Some(Followed::None(inexplicable(seen)));
@@ -271,8 +274,8 @@ impl<'b> Sets<'b> {
         Some(Followed::All)
     }
 
-    /// Keeps the sets that leave the most time for the increments outside, of which the first `begun` have
-    /// begun.
+    /// Keeps the `most` sets that leave the most time for the increments outside the set. The first `begun`
+    /// increments in `adds` have been invoked.
     fn keep(&mut self, most: usize, begun: usize) {
         let last = self.adds[..begun].iter().map(|add| add.returned).max().unwrap_or(0);
         let mut sets = std::mem::take(&mut self.sets);
@@ -286,13 +289,14 @@ impl<'b> Sets<'b> {
         self.sets = sets;
     }
 
-    /// Finds all sets that contain this one and explain the next result, whose sum is larger by `missing`.
+    /// Adds to `next` all sets that contain `set` and explain the result `seen`, whose sum is larger by
+    /// `missing`. `begun` has the indexes of the increments that became available since the previous result.
     fn extend(&mut self, set: &[u32], begun: Range<usize>, seen: &Seen, mut missing: u64) {
         let (used, left) = set.split_at(self.unknown.len());
         let mut left: Vec<u32> = left.iter().copied().chain(begun.map(|add| add as u32)).collect();
         left.sort_unstable_by_key(|add| self.adds[*add as usize].returned);
-        // Those before `taken` are in the set, because they returned before a read of this result was
-        // invoked, or before another one in the set was.
+        // The increments `left[..taken]` are forced into the set, because they returned before a read of this
+        // result was invoked, or before another increment in the set was invoked.
         let mut taken = 0;
         let mut from = 0;
         loop {
@@ -313,7 +317,8 @@ impl<'b> Sets<'b> {
     }
 
     /// Finds the selections from `left` and from unknown increments that have this sum and whose latest
-    /// invocation is one of these events.
+    /// invocation is in `latest`, and adds the resulting sets to `next`. `used` counts the unknown increments
+    /// of each step that the set already has.
     fn choose(&mut self, used: &[u32], left: &[u32], latest: Range<u32>, sum: u64) {
         let adds = &self.adds;
         let limit = latest.end;
@@ -328,6 +333,7 @@ impl<'b> Sets<'b> {
             return;
         }
 
+        // Group the available increments by step. The sort is stable, so each group stays sorted by return.
         open.sort_by_key(|index| adds[*index as usize].by);
         let mut equal: Vec<EqualAdds> = Vec::new();
         for (place, index) in open.iter().enumerate() {
@@ -370,6 +376,7 @@ impl<'b> Sets<'b> {
             smaller = smaller.saturating_add(equal.by.saturating_mul(equal.count()));
         }
 
+        // Build a set for each choice. Increments that returned are taken before unknown ones.
         let mut left = left.to_vec();
         left.sort_unstable_by_key(|index| (adds[*index as usize].by, *index));
         let next = &mut self.next;
@@ -388,6 +395,7 @@ impl<'b> Sets<'b> {
             set.extend(left.iter().filter(|add| !chosen.contains(add)));
             let steps = set[..from].iter().map(|count| u64::from(*count));
             let steps = steps.chain(set[from..].iter().map(|index| adds[*index as usize].by)).collect();
+            // Of the sets with the same steps, drop each one that leaves less time than another.
             let similar = next.entry(steps).or_default();
             if similar.iter().any(|other| leaves_more_time(adds, &other[from..], &set[from..])) {
                 return 0;

@@ -1,4 +1,8 @@
-//! The sums that some of several increments can have.
+//! Subset sums: the totals that a counter can reach if each of some increments may or may not have counted.
+//!
+//! The sums are stored as sorted ranges, in units of the greatest common divisor of the amounts. Adding an
+//! amount merges the ranges with a copy that is shifted by that amount. If there are too many ranges, they
+//! are replaced by one that covers all of them, which then also contains impossible sums.
 
 /// The largest number of ranges to keep. With more, only the least and the greatest sum are kept.
 const MAX_RANGES: usize = 1 << 12;
@@ -19,7 +23,7 @@ pub(crate) struct Sums {
 }
 
 impl Sums {
-    /// Starts with the sum of no amount. Only those in `amounts` may be added.
+    /// Starts with the sum of no amount. Only values from `amounts` may be added later.
     pub fn new(amounts: impl Iterator<Item = i64>) -> Sums {
         let unit = amounts.map(i64::unsigned_abs).fold(0, greatest_common_divisor).max(1);
         Sums { unit: unit.into(), ranges: vec![(0, 0)], is_exact: true }
@@ -28,6 +32,7 @@ impl Sums {
     /// Adds an amount that may count or not.
     pub fn add(&mut self, amount: i64) {
         let by = i128::from(amount) / self.unit;
+        // A single range only widens if its shifted copy touches it, or if gaps are no longer tracked.
         if let [(low, high)] = &mut self.ranges[..]
             && (by.abs() <= *high - *low + 1 || !self.is_exact)
         {

@@ -14,9 +14,9 @@ use rustc_hash::FxHashMap;
 /// Decides whether the history of a list is linearizable. Returns `None` if a value was appended twice.
 pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut appends: FxHashMap<Value, usize> = FxHashMap::default();
-    for (place, item) in items.iter().enumerate() {
+    for (index, item) in items.iter().enumerate() {
         if let Action::Append(value) = &item.action
-            && appends.insert(*value, place).is_some()
+            && appends.insert(*value, index).is_some()
         {
             return None;
         }
@@ -33,23 +33,24 @@ fn reads(items: &[Item<Action>]) -> impl Iterator<Item = (&Item<Action>, &[Value
 }
 
 /// Checks the order of the operations. Appends have even stages, by their positions in the longest read, and
-/// reads the odd stages in between.
+/// reads the odd stages in between: the k-th append has the stage `2 * k`, and a read of `k` elements has
+/// `2 * k + 1`. `appends` has the index in `items` of the append of each value.
 fn in_order(items: &[Item<Action>], appends: &FxHashMap<Value, usize>) -> Result<(), Violation> {
     let longest = reads(items).max_by_key(|(_, all)| all.len());
     let (reader, order) = longest.map_or((0, &[][..]), |(item, all)| (item.invoked, all));
     let mut stage: FxHashMap<usize, u64> = FxHashMap::default();
     for (at, value) in (1..).zip(order) {
-        let Some(place) = appends.get(value) else { return Err(Violation::phantom(reader, *value)) };
-        if stage.insert(*place, 2 * at).is_some() {
+        let Some(index) = appends.get(value) else { return Err(Violation::phantom(reader, *value)) };
+        if stage.insert(*index, 2 * at).is_some() {
             return Err(Violation::new("duplicate element")
                 .op(reader)
                 .with_text(format!(" returned {value} more than once, but it was appended once, by "))
-                .op(items[*place].invoked)
+                .op(items[*index].invoked)
                 .with_text("."));
         }
     }
     let mut stages = Vec::with_capacity(items.len());
-    for (place, item) in items.iter().enumerate() {
+    for (index, item) in items.iter().enumerate() {
         let stage = match &item.action {
             Action::Elements(all) if order.starts_with(all) => 2 * all.len() as u64 + 1,
             Action::Elements(_) => {
@@ -58,8 +59,9 @@ fn in_order(items: &[Item<Action>], appends: &FxHashMap<Value, usize>) -> Result
                      the longer.",
                 ));
             }
-            Action::Append(_) => match stage.get(&place) {
+            Action::Append(_) => match stage.get(&index) {
                 Some(stage) => *stage,
+                // An append that was never read comes last, unless it need not have taken effect.
                 None if item.returned == NEVER => continue,
                 None => 2 * order.len() as u64 + 2,
             },

@@ -22,16 +22,19 @@ type Edge<'g> = EdgeReference<'g, (Key, Value)>;
 /// The last invocation among an operation and the operations on which it depends.
 struct Latest<'g> {
     invoked: usize,
-    /// The edge from the direction of that invocation; `None` if it is that of the operation itself.
+    /// The last edge of the path from the operation with that invocation; `None` if the operation itself was
+    /// invoked last.
     edge: Option<Edge<'g>>,
 }
 
+/// Returns the anomalies `precommitted read`, `G1c` and `future read` among the operations.
 pub(super) fn find(ops: &[Operation<'_>], logs: &Logs) -> Vec<Anomaly> {
     let mut found = Vec::new();
     let graph = graph(ops, logs, &mut found);
 
     let mut latest: Vec<Latest<'_>> =
         ops.iter().map(|operation| Latest { invoked: operation.op.invoked, edge: None }).collect();
+    // Visit the strongly connected components in topological order, so senders come before their readers.
     for component in kosaraju_scc(&graph).iter().rev() {
         let [node] = component[..] else {
             let ending = "So one of them polled a message that was not committed.";
@@ -39,6 +42,7 @@ pub(super) fn find(ops: &[Operation<'_>], logs: &Logs) -> Vec<Anomaly> {
             continue;
         };
 
+        // The operation must not have completed before an operation on which it depends was invoked.
         let edges =
             graph.edges_directed(node, Incoming).map(|edge| (latest[edge.source().index()].invoked, edge));
         let Some((invoked, edge)) = edges.max_by_key(|(invoked, _)| *invoked) else { continue };
@@ -82,6 +86,7 @@ fn cycle<'g>(graph: &'g Graph, component: &[NodeIndex]) -> Vec<Edge<'g>> {
     let members: BTreeSet<NodeIndex> = component.iter().copied().collect();
     let Some(&first) = members.first() else { return Vec::new() };
 
+    // A breadth-first search records the edge by which it first reaches each node, including `first` itself.
     let mut reached_by = BTreeMap::new();
     let mut queue = VecDeque::from([first]);
     while let Some(node) = queue.pop_front() {

@@ -38,6 +38,7 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
     let mut by_return: Vec<&Interval> = by_call.clone();
     by_return.sort_unstable_by_key(|interval| interval.put.to);
     let mut returned = by_return.iter().peekable();
+    // Of the values certainly enqueued before the current one, `longest` is the one that stays longest.
     let mut longest: Option<&Interval> = None;
     for interval in &by_call {
         while let Some(before) = returned.next_if(|before| before.put.to < interval.put.from) {
@@ -52,7 +53,7 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
             return Err(overtaken(longest, interval));
         }
     }
-    if intervals.crashed.is_empty() { Ok(()) } else { crashed(intervals, &by_call) }
+    if intervals.crashed.is_empty() { Ok(()) } else { assign_unknown_dequeues(intervals, &by_call) }
 }
 
 /// Returns the time until which a value certainly stayed in the queue. That is 0 if a dequeue of unknown
@@ -69,18 +70,20 @@ fn stays_until(intervals: &Intervals, interval: &Interval) -> LogicalTime {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Deadline {
     by: LogicalTime,
-    /// The place of the value in the order of the calls.
+    /// The index of the value in `by_call`, which is sorted by the invocation of the enqueue.
     overtaker: usize,
 }
 
-/// Assigns missing values to the dequeues of unknown outcome, the earliest of both first.
-fn crashed(intervals: &Intervals, by_call: &[&Interval]) -> Result<(), Violation> {
-    // For each place in `by_call`, the earliest deadline of a value from there on.
+/// Checks that dequeues of unknown outcome can have taken all overtaken values without a known dequeue. The
+/// value with the earliest deadline is assigned to the earliest such dequeue, and so on.
+fn assign_unknown_dequeues(intervals: &Intervals, by_call: &[&Interval]) -> Result<(), Violation> {
+    // For each index in `by_call`, the earliest deadline of a value from there on.
     let mut gone = vec![Deadline { by: NOT_YET, overtaker: usize::MAX }; by_call.len() + 1];
     for at in (0..by_call.len()).rev() {
         gone[at] = gone[at + 1].min(Deadline { by: by_call[at].latest_dequeue(), overtaker: at });
     }
 
+    // A missing value must have left by the earliest deadline of the values certainly enqueued after it.
     let mut missing: Vec<(Deadline, &Interval)> = Vec::new();
     for interval in intervals.all.iter().filter(|interval| interval.taken.is_none()) {
         let deadline = gone[by_call.partition_point(|other| other.put.from < interval.put.to)];
@@ -92,14 +95,14 @@ fn crashed(intervals: &Intervals, by_call: &[&Interval]) -> Result<(), Violation
 
     let mut unknown_dequeues: Vec<&Span> = intervals.crashed.iter().collect();
     unknown_dequeues.sort_unstable_by_key(|unknown_dequeue| unknown_dequeue.from);
-    for (place, (Deadline { by, overtaker }, interval)) in missing.iter().enumerate() {
-        if unknown_dequeues.get(place).is_none_or(|unknown_dequeue| unknown_dequeue.from > *by) {
+    for (index, (Deadline { by, overtaker }, interval)) in missing.iter().enumerate() {
+        if unknown_dequeues.get(index).is_none_or(|unknown_dequeue| unknown_dequeue.from > *by) {
             let violation = overtaken(interval, by_call[*overtaker]);
             let before = unknown_dequeues.iter().filter(|unknown_dequeue| unknown_dequeue.from < *by).count();
             return Err(violation.with_text(format!(
                 " At most {before} dequeues of unknown outcome can have taken it by then, but {} \
                  values are missing.",
-                place + 1
+                index + 1
             )));
         }
     }

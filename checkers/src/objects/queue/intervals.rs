@@ -1,4 +1,9 @@
 //! The times in which each value was in a queue, whatever the order of the queue.
+//!
+//! The checks for FIFO queues, priority queues and stacks share this code. [`Intervals::of`] pairs the
+//! enqueue of each unique value with its dequeue. The value is *certainly inside* from the return of the
+//! enqueue to the invocation of the dequeue. [`empties`] merges these times, and checks that they do not
+//! cover the whole of a dequeue that found the queue empty.
 
 use super::drains::{LogicalTime, NOT_YET, QueueOp, QueueOps, Span};
 use crate::Violation;
@@ -63,22 +68,23 @@ impl Intervals {
     /// a violation if a dequeue has no enqueue of its own.
     pub fn of(queue_ops: &QueueOps) -> Option<Result<Intervals, Violation>> {
         let mut intervals = Intervals::default();
-        let mut places = FxHashMap::default();
+        let mut indexes = FxHashMap::default();
         for (op, span) in &queue_ops.all {
             if let QueueOp::Put(value) = op {
-                if places.insert(*value, intervals.all.len()).is_some() {
+                if indexes.insert(*value, intervals.all.len()).is_some() {
                     return None;
                 }
                 intervals.all.push(Interval { value: *value, put: *span, taken: None, missing: None });
             }
         }
-        Some(intervals.take(queue_ops, &places))
+        Some(intervals.add_dequeues(queue_ops, &indexes))
     }
 
-    fn take(
+    /// Records the dequeues. `indexes` has the index in `all` of each enqueued value.
+    fn add_dequeues(
         mut self,
         queue_ops: &QueueOps,
-        places: &FxHashMap<Value, usize>,
+        indexes: &FxHashMap<Value, usize>,
     ) -> Result<Intervals, Violation> {
         for (op, span) in &queue_ops.all {
             match op {
@@ -86,10 +92,10 @@ impl Intervals {
                 QueueOp::Take(None) => self.empties.push(*span),
                 QueueOp::TakeAny => self.crashed.push(*span),
                 QueueOp::Take(Some(value)) => {
-                    let Some(place) = places.get(value) else {
+                    let Some(index) = indexes.get(value) else {
                         return Err(Violation::phantom(span.invoked, *value));
                     };
-                    let interval = &mut self.all[*place];
+                    let interval = &mut self.all[*index];
                     if let Some(taken) = interval.taken {
                         return Err(twice(interval, &taken, span));
                     }
@@ -190,10 +196,10 @@ pub(crate) fn empties(intervals: &Intervals) -> Result<(), Violation> {
         if span.to < empty.to {
             continue;
         }
-        let beside = span.by.iter().map(|at| &intervals.all[*at]);
-        let beside =
-            beside.filter(|interval| interval.earliest_dequeue() > empty.from && interval.put.to < empty.to);
-        return Err(not_empty(empty, &beside.collect::<Vec<_>>()));
+        let inside = span.by.iter().map(|at| &intervals.all[*at]);
+        let inside =
+            inside.filter(|interval| interval.earliest_dequeue() > empty.from && interval.put.to < empty.to);
+        return Err(not_empty(empty, &inside.collect::<Vec<_>>()));
     }
     Ok(())
 }
@@ -202,8 +208,8 @@ fn not_empty(empty: &Span, inside: &[&Interval]) -> Violation {
     let mut violation = Violation::new("not empty")
         .op(empty.invoked)
         .with_text(" found the queue empty. But during all of that time ");
-    for (place, interval) in inside.iter().take(MAX_NAMED).enumerate() {
-        let link = if place == 0 { "" } else { ", and then " };
+    for (index, interval) in inside.iter().take(MAX_NAMED).enumerate() {
+        let link = if index == 0 { "" } else { ", and then " };
         violation = match interval.missing {
             Some(number) if number > 1 => {
                 violation.with_text(format!("{link}at least one of {number} values without a known dequeue"))

@@ -1,5 +1,7 @@
 //! Decides linearizability of a priority queue of unique values, in O(n log n).
 //!
+//! A value is *certainly inside* from the return of its enqueue to the invocation of its dequeue.
+//!
 //! In descending order, each dequeued value needs an instant at which it could be dequeued: no larger value
 //! was certainly inside. The choice of that instant does not restrict smaller values, because only the time
 //! in which a value is *certainly* inside blocks them. Compare Lee and Mathur, *Efficient Linearizability
@@ -26,7 +28,8 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     Some(result)
 }
 
-/// The gaps between instants. Blocked gaps are skipped by following links, as in a union-find structure.
+/// The gaps between consecutive instants. A gap is *blocked* if a larger value is certainly inside during it,
+/// and *free* otherwise. Blocked gaps are skipped by following links, as in a union-find structure.
 struct Gaps {
     instants: Vec<LogicalTime>,
     /// For each gap, a later one at or before the next free gap; its own number if it is free.
@@ -57,6 +60,7 @@ impl Gaps {
         while self.next[found as usize] != found {
             found = self.next[found as usize];
         }
+        // Compress the path, so that the next search takes one step.
         let mut at = gap;
         while at != found {
             at = std::mem::replace(&mut self.next[at as usize], found);
@@ -73,15 +77,16 @@ impl Gaps {
     }
 }
 
+/// Checks that each dequeue can have taken effect in a gap in which no larger value was certainly inside.
 fn in_order(intervals: &Intervals) -> Result<(), Violation> {
     let mut gaps = Gaps::of(&intervals.all);
     let mut descending: Vec<&Interval> = intervals.all.iter().collect();
     descending.sort_unstable_by_key(|interval| std::cmp::Reverse(interval.value));
-    for (place, interval) in descending.iter().enumerate() {
+    for (index, interval) in descending.iter().enumerate() {
         if let Some(taken) = &interval.taken {
             let from = gaps.number(interval.put.from.max(taken.from));
             if gaps.first_free_gap(from) >= gaps.number(taken.to) {
-                return Err(overtook(interval, &descending[..place]));
+                return Err(overtook(interval, &descending[..index]));
             }
         }
         if let Some((from, to)) = interval.certainly_inside() {
@@ -93,19 +98,20 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
     Ok(())
 }
 
+/// Explains that `interval` was dequeued too early, with `larger` values that together cover the dequeue.
 fn overtook(interval: &Interval, larger: &[&Interval]) -> Violation {
     let Some(taken) = &interval.taken else { return Violation::new("overtaken") };
     let from = interval.put.from.max(taken.from);
     let to = taken.to;
-    let mut beside: Vec<&&Interval> = (larger.iter())
+    let mut overlapping: Vec<&&Interval> = (larger.iter())
         .filter(|other| other.certainly_inside().is_some_and(|(begin, end)| begin < to && from < end))
         .collect();
-    beside.sort_unstable_by_key(|other| other.put.to);
+    overlapping.sort_unstable_by_key(|other| other.put.to);
     // At each step, take the value that stays longest.
     let mut reached: LogicalTime = from;
     let mut needed: Vec<u32> = Vec::new();
     while reached < to {
-        let next = beside
+        let next = overlapping
             .iter()
             .filter(|other| other.put.to <= reached)
             .max_by_key(|other| other.earliest_dequeue());

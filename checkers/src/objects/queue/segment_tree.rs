@@ -1,10 +1,15 @@
 //! A segment tree: adds to a range of numbers, and finds the first small one in a range, both in O(log n).
+//!
+//! The tree is a complete binary tree in an array. Node 1 is the root, the children of node `n` are `2 * n`
+//! and `2 * n + 1`, and the number with index `i` is the leaf `size + i`. An addition to a range is stored at
+//! the highest nodes that lie within the range, and is never pushed down to their children.
 
 use std::ops::Range;
 
 /// A segment tree of minima.
 #[derive(Debug)]
 pub(crate) struct SegmentTree {
+    /// The number of leaves, a power of two. Unused leaves hold [`HUGE`].
     size: usize,
     /// For each node, the minimum of the numbers below it, without what was added at its ancestors.
     least: Vec<i64>,
@@ -12,7 +17,7 @@ pub(crate) struct SegmentTree {
     added: Vec<i64>,
 }
 
-/// Larger than any number in a tree.
+/// Stands for infinity. It is far enough from `i64::MAX` that additions to it do not overflow.
 pub(crate) const HUGE: i64 = i64::MAX / 4;
 
 impl SegmentTree {

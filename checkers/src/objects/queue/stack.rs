@@ -1,5 +1,7 @@
 //! Decides linearizability of a stack of unique values, in O(n log n).
 //!
+//! A value is *certainly inside* from the return of its push to the invocation of its pop.
+//!
 //! Values that may have been pushed and popped at the same instant have no influence. For the others: if
 //! there is an instant at which no value is certainly inside, the values before and after it are checked
 //! separately. Otherwise one value was at the bottom all the time: pushed before any other was certainly
@@ -35,7 +37,8 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     Some(result)
 }
 
-/// The four limits of an interval, as positions in the sorted list of all limits.
+/// The invocation (`from`) and return (`to`) of the push (`put`) and the pop (`taken`) of a value. Each is a
+/// position in the sorted list of all such instants.
 #[derive(Debug, Clone, Copy)]
 struct Ends {
     put_from: usize,
@@ -51,6 +54,7 @@ struct Ends {
 #[derive(Debug, Clone, Copy)]
 struct Part {
     first: usize,
+    /// The end of the range, exclusive.
     last: usize,
     /// The same intervals, as a range in `by_end`.
     from: usize,
@@ -58,18 +62,19 @@ struct Part {
 }
 
 struct Stack {
-    /// By the time at which each value begins to be certainly inside.
+    /// The values, sorted by the time at which each begins to be certainly inside.
     ends: Vec<Ends>,
     /// Indexes into `ends`, by the time at which each value stops being certainly inside.
     by_end: Vec<usize>,
+    /// For each value in `ends`, whether it has been removed as the bottom of its part.
     removed: Vec<bool>,
-    /// The number of intervals that cover each gap.
+    /// For each gap between two consecutive instants, the number of remaining values certainly inside.
     cover: SegmentTree,
-    /// The earliest time at which each value may have been pushed, unless it is known to be early enough for
-    /// the bottom of its part.
+    /// For each value in `ends`, the invocation of its push. It becomes [`HUGE`] once the value is a
+    /// *candidate*: its push began early enough for the bottom of its part.
     begins: SegmentTree,
-    /// For those that are early enough, the latest time at which they may have been popped; negated, so that
-    /// the latest is the minimum.
+    /// For each candidate, the return of its pop, negated so that the latest is the minimum. All other values
+    /// have [`HUGE`].
     lasts: SegmentTree,
 }
 
@@ -110,6 +115,8 @@ impl Stack {
         let mut parts = vec![Part { first: 0, last: all, from: 0, to: all }];
         while let Some(part) = parts.pop() {
             let Some((part, begin, end)) = self.without_removed(part) else { continue };
+
+            // Split the part at a gap in which the stack may have been empty.
             if let Some(gap) = self.cover.first(begin, end, 0) {
                 let middle = self.ends.partition_point(|ends| ends.put_to <= gap);
                 let ended = self.by_end.partition_point(|at| self.ends[*at].taken_from <= gap);
@@ -117,6 +124,8 @@ impl Stack {
                 parts.push(Part { first: middle, from: ended, ..part });
                 continue;
             }
+
+            // The bottom is a value whose push began by `begin` and whose pop was still open at `end`.
             while let Some(early) = self.begins.first(part.first, part.last, begin as i64) {
                 self.begins.set(early, HUGE);
                 self.lasts.set(early, -(self.ends[early].taken_to as i64));
@@ -124,6 +133,8 @@ impl Stack {
             let Some(bottom) = self.lasts.first(part.first, part.last, -(end as i64)) else {
                 return Err(self.no_bottom(part, intervals));
             };
+
+            // Remove the bottom, and check the rest of the part again.
             let Ends { put_to, taken_from, .. } = self.ends[bottom];
             self.lasts.set(bottom, HUGE);
             self.removed[bottom] = true;

@@ -69,7 +69,7 @@ pub enum RegisterViolation {
     },
     /// All of a block must take effect while another must hold the register.
     Within {
-        /// The block without a possible place.
+        /// The block that cannot take effect at any instant.
         inner: Zone,
         /// The block that surrounds it.
         outer: Zone,
@@ -80,11 +80,12 @@ pub enum RegisterViolation {
 /// if the initial value was written.
 pub(crate) fn check(initial: Option<Value>, items: &[Item<Action>]) -> Option<Result<(), RegisterViolation>> {
     let mut writers = Writers::of(initial, items)?;
-    Some(Blocks::of(&mut writers, items).and_then(|blocks| in_place(blocks.zones(items)?)))
+    Some(Blocks::of(&mut writers, items).and_then(|blocks| check_zones(blocks.zones(items)?)))
 }
 
-/// The place of the initial value's writer. The place of `items[i]` is `i + 1`.
+/// The place of the initial value's writer. A *place* numbers an operation: `items[i]` has the place `i + 1`.
 const INITIAL: u32 = 0;
+/// Stands for no place.
 const NONE: u32 = u32::MAX;
 
 /// The number of first writes that are compared with one another before a table of all writes is built.
@@ -126,11 +127,11 @@ impl Writers {
     }
 }
 
-/// The reads of one writer's value. A writer is `real` unless its outcome is unknown and no operation
-/// observed it.
+/// What happened to the value of one writer: when it was read, and which operation replaced it.
 #[derive(Clone, Copy)]
 struct Written {
-    real: bool,
+    /// Whether the operation certainly took effect: it returned, or another operation observed its value.
+    took_effect: bool,
     /// The place of the compare-and-set that replaced the value, or [`NONE`].
     replaced_by: u32,
     /// The earliest return of a read of the value.
@@ -149,14 +150,14 @@ struct Blocks {
 impl Blocks {
     /// Finds the writer of every value that was read.
     fn of(writers: &mut Writers, items: &[Item<Action>]) -> Result<Blocks, RegisterViolation> {
-        let blank = Written { real: false, replaced_by: NONE, first: NEVER, last: 0 };
+        let blank = Written { took_effect: false, replaced_by: NONE, first: NEVER, last: 0 };
         let mut blocks = Blocks { written: vec![blank; items.len() + 1], replacing: 0 };
-        blocks.written[INITIAL as usize].real = true;
+        blocks.written[INITIAL as usize].took_effect = true;
         // Compare-and-sets of unknown outcome that were observed: they took effect, so they found their
         // expected value.
         let mut proven = Vec::new();
         for (place, item) in (1..).zip(items).filter(|(_, item)| item.returned != NEVER) {
-            blocks.written[place as usize].real = true;
+            blocks.written[place as usize].took_effect = true;
             let Some(saw) = item.action.saw() else { continue };
             let seen_by = item.invoked;
             let source = writers.find(saw).ok_or(RegisterViolation::Unwritten { seen_by })?;
@@ -180,16 +181,19 @@ impl Blocks {
         Ok(blocks)
     }
 
+    /// Records that the writer at `source` was observed. If its outcome is unknown and this is the first
+    /// observation, adds it to `proven`.
     fn prove(&mut self, source: u32, items: &[Item<Action>], proven: &mut Vec<u32>) {
         if source != INITIAL && items[source as usize - 1].returned == NEVER {
-            let real = &mut self.written[source as usize].real;
-            if !*real {
+            let took_effect = &mut self.written[source as usize].took_effect;
+            if !*took_effect {
                 proven.push(source);
             }
-            *real = true;
+            *took_effect = true;
         }
     }
 
+    /// Records that the compare-and-set at the place `by` replaced the value of the writer at `source`.
     fn replace(&mut self, source: u32, by: u32, items: &[Item<Action>]) -> Result<(), RegisterViolation> {
         self.replacing += 1;
         let replaced_by = &mut self.written[source as usize].replaced_by;
@@ -204,15 +208,16 @@ impl Blocks {
     /// Returns the zones of all blocks, if each keeps its inner order.
     fn zones(&self, items: &[Item<Action>]) -> Result<Zones, RegisterViolation> {
         let mut zones = Zones::default();
-        let mut met = 0;
-        zones.add(self.walk(Zone { first: 0, last: 0, root: None }, INITIAL, items, &mut met)?);
+        let mut visited_cas = 0;
+        zones.add(self.walk(Zone { first: 0, last: 0, root: None }, INITIAL, items, &mut visited_cas)?);
         for (place, item) in (1..).zip(items) {
-            if self.written[place as usize].real && matches!(item.action, Action::Write(_)) {
+            if self.written[place as usize].took_effect && matches!(item.action, Action::Write(_)) {
                 let zone = Zone { first: item.returned, last: item.invoked, root: Some(item.invoked) };
-                zones.add(self.walk(zone, place, items, &mut met)?);
+                zones.add(self.walk(zone, place, items, &mut visited_cas)?);
             }
         }
-        if met < self.replacing { Err(self.cycle(items)) } else { Ok(zones) }
+        // A compare-and-set that no block has reached depends on a cycle.
+        if visited_cas < self.replacing { Err(self.cycle(items)) } else { Ok(zones) }
     }
 
     /// Follows a block from its root: the reads of a value, then the compare-and-set that replaced it, and so
@@ -222,7 +227,7 @@ impl Blocks {
         mut zone: Zone,
         root: u32,
         items: &[Item<Action>],
-        met: &mut usize,
+        visited_cas: &mut usize,
     ) -> Result<Zone, RegisterViolation> {
         let mut place = root;
         loop {
@@ -231,7 +236,7 @@ impl Blocks {
             if written.replaced_by == NONE {
                 return Ok(zone);
             }
-            *met += 1;
+            *visited_cas += 1;
             place = written.replaced_by;
             let item = &items[place as usize - 1];
             zone.admit(item.returned, item.invoked)?;
@@ -249,7 +254,9 @@ impl Blocks {
             }
         }
         let at = (1..rooted.len()).find(|&place| {
-            !rooted[place] && self.written[place].real && items[place - 1].action.written_value().is_some()
+            !rooted[place]
+                && self.written[place].took_effect
+                && items[place - 1].action.written_value().is_some()
         });
         RegisterViolation::Circular {
             at: items[at.expect("a compare-and-set that no root leads to") - 1].invoked,
@@ -281,8 +288,8 @@ impl Zones {
     }
 }
 
-/// Checks that every block has a place.
-fn in_place(mut zones: Zones) -> Result<(), RegisterViolation> {
+/// Checks that forward zones do not overlap, and that no backward zone lies within a forward zone.
+fn check_zones(mut zones: Zones) -> Result<(), RegisterViolation> {
     zones.forward.sort_unstable_by_key(|zone| zone.first);
     for pair in zones.forward.windows(2) {
         let [one, other] = [pair[0], pair[1]];

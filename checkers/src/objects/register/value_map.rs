@@ -4,7 +4,9 @@ use history::Value;
 use rustc_hash::FxHashMap;
 
 /// The size in bytes up to which a table is used however few values there are: it stays in the cache.
-const TABLE: usize = 1 << 17;
+const SMALL_TABLE_BYTES: usize = 1 << 17;
+/// A larger table is used only if it has at most about this many slots for each value.
+const MAX_SLOTS_PER_VALUE: usize = 4;
 
 /// A map from values to entries. Values are usually consecutive numbers, for which a plain table is several
 /// times faster than a hash map.
@@ -35,7 +37,9 @@ impl<T: Copy> ValueMap<T> {
             high = high.max(value);
         }
         let span = high.checked_sub(low).and_then(|span| usize::try_from(span).ok());
-        match span.filter(|span| *span <= (4 * count).max(TABLE / size_of::<T>())) {
+        match span
+            .filter(|span| *span <= (MAX_SLOTS_PER_VALUE * count).max(SMALL_TABLE_BYTES / size_of::<T>()))
+        {
             Some(span) => ValueMap::Dense { low, table: vec![blank; span + 1] },
             None => ValueMap::Sparse { map: FxHashMap::default(), blank },
         }

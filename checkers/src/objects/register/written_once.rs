@@ -23,6 +23,9 @@ pub(crate) fn check(sources: &Sources, items: &[Item<Action>]) -> Result<(), Reg
             return Err(RegisterViolation::Overlap { one, other });
         }
     }
+
+    // Only reads of a zone's value may lie entirely within the zone. A `first` of 0 can be the zone of the
+    // initial value, which begins even before an invocation at event 0.
     for item in items.iter().filter(|item| item.returned != NEVER) {
         let before = zones.partition_point(|(zone, _)| zone.first < item.invoked || zone.first == 0);
         let Some(&(outer, value)) = zones[..before].last() else { continue };

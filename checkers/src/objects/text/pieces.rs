@@ -1,6 +1,8 @@
 //! Decides linearizability of a text to which each piece is written or appended at most once, in O(n log n)
 //! plus the length of all reads.
 //!
+//! A *piece* is the value of one put, which replaces the whole text, or of one append.
+//!
 //! Such a text is a register with unique values, because its last piece identifies its state: a put is a
 //! write; an append that was read replaced the piece before it, so it is a compare-and-set; a read returns
 //! the last piece. An append that was never read can be treated like a put, because its result was never read
@@ -40,19 +42,21 @@ pub(crate) fn check_renamed(items: &[Item<Action>], original: Original<'_>) -> O
 /// Returns the piece of the history that a piece stands for.
 type Original<'a> = &'a dyn Fn(Value) -> Value;
 
+/// Stands for no index in the list of items.
 const NONE: u32 = u32::MAX;
 
-/// A piece with the operations on it, by their places in the list of items.
+/// A piece with the operations on it, by their indexes in the list of items.
 #[derive(Clone, Copy)]
 struct Piece {
     /// The operation that wrote it, or [`NONE`].
     writer: u32,
     /// Whether it replaced the whole text.
     put: bool,
-    /// If it did: the longest read of the text that it began, or [`NONE`].
+    /// For the piece of a put, the longest read that begins with the piece, or [`NONE`].
     longest: u32,
-    /// A read that contains it, or [`NONE`], and the piece before it in that read.
+    /// A read that contains the piece, or [`NONE`].
     reader: u32,
+    /// The previous piece in that read; `None` if this piece is the first.
     before: Option<Value>,
 }
 
@@ -69,13 +73,13 @@ impl Pieces {
         let blank = Piece { writer: NONE, put: false, longest: NONE, reader: NONE, before: None };
         let mut by_value =
             ValueMap::new(items.iter().filter_map(|item| item.action.written_value()), items.len(), blank);
-        for (place, item) in (0..).zip(items) {
+        for (index, item) in (0..).zip(items) {
             let Some(value) = item.action.written_value() else { continue };
             let piece = by_value.known(value);
             if piece.writer != NONE {
                 return None;
             }
-            piece.writer = place;
+            piece.writer = index;
             piece.put = item.action == Action::Put(value);
         }
         Some(Pieces { by_value, longest: NONE })
@@ -94,7 +98,8 @@ impl Pieces {
         }
     }
 
-    /// Returns the piece before this one in the reads, if any read contains it.
+    /// Returns the piece before this one in the reads, if any read contains it. The result is `Some(None)` if
+    /// the piece is the first of its text.
     fn before(&mut self, value: Value) -> Option<Option<Value>> {
         self.find(value).filter(|piece| piece.reader != NONE).map(|piece| piece.before)
     }
@@ -143,6 +148,8 @@ fn agree(items: &[Item<Action>], pieces: &mut Pieces, original: Original<'_>) ->
             ));
         }
     }
+
+    // Every read is a prefix of one of the longest reads, so these contain all pieces that were read.
     let longest = pieces.by_value.all().map(|(_, piece)| piece.longest).chain([pieces.longest]);
     let mut longest: Vec<u32> = longest.filter(|reader| *reader != NONE).collect();
     longest.sort_unstable();

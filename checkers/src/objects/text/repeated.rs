@@ -1,9 +1,12 @@
 //! Decides most histories of a text to which some pieces are written more than once, without a search.
 //!
-//! The times mostly show which write of a piece a read returned: that write began before the read ended, was
-//! not replaced before the read began, and fits between the writes of the pieces around it. Then every write
-//! gets a piece of its own, and [`pieces`] decides. If several writes fit, an order for one choice of them is
-//! an order of the history, and a violation without such reads is a violation with them.
+//! A *piece* is the value of one put or append. The times mostly show which write of a piece a read returned:
+//! that write began before the read ended, was not replaced before the read began, and fits between the
+//! writes of the pieces around it. Every write is renamed to a unique piece, and [`pieces`] decides.
+//!
+//! A read is *ambiguous* if several writes fit. If the history is invalid without the ambiguous reads, it is
+//! invalid with them. If it is valid for one choice of writes, it is valid. Two choices are tried, and if
+//! both fail, the history is left to the search.
 
 use super::{Action, pieces};
 use crate::{Item, NEVER, Violation};
@@ -19,10 +22,10 @@ pub(super) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut certain = Vec::new();
     let mut ambiguous = Vec::new();
     let mut impossible = None;
-    for (place, item) in items.iter().enumerate() {
+    for (index, item) in items.iter().enumerate() {
         match &item.action {
-            Action::Put(_) => certain.push(with_action(item, Action::Put(unique_piece(place)))),
-            Action::Append(_) => certain.push(with_action(item, Action::Append(unique_piece(place)))),
+            Action::Put(_) => certain.push(with_action(item, Action::Put(unique_piece(index)))),
+            Action::Append(_) => certain.push(with_action(item, Action::Append(unique_piece(index)))),
             Action::Get(all) => match writes.sources(item, all) {
                 Ok([first, last]) if first == last => certain.push(with_action(item, Action::Get(first))),
                 Ok(choices) => ambiguous.push(choices.map(|choice| with_action(item, Action::Get(choice)))),
@@ -58,15 +61,15 @@ fn with_action(item: &Item<Action>, action: Action) -> Item<Action> {
     Item { action, invoked: item.invoked, returned: item.returned }
 }
 
-/// Returns the piece that stands for the write at this place of the items.
-fn unique_piece(place: usize) -> Value {
-    Value(place as i64)
+/// Returns the piece that stands for the write at this index in the items.
+fn unique_piece(index: usize) -> Value {
+    Value(index as i64)
 }
 
 /// The puts and appends of a text.
 struct Writes<'a> {
     items: &'a [Item<Action>],
-    /// The places of the writes of each piece, in the order of their invocations.
+    /// The indexes of the writes of each piece, in the order of their invocations.
     of_piece: FxHashMap<Value, Vec<usize>>,
     /// The return of each put, ascending, with the latest invocation of a put that had returned by then.
     replaced: Vec<(u32, u32)>,
@@ -76,11 +79,11 @@ impl<'a> Writes<'a> {
     /// Returns `None` if a piece was written too often.
     fn of(items: &'a [Item<Action>]) -> Option<Writes<'a>> {
         let mut of_piece: FxHashMap<Value, Vec<usize>> = FxHashMap::default();
-        for (place, item) in items.iter().enumerate() {
+        for (index, item) in items.iter().enumerate() {
             let Some(piece) = item.action.written_value() else { continue };
-            let places = of_piece.entry(piece).or_default();
-            places.push(place);
-            if places.len() > MOST_WRITES {
+            let indexes = of_piece.entry(piece).or_default();
+            indexes.push(index);
+            if indexes.len() > MOST_WRITES {
                 return None;
             }
         }
@@ -104,8 +107,8 @@ impl<'a> Writes<'a> {
         after: u32,
         before: u32,
     ) -> impl Iterator<Item = usize> + Clone {
-        writes.iter().copied().filter(move |place| {
-            let write = &self.items[*place];
+        writes.iter().copied().filter(move |index| {
+            let write = &self.items[*index];
             let is_append = matches!(write.action, Action::Append(_));
             (at == 0 || is_append) && write.returned > after && write.invoked < before
         })
@@ -118,10 +121,13 @@ impl<'a> Writes<'a> {
         for piece in all {
             writes.push(self.of_piece.get(piece).ok_or_else(|| Violation::phantom(read.invoked, *piece))?);
         }
-        if writes.iter().all(|places| places.len() == 1) {
-            let only: Box<[Value]> = writes.iter().map(|places| unique_piece(places[0])).collect();
+        if writes.iter().all(|indexes| indexes.len() == 1) {
+            let only: Box<[Value]> = writes.iter().map(|indexes| unique_piece(indexes[0])).collect();
             return Ok([only.clone(), only]);
         }
+
+        // Going forwards, find for each position the event after which its write must have taken effect. The
+        // first bound is the latest invocation of a put that had returned before the read began.
         let puts = self.replaced.partition_point(|(returned, _)| *returned < read.invoked);
         let mut after = self.replaced[..puts].last().map_or(0, |(_, invoked)| *invoked);
         let mut earliest = Vec::with_capacity(all.len());
@@ -134,6 +140,7 @@ impl<'a> Writes<'a> {
             after = after.max(self.items[first].invoked);
         }
 
+        // Going backwards, also limit each write by the latest return of the writes that fit after it.
         let mut first = Box::<[Value]>::from(all);
         let mut last = Box::<[Value]>::from(all);
         let mut before = read.returned;
@@ -144,7 +151,7 @@ impl<'a> Writes<'a> {
             };
             first[at] = unique_piece(one);
             last[at] = unique_piece(other);
-            before = before.min(fit.map(|place| self.items[place].returned).max().unwrap_or(NEVER));
+            before = before.min(fit.map(|index| self.items[index].returned).max().unwrap_or(NEVER));
         }
         Ok([first, last])
     }
