@@ -1,5 +1,13 @@
 //! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any
 //! language communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
+//!
+//! Tribunal writes a request, and the program answers with the same `id` and the type `ok`, `fail` or `info`.
+//! Only `fail` means that the operation had no effect. A malformed answer leaves the outcome unknown.
+//!
+//! ```text
+//! {"f":"read","id":1,"key":3,"value":null}
+//! {"id":1,"type":"ok","value":41}
+//! ```
 
 use crate::drivers::excerpt;
 use crate::variables::NodeVariables;
@@ -242,6 +250,7 @@ fn success_outcome(call: &Call, value: &Json) -> Outcome {
 /// # Errors
 /// If the line is invalid or reports no success: the reason.
 pub fn acknowledged(id: u64, line: &str) -> Result<(), String> {
+    // Any call without a result would do here: a release accepts every value.
     match outcome(id, &Call::Release { key: Key(0) }, line) {
         Outcome::Ok(_) => Ok(()),
         other => Err(other.to_string()),

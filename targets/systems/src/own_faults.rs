@@ -1,4 +1,11 @@
-//! The sections `[[fault]]` and `[triggers]` of a definition.
+//! Custom faults and triggers: the sections `[[fault]]` and `[triggers]` of a definition.
+//!
+//! "Own" means defined by the user, not built in. A custom fault has commands that run in steps for each
+//! affected node. `evidence` runs before the injection to take a baseline, `inject` causes the fault,
+//! `evidence` runs again and must print something else, and `repair` ends the fault. A fault may also restart
+//! nodes with other settings (`restart_with`) or from a backup (`restore`).
+//!
+//! A trigger names an event for which a fault can wait: a log line that matches a pattern, or a system call.
 
 use crate::command;
 use crate::description::Description;
@@ -59,7 +66,7 @@ pub(crate) struct FaultState(Mutex<BTreeMap<u16, Progress>>);
 struct Progress {
     /// The result of `evidence` without the fault.
     baseline: Option<Result<String, String>>,
-    /// The repair, for the case that this process is killed.
+    /// The entry in the undo log, from which the fault is repaired if this process is killed.
     recorded: Option<Entry>,
 }
 
@@ -243,7 +250,8 @@ impl OwnFault {
         Ok(())
     }
 
-    /// Takes a step with the variables of a node, and returns what it shows; nothing if it has no command.
+    /// Runs the command of a step for one node, and returns a line that describes the result. The line is
+    /// empty for the baseline and for a step without a command.
     pub(crate) fn run(
         &self,
         state: &FaultState,

@@ -1,4 +1,8 @@
 //! Probes: checks of a running node, for example whether it is ready or whether it is the leader.
+//!
+//! A probe connects to a TCP port, requests a URL, or runs a command, and may require a text in the answer.
+//! [`Probe`] has no field for the accepted HTTP statuses: the `status` of a definition is appended to the
+//! URL, as in `#status=200,429`.
 
 use crate::variables::Variables;
 use crate::{command, typed};
@@ -12,8 +16,10 @@ use std::time::{Duration, Instant};
 
 /// How long a connection or a response may take.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// What a probe needs.
+/// The error message for a probe that has none or several of the three kinds.
 const KINDS: &str = "a probe in the definition needs either tcp, http or command";
+/// Reading stops once a response is longer than this many bytes.
+const MAX_ANSWER: usize = 1 << 20;
 /// What precedes the statuses at the end of a URL.
 const STATUSES: &str = "#status=";
 /// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a
@@ -190,7 +196,7 @@ fn exchange(
         && let Ok(length @ 1..) = stream.read(&mut chunk)
     {
         answer.extend_from_slice(&chunk[..length]);
-        if answer.len() > 1 << 20 || is_complete(&String::from_utf8_lossy(&answer)) {
+        if answer.len() > MAX_ANSWER || is_complete(&String::from_utf8_lossy(&answer)) {
             break;
         }
     }

@@ -64,6 +64,7 @@ impl SettingRange {
         match *self {
             SettingRange::Choices(ref choices) => rng.pick(choices).map(Value::to_string).unwrap_or_default(),
             SettingRange::Numbers(low, high) => {
+                // Draw a power of two within the range, and then a number from it up to the next power.
                 let power = 1 << rng.between(low.max(1).ilog2().into(), high.max(1).ilog2().into());
                 let inner = rng.between(power, 2 * power - 1).clamp(low, high);
                 [low, high, inner][rng.below(3) as usize].to_string()

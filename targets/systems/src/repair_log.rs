@@ -4,6 +4,9 @@
 //! Each command is written down before its fault is injected. It may contain a password, and the store may be
 //! full, shared or downloaded. So the file is in memory, only its user can read it, and only such files are
 //! executed.
+//!
+//! The warden is the process that cleans up after a run that was killed. Each repair is one file, named
+//! `tribunal-repair-PIDNS-PID-BIRTH-NUMBER` after the process that wrote it, which is called its owner.
 
 use crate::command;
 use linux::lineage::{Lineage, Role};
@@ -120,6 +123,7 @@ pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>
         // If the file is incomplete, the run was killed before the injection.
         let Ok(repair) = serde_json::from_reader::<_, Repair>(io::BufReader::new(&file)) else { continue };
 
+        // Once for each owner, wait for its `inject` commands, so that no repair overtakes its injection.
         if awaited != Some(owner) {
             awaited = Some(owner);
             Lineage { owner, role: Role::Injection }.wait(INJECTION_EXIT_TIME);
@@ -153,7 +157,8 @@ fn claim(path: &Path) -> Option<File> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file = File::options().read(true).custom_flags(flags.bits()).open(path).ok()?;
 
-    // A warden and `tribunal clean` may both be here. The second finds the file removed.
+    // A warden and `tribunal clean` may both open the file. The one that gets the lock second finds that the
+    // file has no name any more, which is why `is_private` is checked again.
     let is_claimed = is_private(&file) && file.lock().is_ok() && is_private(&file);
     if is_claimed { Some(file) } else { None }
 }

@@ -1,4 +1,10 @@
 //! The variables of a definition, and their values for one node.
+//!
+//! Commands, files and probes in a definition are minijinja templates, such as `--listen {{ ip }}:{{
+//! port.client }}`. [`Variables`] holds the values for one node and renders the templates.
+//!
+//! Each template of a command normally gives one word. The template function `args(list)` gives any number of
+//! words: it returns them between NUL characters, at which the rendered text is split afterwards.
 
 use crate::description::Description;
 use crate::description::sections::Process;
@@ -170,7 +176,7 @@ impl Description {
 }
 
 impl Variables {
-    /// The name of the file of the variable `faults`, beside that of `history`.
+    /// The name of the file to which the variable `faults` points. It is in the directory of the history.
     pub const FAULTS_FILE: &str = "faults.jsonl";
 
     /// Returns these values with the directories that the node has in the run directory `run`.
@@ -371,6 +377,7 @@ fn url_encoded(value: &Value) -> String {
 /// Returns an address for a node that shares this machine's loopback interface with others: unique to the
 /// node and to the run, which is identified by its process id.
 fn loopback(run: u32, node: u16) -> IpAddr {
+    // The address is 127.X.Y.NODE. X is from 1 to 254, which avoids the commonly used 127.0.0.0/16.
     let [.., high, low] = run.to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 1 + high % 254, low, node as u8))
 }

@@ -73,6 +73,7 @@ impl Driver for Nats {
         Box::pin(async move {
             let first = nodes.first().ok_or("there is no node")?;
             let stream = json!({
+                // JetStream allows at most five replicas.
                 "name": STREAM, "subjects": ["set.*"], "num_replicas": nodes.len().min(5), "storage": "file",
             });
             let deadline = Instant::now() + CREATE_TIMEOUT;
@@ -303,6 +304,7 @@ impl Connection {
                 Some(&("INFO" | "PONG" | "+OK")) => {}
                 Some(&"MSG") => return self.message(&words, 0).await,
                 Some(&"HMSG") => {
+                    // The line ends with the length of the headers and the total length.
                     let headers = words.iter().nth_back(1).and_then(|length| length.parse().ok());
                     return self.message(&words, headers.ok_or_else(|| unexpected(&line))?).await;
                 }
@@ -319,9 +321,11 @@ impl Connection {
         let length = words.last().and_then(|length| length.parse::<usize>().ok());
         let length = length.filter(|length| (headers..=MAX_RESPONSE).contains(length));
         let length = length.ok_or_else(|| unexpected(&words.join(" ")))?;
+        // The content is followed by CR LF.
         let mut payload = vec![0; length + 2];
         self.stream.read_exact(&mut payload).await?;
         payload.truncate(length);
+        // The first line of the headers may have a status, as in `NATS/1.0 503`.
         let status = String::from_utf8_lossy(&payload[..headers]);
         let status = status.lines().next().and_then(|line| line.split(' ').nth(1)?.parse().ok());
         Ok(Message { subject: words[1].to_owned(), status, payload: payload.split_off(headers) })

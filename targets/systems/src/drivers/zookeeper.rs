@@ -6,8 +6,8 @@
 //! | set | the children of a node |
 //! | id generator | the version of a node |
 //!
-//! A client that connects again continues with the last state that it has seen, as ZooKeeper's own clients
-//! do.
+//! In this file, a node is a znode. A client that reconnects sends the last transaction id (zxid) that it has
+//! seen, as ZooKeeper's own clients do, so that it never reads an older state.
 
 use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, connection_failure, is_open};
@@ -161,7 +161,8 @@ impl Client for Connection {
     }
 
     fn is_usable(&self) -> bool {
-        // A server that has ended a session does not respond to its requests.
+        // A server that has ended a session does not respond to its requests. This client sends no pings, so
+        // it gives up an idle connection well before the session can expire.
         let has_session = self.last.elapsed() < self.session / 3;
         self.in_step && has_session && is_open(&self.stream)
     }
@@ -187,6 +188,8 @@ impl Connection {
 
         let seen = process.and_then(|process| connection.seen().get(&process).copied()).unwrap_or(0);
         let timeout = SESSION.as_millis() as i32;
+        // A ConnectRequest: protocol version, last zxid seen, timeout, session id (0 for a new one),
+        // password.
         let hello = Message::default().int(0).long(seen).int(timeout).long(0).bytes(&[0; 16]);
         connection.write(&hello).await?;
         let mut response = connection.read().await?;
@@ -235,7 +238,7 @@ impl Connection {
                     return self.create(&path, &data).await.map(|()| Reply::Done);
                 };
                 let found = self.get(&path).await;
-                // The value that is found may be stale. Then the version is, too.
+                // The value that was read may be stale. Then its version is stale too, and the write fails.
                 match found.map_err(Failure::definite)? {
                     Some((found, version)) if found == *expected => {
                         self.set(&path, &data, version).await.map(|_| Reply::Done)
@@ -304,7 +307,8 @@ impl Connection {
 
     async fn create(&mut self, path: &str, data: &str) -> Result<()> {
         let message = Message::default().text(path).bytes(data.as_bytes());
-        // One permission: everything, for everyone. The node is persistent.
+        // An ACL with one entry, which grants all five permissions (31) to everyone. The flags 0 make the
+        // node persistent.
         let message = message.int(1).int(31).text("world").text("anyone").int(0);
         self.send(request::CREATE, &message).await.map(drop)
     }
@@ -342,6 +346,7 @@ impl Connection {
         self.in_step = false;
         self.write(&Message([head.0, message.0.clone()].concat())).await?;
         let mut fields = self.read().await?;
+        // The reply header: the number of the request (xid), the server's last zxid, and the error code.
         let answered = fields.int()?;
         let seen = fields.long()?;
         let code = fields.int()?;
@@ -454,7 +459,8 @@ impl Fields {
         Ok(String::from_utf8_lossy(self.take(length)?).into_owned())
     }
 
-    /// Reads the version from the statistics of a node, where it follows four numbers of 64 bits.
+    /// Reads the version from the `Stat` of a node. It follows czxid, mzxid, ctime and mtime, of 8 bytes
+    /// each.
     fn version(&mut self) -> io::Result<i32> {
         self.take(32)?;
         self.int()

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// The directories whose files belong to all programs of the machine.
-const COMMON: [&str; 3] = ["/", "/tmp", "/var/tmp"];
+const SHARED_DIRECTORIES: [&str; 3] = ["/", "/tmp", "/var/tmp"];
 /// The directories of build tools.
-const BUILT: [&str; 3] = ["node_modules", "target", "venv"];
+const BUILD_DIRECTORIES: [&str; 3] = ["node_modules", "target", "venv"];
 /// How far the clock from which files get their times may lag.
 const CLOCK_LAG: Duration = Duration::from_secs(1);
 
@@ -23,21 +23,22 @@ pub struct Snapshot {
 }
 
 /// Returns whether a path is that of a store, of a run directory, or of a build.
-fn is_of_tools(path: &Path) -> bool {
-    BUILT.iter().any(|name| path.ends_with(name))
+fn is_tool_directory(path: &Path) -> bool {
+    BUILD_DIRECTORIES.iter().any(|name| path.ends_with(name))
         || path.join("latest").is_symlink()
         || path.join("test.json").exists()
 }
 
-fn times_below(home: &Path) -> BTreeMap<PathBuf, SystemTime> {
-    if COMMON.iter().any(|common| home == Path::new(common)) {
+fn modification_times(home: &Path) -> BTreeMap<PathBuf, SystemTime> {
+    if SHARED_DIRECTORIES.iter().any(|common| home == Path::new(common)) {
         return BTreeMap::new();
     }
-    let files = files_below(home, is_of_tools).into_iter();
+    let files = files_below(home, is_tool_directory).into_iter();
     files.filter_map(|(path, file)| Some((path, file.modified().ok()?))).collect()
 }
 
-/// Returns the files to which processes write that are no nodes, such as the output of this program.
+/// Returns the files that are open for writing in any process other than the descendants of this one. Nodes
+/// are descendants, so these files are not theirs. An example is the redirected output of this program.
 fn written_by_others() -> BTreeSet<PathBuf> {
     let descendants: BTreeSet<u32> =
         process::tree(std::process::id()).iter().skip(1).map(|process| process.pid).collect();
@@ -48,12 +49,12 @@ fn written_by_others() -> BTreeSet<PathBuf> {
 
 impl Snapshot {
     pub fn of(home: &Path) -> Snapshot {
-        Snapshot { home: home.to_owned(), taken: SystemTime::now(), modified: times_below(home) }
+        Snapshot { home: home.to_owned(), taken: SystemTime::now(), modified: modification_times(home) }
     }
 
     /// Returns the files that have appeared or changed since.
     pub fn changed_files(&self) -> Vec<OutsideFile> {
-        let mut changed = times_below(&self.home);
+        let mut changed = modification_times(&self.home);
         // In a large directory, the snapshot lacks files that are old.
         changed.retain(|path, time| self.modified.get(path) != Some(time) && *time + CLOCK_LAG >= self.taken);
         if changed.is_empty() {

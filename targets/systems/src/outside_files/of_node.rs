@@ -1,5 +1,9 @@
 //! The files that the supervisor of a node finds: those that its processes have open for writing, and those
 //! that change in its directory.
+//!
+//! A background thread repeats the search with growing pauses. It reads `/proc/PID/fd` of each process of the
+//! node, and compares modification times with the time at which the node became ready. The supervisor sends
+//! the latest [`Report`] to the harness with each status.
 
 use super::{files_below, open_for_writing};
 use crate::description::sections::Process;

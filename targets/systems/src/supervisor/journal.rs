@@ -1,4 +1,8 @@
 //! Copies what a systemd service logs.
+//!
+//! A `journalctl --follow` process, the follower, streams the log while the service runs. The follower may
+//! lag, so at the end a second `journalctl` prints the same log from its start, and only the bytes that the
+//! follower has not delivered are appended.
 
 use std::io::{self, Read, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};

@@ -1,4 +1,7 @@
 //! Probes whether the node is the leader.
+//!
+//! The probe runs in a background thread, either at a fixed interval or on demand. On demand, a status
+//! request starts a probe and waits briefly for it. If the probe takes longer, the previous result is used.
 
 use crate::probe::Probe;
 use crate::variables::Variables;
@@ -9,20 +12,21 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 /// For how long a result on demand is used again.
-const FRESH: Duration = Duration::from_millis(400);
+const RESULT_LIFETIME: Duration = Duration::from_millis(400);
 /// How long a request of the status waits for a new result.
-const PATIENCE: Duration = Duration::from_millis(50);
+const RESULT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The latest result of the probe, which runs in its own thread: a node that hangs must still have a status.
 pub struct Leadership {
     leads: Arc<AtomicBool>,
     /// Starts a probe, unless one is running. The thread drops the received sender when the probe has ended.
     demand: Option<SyncSender<Sender<()>>>,
+    /// When the last probe on demand was started.
     demanded: Instant,
 }
 
 impl Leadership {
-    /// Probes now, and then at this interval, or without one whenever the result is needed.
+    /// Probes once now, and then at every `interval`. Without an interval, later probes run on demand.
     pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
         let leads = Arc::new(AtomicBool::new(false));
         let (demand, demands) = mpsc::sync_channel(0);
@@ -47,12 +51,12 @@ impl Leadership {
 
     pub fn leads(&mut self) -> bool {
         if let Some(demand) = &self.demand
-            && self.demanded.elapsed() >= FRESH
+            && self.demanded.elapsed() >= RESULT_LIFETIME
         {
             let (done, end) = mpsc::channel();
             if demand.try_send(done).is_ok() {
                 self.demanded = Instant::now();
-                let _ended_or_late = end.recv_timeout(PATIENCE);
+                let _ended_or_late = end.recv_timeout(RESULT_TIMEOUT);
             }
         }
         self.leads.load(Ordering::Relaxed)

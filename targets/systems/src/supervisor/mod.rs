@@ -273,11 +273,11 @@ impl NodeSpec {
 
         let mut clocks = Vec::new();
         for (process, RunningProcess { child, .. }) in self.processes.iter().zip(&running.all) {
-            let of_unit = match self.unit(process)? {
+            let unit_pid = match self.unit(process)? {
                 Some(unit) => unit.main_process()?,
                 None => None,
             };
-            clocks.push(ClockObserver::new(of_unit.unwrap_or(child.id()).cast_signed()));
+            clocks.push(ClockObserver::new(unit_pid.unwrap_or(child.id()).cast_signed()));
         }
         let ip = self.variables.node.ip;
         let ready = self.ready.display();
@@ -293,9 +293,9 @@ impl NodeSpec {
         Ok(self.stop_processes(&mut running, &stop))
     }
 
-    /// Removes what the node stored as a member, if it has joined the cluster again since: systems expect a
-    /// new node to be empty. So every process counts as never started. The same applies before a backup is
-    /// restored.
+    /// Empties the data directory if the node has rejoined the cluster since its last start, or if a backup
+    /// is to be restored: systems expect a new node to be empty. Every process then counts as never started.
+    /// The file `joins` holds the numbers of joins and restores for which this was last done.
     fn forget_earlier_membership(&self) -> Result<(), String> {
         let Variables { dir, data, joins, settings, .. } = &self.variables;
         let joins =
@@ -334,7 +334,8 @@ impl NodeSpec {
         Ok(())
     }
 
-    /// Returns the path of the file that exists once a process was started for the first time.
+    /// Returns the path of the file that exists once a process was started for the first time. The file holds
+    /// a hash of the settings of the last start.
     fn start_marker(&self, process: &Process) -> PathBuf {
         self.variables.dir.join(format!("{}.started", process.name))
     }
@@ -349,8 +350,8 @@ impl NodeSpec {
             unit.check()?;
         }
 
-        // Some systems change their own configuration later, so only other settings are a reason to write it
-        // again.
+        // Some systems rewrite their configuration files while they run. So the files are written again only
+        // if the settings have changed since the last start.
         let settings =
             format!("{:x?}", Sha1::digest(serde_json::to_vec(&self.variables.settings).unwrap_or_default()));
         let is_changed =
@@ -370,7 +371,7 @@ impl NodeSpec {
         if first && !process.setup.is_empty() {
             self.set_up(process)?;
         }
-        // A system is installed long before the power fails.
+        // A real system is installed long before a power cut, so the installed files must be durable.
         if is_changed {
             sync_lossy_disk(&self.variables.data)
                 .map_err(|error| format!("cannot sync the data directory: {error}"))?;
@@ -380,8 +381,8 @@ impl NodeSpec {
         if let Some(unit) = unit {
             return unit.start(first, dir);
         }
-        let again = !first && !process.restart.is_empty();
-        let command = if again { &process.restart } else { &process.start };
+        let is_restart = !first && !process.restart.is_empty();
+        let command = if is_restart { &process.restart } else { &process.start };
         self.command(process, command)?
             .spawn()
             .map_err(|error| self.start_error(process, &command[0], &error))
@@ -428,9 +429,9 @@ impl NodeSpec {
     fn set_up(&self, process: &Process) -> Result<(), String> {
         let mut command = self.command(process, &process.setup)?;
         // The setup of a later process may need the earlier ones.
-        let is_alone = self.processes.first().is_some_and(|first| std::ptr::eq(first, process));
+        let is_first_process = self.processes.first().is_some_and(|first| std::ptr::eq(first, process));
         if is_inside()
-            && is_alone
+            && is_first_process
             && container::plan().is_none()
             && simulated_setup::delegate(&command, &self.variables)?
         {
@@ -600,11 +601,13 @@ impl NodeSpec {
                 let Ok(mut stream) = stream else { continue };
                 let sent = stream.write_all(line.as_bytes());
                 if let (Ok(()), Some(administrator)) = (sent, &administrator) {
-                    // It may have a request, too. The receiver lives as long as this process.
+                    // The harness may send a membership request on this connection. The send cannot fail,
+                    // because the receiver lives as long as this process.
                     let _sent = administrator.send(stream);
                 }
             }
         });
+        // The rename is atomic, so the harness never reads a partial file.
         let new = self.ready.with_extension("new");
         fs::write(&new, addresses.to_string())?;
         fs::rename(new, &self.ready)
@@ -621,7 +624,7 @@ impl NodeSpec {
 
         let signals: Vec<_> = self.processes.iter().map(stop_signal).collect();
         for (&signal, RunningProcess { child, .. }) in signals.iter().zip(&mut running.all) {
-            // Every process received SIGTERM already. It is not reaped here, so its id is still its own.
+            // Every process received SIGTERM already. A running child is not reaped, so its pid is valid.
             if let (Some(signal), Ok(None)) = (signal, child.try_wait()) {
                 let _gone = signal::kill(Pid::from_raw(child.id().cast_signed()), signal);
             }
@@ -654,7 +657,7 @@ fn was_ended_by(status: ExitStatus, signal: Signal) -> bool {
     i32::from(code(status)) == 128 + signal as i32
 }
 
-/// Returns the exit code by which shells report this status.
+/// Returns the exit code by which shells report this status: 128 plus the signal for a killed process.
 fn code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)

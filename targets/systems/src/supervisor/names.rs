@@ -1,5 +1,9 @@
 //! Makes the names of nodes and roles resolve for the processes of a node, as hosts(5) does on an installed
 //! machine.
+//!
+//! In a container, `/etc/hosts` is overwritten. Elsewhere, a copy in the node's directory is mounted over it,
+//! which only the node's processes see. Without roles, nodes are called `n1`, `n2` and so on, so the role `n`
+//! means that there are no roles.
 
 use crate::variables::{NodeVariables, Variables};
 use cluster::Roles;
@@ -40,8 +44,8 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
         linux::net::internal::gain_right_to_mount()?;
     }
     replace(c"/etc/hosts", &variables.dir.join(cluster::HOSTS_FILE), &text)?;
-    // A fault of names changes this copy.
     if is_namespace {
+        // DNS faults change this copy of `/etc/resolv.conf`.
         let copy = variables.dir.join(cluster::RESOLVER_FILE);
         let text = fs::read_to_string("/etc/resolv.conf");
         if text.and_then(|text| replace(c"/etc/resolv.conf", &copy, &text)).is_err() {

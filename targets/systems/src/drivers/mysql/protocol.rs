@@ -1,5 +1,10 @@
 //! The protocol between clients and MySQL servers, as far as plain statements need it. Passwords are sent by
 //! the method `mysql_native_password`.
+//!
+//! Each packet begins with its length in three bytes, little-endian, and a sequence number in one byte. The
+//! first byte of a response gives its kind: OK, error, or else the number of columns of a result set. A
+//! result set continues with a packet for each column, an EOF packet, a packet for each row, and another EOF
+//! packet.
 
 use crate::drivers::sql::Rows;
 use crate::drivers::{MAX_RESPONSE, is_open, refused_login};
@@ -22,6 +27,17 @@ const MAX_COLUMNS: u64 = 4096;
 
 /// The command that executes a statement.
 const COM_QUERY: u8 = 3;
+
+/// The first byte of an OK packet.
+const OK_PACKET: u8 = 0;
+/// The first byte of an EOF packet.
+const EOF_PACKET: u8 = 0xfe;
+/// The first byte of an error packet.
+const ERROR_PACKET: u8 = 0xff;
+/// The first byte of the server's request to log in with another method.
+const AUTH_SWITCH: u8 = 0xfe;
+/// The byte that stands for NULL in a row.
+const NULL_FIELD: u8 = 0xfb;
 
 /// The method by which passwords are sent.
 const METHOD: &[u8] = b"mysql_native_password\0";
@@ -78,6 +94,8 @@ impl Session {
         let mut session = Session { stream: BufReader::new(stream), sequence: 0, left: MAX_RESPONSE };
         let greeting = session.receive().await?;
         check_error(&greeting)?;
+        // HandshakeResponse41: capabilities, maximum packet size, character set, 23 reserved bytes, the user
+        // with a final NUL, the password proof after its length, and the name of the method.
         let mut login = CAPABILITIES.to_le_bytes().to_vec();
         login.extend(u32::try_from(MAX_PACKET).unwrap_or(u32::MAX).to_le_bytes());
         login.push(CHARACTERS);
@@ -89,7 +107,7 @@ impl Session {
         login.extend(METHOD);
         session.send(&login).await?;
         let mut answer = session.receive().await?;
-        if let Some(switch) = answer.strip_prefix(&[0xfe]) {
+        if let Some(switch) = answer.strip_prefix(&[AUTH_SWITCH]) {
             // An empty password is empty in other methods as well.
             let challenge = switch.strip_prefix(METHOD).and_then(|rest| rest.get(..20));
             if challenge.is_none() && !password.is_empty() {
@@ -121,14 +139,14 @@ impl Session {
         let first = self.receive().await?;
         check_error(&first)?;
         let mut rest = &first[1..];
-        if first[0] == 0 {
+        if first[0] == OK_PACKET {
             return Ok(Rows { values: Vec::new(), changed: number(&mut rest)? });
         }
         let columns = number(&mut first.as_slice())?;
         if columns > MAX_COLUMNS {
             return Err(unexpected("too many columns").into());
         }
-        // The columns and the end of their list.
+        // Skip the definitions of the columns and the EOF packet after them.
         for _ in 0..=columns {
             self.receive().await?;
         }
@@ -136,7 +154,8 @@ impl Session {
         loop {
             let row = self.receive().await?;
             check_error(&row)?;
-            if row[0] == 0xfe && row.len() < 9 {
+            // A row can begin with the same byte, but then a length of 8 bytes follows.
+            if row[0] == EOF_PACKET && row.len() < 9 {
                 return Ok(rows);
             }
             let mut rest = row.as_slice();
@@ -198,7 +217,7 @@ fn prove(password: &str, challenge: &[u8]) -> Vec<u8> {
 
 /// Reads a field of a row; `None` for NULL.
 fn field(row: &mut &[u8]) -> io::Result<Option<String>> {
-    if let Some(rest) = row.strip_prefix(&[0xfb]) {
+    if let Some(rest) = row.strip_prefix(&[NULL_FIELD]) {
         *row = rest;
         return Ok(None);
     }
@@ -210,7 +229,7 @@ fn field(row: &mut &[u8]) -> io::Result<Option<String>> {
 
 /// Returns the error if a message of the server reports one.
 fn check_error(message: &[u8]) -> Result<(), Error> {
-    let Some(content) = message.strip_prefix(&[0xff]) else { return Ok(()) };
+    let Some(content) = message.strip_prefix(&[ERROR_PACKET]) else { return Ok(()) };
     let ([a, b], rest) = content.split_first_chunk().ok_or_else(|| unexpected("a short error"))?;
     let code = u16::from_le_bytes([*a, *b]);
     // A message begins with `#` and a state of five letters, except the greeting of a server that is too
@@ -219,7 +238,8 @@ fn check_error(message: &[u8]) -> Result<(), Error> {
     Err(Error::Refused { code, message: String::from_utf8_lossy(text).into_owned() })
 }
 
-/// Reads a number of variable length.
+/// Reads a length-encoded integer. A first byte below `0xfb` is the value itself. Otherwise, it selects how
+/// many little-endian bytes follow.
 fn number(bytes: &mut &[u8]) -> io::Result<u64> {
     let (first, rest) = bytes.split_first().ok_or_else(|| unexpected("a missing number"))?;
     let length = match first {

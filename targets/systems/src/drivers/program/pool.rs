@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// A start that takes no longer than this is followed by no pause. Unsent operations find no bugs.
 const CHEAP_START: Duration = Duration::from_millis(100);
-/// The pause is this many times as long as the rest of the start.
+/// The pause after a start is this many times the time by which the start exceeded `CHEAP_START`.
 const PAUSE_FACTOR: u32 = 3;
 /// The longest such pause. A start that takes long has probably waited for its node.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
@@ -30,7 +30,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 pub struct Pool {
     programs: Mutex<Programs>,
     changed: Notify,
-    /// Each program of the node holds a clone, also while it starts and while a client uses it.
+    /// Counts the programs of the node by its reference count. Each program holds a clone, also while it
+    /// starts and while a client uses it.
     census: Arc<()>,
 }
 
@@ -78,6 +79,7 @@ impl Pool {
             },
         };
         tokio::spawn(async move {
+            // This task never finishes. The runtime drops it at shutdown, which closes the pool.
             let _close = close;
             pending::<()>().await;
         });
@@ -166,10 +168,13 @@ impl Pool {
                     return Err(error);
                 }
 
-                let is_further = Arc::strong_count(&self.census) > all_clients;
-                let pause = programs.paused_until.filter(|end| is_further && *end > Instant::now());
-                let at_once = if is_further { usize::from(pause.is_none()) } else { programs.waiting };
-                let is_needed = programs.starting < at_once;
+                // The pool itself holds one reference, so this is true once the node has a program for every
+                // client of the run. From then on, only one program starts at a time, and none during a
+                // pause.
+                let has_enough = Arc::strong_count(&self.census) > all_clients;
+                let pause = programs.paused_until.filter(|end| has_enough && *end > Instant::now());
+                let max_starts = if has_enough { usize::from(pause.is_none()) } else { programs.waiting };
+                let is_needed = programs.starting < max_starts;
                 if is_needed {
                     programs.starting += 1;
                 }
@@ -188,8 +193,8 @@ impl Pool {
         }
     }
 
-    /// Takes back the program of a client that has ended. Of those that are still busy, as many are kept as
-    /// the node has clients.
+    /// Takes back the program of a client that has ended. A busy program becomes idle when its late response
+    /// arrives. If more programs are busy than the node has clients, the oldest is killed.
     pub fn put(self: &Arc<Self>, mut program: Program) {
         match (program.state_for_others(), Handle::try_current()) {
             (State::Idle, _) => {

@@ -1,4 +1,8 @@
 //! One running client program.
+//!
+//! The program reads one request a line from its standard input, and writes one response a line to its
+//! standard output (see `json_lines`). Request 0 is the setup. A timeout cancels the future of a call at any
+//! await point, so the [`State`] is set before each one to what holds if the future is dropped there.
 
 use crate::drivers::{ClientEndpoint, MAX_RESPONSE, RunFacts, excerpt};
 use crate::json_lines;
@@ -20,7 +24,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 const LOG_TAIL: u64 = 4096;
 /// How long a program may report only unknown outcomes until it is replaced: it may never connect again by
 /// itself.
-const PATIENCE: Duration = Duration::from_secs(10);
+const MAX_UNKNOWN_TIME: Duration = Duration::from_secs(10);
 
 /// A running client program. It is killed when this is dropped.
 pub struct Program {
@@ -152,9 +156,10 @@ impl Program {
         } else {
             self.unknown_since = None;
         }
-        // Its connection may have ended with an earlier process of the node.
+        // Replace a program that has had no success since the node restarted, or only unknown outcomes for
+        // long: its connection may be broken for good.
         if !Arc::ptr_eq(&self.node, node)
-            || self.unknown_since.is_some_and(|since| since.elapsed() > PATIENCE)
+            || self.unknown_since.is_some_and(|since| since.elapsed() > MAX_UNKNOWN_TIME)
         {
             self.state = State::Spent;
         }
@@ -164,7 +169,7 @@ impl Program {
     /// Writes a line to the program, and returns the line that it writes next. The error `NotConnected` means
     /// that the program had exited before, so that it did not read the line.
     async fn exchange(&mut self, request: &str) -> io::Result<String> {
-        // If this is dropped, the program may have got a part of the line.
+        // If this future is cancelled during the write, the program may have received only part of the line.
         self.state = State::Spent;
         let written = self.requests.write_all(request.as_bytes()).await;
         if written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
@@ -175,7 +180,8 @@ impl Program {
         self.response().await
     }
 
-    /// Reads the line that the program owes. If this is dropped, the next call continues with the same line.
+    /// Reads the response to the last request. If the future is cancelled, the next call continues with the
+    /// same line.
     pub async fn response(&mut self) -> io::Result<String> {
         let left = MAX_RESPONSE.saturating_sub(self.line.len()) as u64;
         let read = (&mut self.responses).take(left).read_until(b'\n', &mut self.line).await;

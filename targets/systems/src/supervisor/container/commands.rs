@@ -26,9 +26,9 @@ pub const FOLDER: &str = "commands";
 /// The file in it with a line `TEMPLATE/NAME` for each file of a template. It exists once the container has
 /// started.
 pub const LIST: &str = "list";
-/// How often both sides look at the files.
+/// How often the harness and the container poll the files.
 pub const INTERVAL: Duration = Duration::from_millis(100);
-/// The same for a suite, at whose requests faults are aimed.
+/// The polling interval for a suite. It is shorter, because faults are aimed at the suite's requests.
 pub const SHORT_INTERVAL: Duration = Duration::from_millis(10);
 /// The exit code of a command that was killed, alone or with its container.
 pub const KILLED: u8 = 128 + Signal::SIGKILL as u8;
@@ -114,6 +114,7 @@ fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
     }
 }
 
+/// Starts a command in its own process group, with its output in `log`. `name` is the content of `N.start`.
 fn start(runner: &Runner, name: &str, log: &Path) -> Result<Child, Box<dyn Error>> {
     let execution = match serde_json::from_str(name) {
         Ok(execution) => execution,

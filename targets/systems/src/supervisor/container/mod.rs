@@ -1,5 +1,5 @@
-//! Does in the simulator what an engine does for one container: its dependencies, its health check, its stop
-//! and its restarts.
+//! Runs one container in the simulator as Docker would: waits for its dependencies, runs its health check,
+//! stops it and restarts it.
 //!
 //! One thread enters the image, and starts all programs there. The first thread stays outside, and reports to
 //! the harness. Containers learn each other's states from files in their directories.
@@ -37,7 +37,7 @@ use std::sync::mpsc::{self, Sender};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-/// The files with the state of a container. The last has its exit code.
+/// The marker files for the state of a container. `EXITED` holds the exit code.
 const STARTED: &str = "container.started";
 const HEALTHY: &str = "container.healthy";
 const EXITED: &str = "container.exited";
@@ -53,8 +53,9 @@ pub fn plan() -> Option<String> {
     if is_inside() { Some(plan) } else { None }
 }
 
-/// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a
-/// bystander. One without an entry point calls `run_processes` in its image.
+/// Runs a container to its end, and returns its exit code. `plan` is the [`Container`] as JSON. `node` is the
+/// [`NodeSpec`] as JSON; it is ignored for a bystander, a container that is not a node. For a container
+/// without a command, this enters the image and calls `run_processes` there.
 pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, String>) -> Result<u8, String> {
     let mut container: Container = serde_json::from_str(plan).map_err(|error| error.to_string())?;
     if container.command.is_empty() {
@@ -100,8 +101,8 @@ fn read_state(directory: &Path, file: &str) -> Option<String> {
     fs::read_to_string(Path::new(RUN).join(directory).join(file)).ok()
 }
 
-/// Waits until the containers are in their states on which this one depends. As with Compose, a restart does
-/// not wait.
+/// Waits until each dependency of the container is started, healthy or completed, as its condition requires.
+/// As with Compose, a restart does not wait.
 fn await_dependencies(container: &Container) -> Result<(), String> {
     if read_state(&container.directory, STARTED).is_some() {
         return Ok(());
@@ -191,7 +192,7 @@ impl Runner {
                 self.root.mark(HEALTHY)?;
                 ready.send(child.id().cast_signed())?;
             }
-            while self.goes_on(&mut child) {
+            while self.keeps_running(&mut child) {
                 await_signal(&mut signals);
             }
 
@@ -218,8 +219,9 @@ impl Runner {
         }
     }
 
-    /// Returns whether a node that ends now was meant to end. Nothing in a Compose file says that of a
-    /// service which seeds data.
+    /// Returns whether this node may be a one-off job, whose exit is no crash. A Compose file does not mark a
+    /// service that only seeds data, so this is a guess: the node has no ports, and no fault was injected
+    /// yet.
     fn may_be_job(&self) -> bool {
         !self.container.is_bystander && self.container.ports.is_empty() && !self.root.has_had_fault()
     }
@@ -234,6 +236,8 @@ impl Runner {
         Ok(0)
     }
 
+    /// Builds the command for a hook or a test command. With `uses_entry_point`, the given words replace the
+    /// arguments after the entry point, as in `docker run IMAGE WORDS`.
     fn execution(&self, given: &Execution) -> Result<Command, Box<dyn Error>> {
         let Container { command, entry_point, .. } = &self.container;
         let words = if !given.uses_entry_point {
@@ -256,14 +260,15 @@ impl Runner {
         Ok(command)
     }
 
-    /// Returns 0 for the ends that `docker stop` brings about in a sound program.
+    /// Returns the exit code to report after a requested stop. The code 1 and an end by the stop signal or by
+    /// SIGKILL are normal after `docker stop`, and become 0.
     fn code_after_stop(&self, status: ExitStatus) -> u8 {
         let (stop_signal, _) = self.container.stop;
         let usual = [1, 128 + stop_signal, 128 + Signal::SIGKILL as i32];
         if usual.contains(&code(status).into()) { 0 } else { code(status) }
     }
 
-    fn goes_on(&self, child: &mut Child) -> bool {
+    fn keeps_running(&self, child: &mut Child) -> bool {
         matches!(child.try_wait(), Ok(None)) && !self.stop.load(Ordering::Relaxed)
     }
 
@@ -287,11 +292,11 @@ impl Runner {
         Ok(command)
     }
 
-    /// Returns whether it has become ready before an exit or a stop.
+    /// Probes the container until it is ready. Returns false if it exits or is stopped before that.
     fn await_readiness(&self, child: &mut Child) -> bool {
         let begin = Instant::now();
         let mut reported = Instant::now();
-        while self.goes_on(child) {
+        while self.keeps_running(child) {
             let Err(NotReady { why, pause }) = self.probe(begin.elapsed()) else { return true };
             if reported.elapsed() > REPORT_INTERVAL {
                 reported = Instant::now();

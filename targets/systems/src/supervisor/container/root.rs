@@ -1,4 +1,12 @@
-//! Makes an image the root of the calling thread, with a layer for its changes, and with its mounts.
+//! Makes a container image the root directory of the calling thread, with the container's mounts.
+//!
+//! The thread gets its own mount namespace. The image is the lower directory of an overlayfs, so all changes
+//! go to a writable layer and the image stays as it is. After chroot(2), no path leads outside the image. The
+//! outside directories that are still needed are therefore opened first, and are reached through
+//! `/proc/self/fd` later.
+//!
+//! [`Root::enter`] mounts the image, fills new volumes, adds the mounts, applies the read-only flags, and
+//! finally forbids further mounts.
 
 use super::super::ASSERTIONS_FOLDER;
 use crate::assertions;
@@ -20,8 +28,8 @@ use std::path::{Path, PathBuf};
 const ASSERTIONS: &str = "/.tribunal/assertions";
 const OWN_HOOKS: &str = "/.tribunal/hooks";
 
-/// The native library of Antithesis, to which its SDKs prefer to send assertions, and where only the linker
-/// still finds it.
+/// The native library of Antithesis. Its SDKs send assertions to this library if it exists at this path. So
+/// it is moved to `OWN_LIBRARIES`, where only the dynamic linker still finds it.
 const NATIVE_LIBRARY: &str = "/usr/lib/libvoidstar.so";
 const OWN_LIBRARIES: &str = "/.tribunal/lib";
 
@@ -31,8 +39,9 @@ pub struct Root {
     run: File,
     /// The directory of the container in it.
     own: File,
+    /// The image, named `0`, and the sources of bind mounts, named by their numbers.
     sources: File,
-    /// Has the layers, and outlasts the programs of the machine.
+    /// The directory with the writable layers. It survives restarts of the container.
     home: File,
 }
 
@@ -46,13 +55,13 @@ impl Root {
             format!("cannot enter its image, which needs overlayfs and Linux 5.11: {error}")
         })?;
 
-        // Only now do the links of the image lead where they should. A volume begins with its files, before
-        // any mount hides them.
+        // Symlinks of the image resolve correctly only inside it. A new volume starts with the image's files
+        // at its path, so all volumes are filled before any mount hides those files.
         for (number, (path, (mount, _))) in container.mounts.iter().enumerate() {
             root.fill(container, mount, path, number)
                 .map_err(|error| format!("cannot fill {}: {error}", path.display()))?;
         }
-        // A directory comes before what is below it.
+        // The mounts are sorted by path, so a directory is mounted before the mounts below it.
         for (number, (path, (mount, _))) in container.mounts.iter().enumerate() {
             root.add(mount, path, number)
                 .map_err(|error| format!("cannot mount {}: {error}", path.display()))?;
@@ -71,6 +80,7 @@ impl Root {
             home: File::open(HOME)?,
         };
 
+        // Assemble the new root in `top`. Source 0 is the image.
         let top = Path::new(HOME).join("root");
         overlay(&Path::new(SOURCES).join("0"), &Path::new(HOME).join("image"), &top)?;
         for name in ["proc", "dev", "sys"] {
@@ -86,7 +96,8 @@ impl Root {
         Ok(root)
     }
 
-    /// Adds the files for names, which a fault can change from outside, and those of assertions and places.
+    /// Mounts Tribunal's files into the image: the files for name resolution, which a fault can change from
+    /// outside, the folder for assertions, and the hooks of interpreters.
     fn add_own_files(&self, container: &Container) -> io::Result<()> {
         if let Some(name) = &container.host_name {
             sethostname(name)?;
@@ -112,6 +123,7 @@ impl Root {
         if hooks.exists() { bind(&hooks, Path::new(OWN_HOOKS)) } else { Ok(()) }
     }
 
+    /// Mounts `what` at `path`. `number` is the index of the mount, which names its writable layer.
     fn add(&self, what: &Mount, path: &Path, number: usize) -> io::Result<()> {
         let layer = path_of(&self.home).join(number.to_string());
         match what {
@@ -136,11 +148,13 @@ impl Root {
         }
     }
 
-    /// Creates a volume. An engine does this once, long before the power fails.
+    /// Creates and fills a volume at the container's first start; does nothing for other mounts. Docker does
+    /// this once, long before any power cut, so the files are synced.
     fn fill(&self, container: &Container, what: &Mount, path: &Path, number: usize) -> io::Result<()> {
         let Mount::Volume(directory, is_filled) = what else { return Ok(()) };
         let volume = path_of(&self.run).join(directory);
         fs::create_dir_all(&volume)?;
+        // This directory marks the volume as filled: creating it succeeds only at the first start.
         if fs::create_dir(path_of(&self.home).join(number.to_string())).is_ok() {
             if let Some((Mount::Bind(source), _)) = container.mounts.get(Path::new(FIRST_VOLUMES)) {
                 let name = directory.file_name().unwrap_or_default();
