@@ -134,7 +134,7 @@ impl ControlPage {
         let next = count.wrapping_add(1);
         let failed = ClockError::system(self.pid, "change its clocks");
         let bytes: Vec<u8> = table.iter().flat_map(words).flat_map(i64::to_ne_bytes).collect();
-        memory::write(self.pid, self.address + place(next), &bytes).map_err(&failed)?;
+        memory::write(self.pid, self.address + table_offset(next), &bytes).map_err(&failed)?;
 
         // ARM64 may otherwise make the new counter visible before the table.
         fence(Ordering::SeqCst);
@@ -145,7 +145,7 @@ impl ControlPage {
         let failed = ClockError::system(self.pid, "read the state of its clocks");
         let count = self.changes()?;
         let mut bytes = [0; CLOCKS * LINE];
-        memory::read(self.pid, self.address + place(count), &mut bytes).map_err(&failed)?;
+        memory::read(self.pid, self.address + table_offset(count), &mut bytes).map_err(&failed)?;
         let mut table = [ClockOffset::default(); CLOCKS];
         for (line, bytes) in table.iter_mut().zip(bytes.chunks_exact(LINE)) {
             *line = parse_line(bytes);
@@ -172,7 +172,7 @@ fn is_changed(clock: libc::clockid_t) -> bool {
     (WALL | MONOTONIC) >> clock & 1 == 1
 }
 
-/// Returns the address of the table that is valid at this value of the counter.
-fn place(count: u64) -> u64 {
+/// Returns the offset in the page of the table that is valid at this value of the counter.
+fn table_offset(count: u64) -> u64 {
     (TABLES + TABLE * (count & 1) as usize) as u64
 }

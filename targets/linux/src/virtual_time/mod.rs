@@ -7,8 +7,14 @@
 //! that each reading of the clock advances it a little. Files and pipes are the kernel's.
 //!
 //! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`,
-//! `network/`, `places/` and `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed
-//! cannot repeat.
+//! `network/`, `places/` and `storage/`. `trace/` wraps ptrace for all of them. [`Sandbox::inexact`] reports
+//! what a seed cannot repeat.
+//!
+//! These terms are used throughout:
+//! * The *supervisor* is the tracer, with the state that it keeps in place of the kernel.
+//! * A *leader* is a thread group leader: the first thread of a process, which also identifies the process.
+//! * A *world* is a whole test in virtual time: several sandboxes, called *machines*, on a simulated network.
+//! * A *channel* is a socket pair that stands in for a simulated descriptor (`trace/channel.rs`).
 
 #[doc(hidden)]
 pub mod containers;
@@ -81,7 +87,7 @@ use std::process::ExitStatus;
 /// Every wait ends at a multiple of this many nanoseconds.
 pub const RESOLUTION: u64 = 10_000;
 
-/// The time of what has no deadline.
+/// The deadline of a wait or timer that never ends.
 #[cfg(target_arch = "x86_64")]
 const NEVER: u64 = u64::MAX;
 
@@ -108,7 +114,7 @@ pub struct Program {
 pub struct Clocks {
     /// The monotonic clock. It must never go back.
     pub monotonic: u64,
-    /// What the time of day, counted from 1970, is ahead of it.
+    /// The time of day, counted from 1970, minus the monotonic clock.
     pub wall_offset: u64,
 }
 

@@ -1,4 +1,14 @@
-//! Runs one thread from stop to stop, until it waits or has ended.
+//! Runs one thread from ptrace stop to ptrace stop, until it waits or has ended. That is a *turn*.
+//!
+//! Each step of a turn attempts the system call at which the thread is stopped, resumes the thread, and
+//! handles its next stop. Virtual time passes only while all threads wait, so a thread that never waits is
+//! made to:
+//!
+//! * After [`MAX_STOPS`] stops at one virtual instant, it is *throttled*: it waits for [`PAUSE`].
+//! * If it runs without any stop, it is *examined*: single-stepped to find a spin loop (`trace/spins.rs`). A
+//!   thread that spins is preempted at a point that the seed chooses.
+//! * If no loop is found, it is finally preempted at an arbitrary point. The run is then *inexact*: its seed
+//!   may not repeat it.
 
 use super::NEVER;
 use super::calls::{Call, Machine, Step};
@@ -18,7 +28,7 @@ use std::rc::Rc;
 pub const PAUSE: u64 = 1_000_000;
 /// The number of stops at one instant from which on a thread counts as busy, so that time must pass.
 const MAX_STOPS: u32 = 20_000;
-/// How many more it then gets for each [`PAUSE`].
+/// How many further stops a busy thread gets after each [`PAUSE`].
 const STOPS_OF_BUSY: u32 = 64;
 /// When a thread that does not stop is examined for a loop. A step takes microseconds, so this costs a thread
 /// that computes a few percent.
@@ -65,12 +75,14 @@ enum Halt {
 }
 
 impl Turn<'_> {
-    /// Runs the thread at this place. Returns whether it may have made a descriptor ready.
-    pub fn run(scheduler: &mut Scheduler, machine: &mut Machine, place: usize) -> bool {
-        let mut thread = scheduler.threads.remove(place);
+    /// Runs the thread at this index in `scheduler.threads`. Returns whether it may have made a descriptor
+    /// ready.
+    pub fn run(scheduler: &mut Scheduler, machine: &mut Machine, index: usize) -> bool {
+        let mut thread = scheduler.threads.remove(index);
         debug_assert!(thread.can_run(), "a thread runs that waits, is stopped or is held");
         thread.is_ready = false;
         thread.is_urgent = false;
+        // The count of stops starts again at each instant, but a busy thread gets only a small allowance.
         if thread.stops.instant != scheduler.clocks.monotonic {
             let count = if thread.stops.count > MAX_STOPS { MAX_STOPS - STOPS_OF_BUSY } else { 0 };
             thread.stops = Stops { instant: scheduler.clocks.monotonic, count };
@@ -122,8 +134,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Handles the breakpoint of a place, if the thread stands at one. That leaves no trace unless a fault
-    /// strikes.
+    /// Handles the breakpoint of a place (a watched point in the program), if the thread has stopped at one.
+    /// The run is not affected unless a fault is injected there.
     fn pass_breakpoint(&mut self) -> Option<Next> {
         let program = program_of(self.scheduler, self.thread.leader)?;
         let parent = program.parent.and_then(|parent| Some((parent, program_of(self.scheduler, parent)?)));
@@ -216,12 +228,14 @@ impl Turn<'_> {
                 continue;
             };
 
+            // The state follows the command name in `/proc/PID/stat`: `S` is asleep, and `Z` is a zombie.
             let state = tracee.file("stat").rsplit(") ").next().and_then(|rest| rest.chars().next());
             let is_asleep = state == Some('S');
             let worked = leader.processor_time().saturating_sub(begun);
             if state == Some('Z') {
                 return Halt::At(Stop::Gone(libc::SIGKILL));
             }
+            // A thread that is asleep at two checks in a row blocks in a call that the filter has let pass.
             if std::mem::replace(&mut was_asleep, is_asleep) && is_asleep {
                 return interrupt(tracee).unwrap_or_else(|| self.leave_kernel());
             }
@@ -271,7 +285,7 @@ impl Turn<'_> {
         Halt::For(PAUSE_OF_WORKING)
     }
 
-    /// Lets the thread make a call again in which it has slept.
+    /// Handles a thread that was interrupted while it slept in the kernel. It repeats its call after a pause.
     fn leave_kernel(&mut self) -> Halt {
         // On a busy machine, a thread also looks asleep if it was preempted just before it found that it need
         // not sleep.
@@ -347,6 +361,8 @@ impl Turn<'_> {
         Next::Continues
     }
 
+    /// Records the system call at which the seccomp filter has stopped the thread, and lets the scheduler
+    /// preempt, delay or pause the thread before the call.
     fn enter_call(&mut self) -> Next {
         let scheduler = &mut *self.scheduler;
         let thread = &mut *self.thread;
@@ -382,7 +398,8 @@ fn program_of(scheduler: &Scheduler, leader: Tracee) -> Option<&Program> {
     scheduler.processes.iter().find(|process| process.leader == leader)?.program.as_ref()
 }
 
-/// Stops a running thread. Returns its own stop if that has come first.
+/// Stops a running thread with `PTRACE_INTERRUPT`. Returns `None`, unless the thread has reached another stop
+/// first.
 fn interrupt(tracee: Tracee) -> Option<Halt> {
     tracee.interrupt();
     let stop = tracee.wait();

@@ -1,4 +1,18 @@
-//! ARM64.
+//! The machine code and the register conventions for clock faults on ARM64.
+//!
+//! The assembly is the *stub*, which is copied into a process to skew its clocks. It never runs in this
+//! program. The clock functions of the vDSO of that process are overwritten with a [`jump`] to it. Its
+//! `clock_gettime` works in four steps:
+//!
+//! * It gets the true time with a system call. Clocks that are never skewed return that time.
+//! * It reads the entry (*line*) of the clock from the *control page*, the memory through which the harness
+//!   sets the skew (`control_page.rs`). It retries if the counter of the page has changed, as in a seqlock.
+//! * It adds the offset `ahead + ((true time - at) * surplus >> 32)`. A line has five words: the time `at` of
+//!   the last change, then `ahead` and `surplus` for times before `at`, then both for times after `at`.
+//! * It records the result in the control page. A monotonic clock returns the largest result so far.
+//!
+//! The other replacements convert the result for `CLOCK_REALTIME`. The functions after the assembly encode
+//! jumps, and access the registers of a thread that ptrace has stopped.
 #![expect(unsafe_code, reason = "machine code, to be copied into another process")]
 
 use super::super::control_page::{LINE, MONOTONIC, SHOWN, TABLE, TABLES, WALL};
@@ -6,12 +20,10 @@ use super::super::memory;
 use super::{BEGIN, CLOCK_GETTIME, GETTIMEOFDAY};
 use libc::user_regs_struct;
 
-/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub,
-/// the code that shows the process changed clocks.
+/// The length in bytes of the jump to the stub, which overwrites the beginning of a vDSO function.
 pub const JUMP: usize = 20;
 
-/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks.
-/// The first one is checked to recognise an earlier replacement.
+/// The vDSO functions that the stub replaces. The first one is checked to recognise an earlier replacement.
 pub const FUNCTIONS: [&str; 2] = ["__kernel_clock_gettime", "__kernel_gettimeofday"];
 
 /// The instruction that makes a system call (`svc #0`).
@@ -37,8 +49,8 @@ std::arch::global_asm!(
 tribunal_skew_begin:
     .ascii "tribunal skew 2"
     .byte 0
-22: .quad 0                       // the control page
-    .skip 48                      // what the jumps replaced
+22: .quad 0                       // the address of the control page
+    .skip 48                      // the vDSO bytes that the jumps have overwritten
 
 tribunal_skew_clock_gettime:      // w0: clock, x1: timespec
 32: mov w2, w0
@@ -65,11 +77,11 @@ tribunal_skew_clock_gettime:      // w0: clock, x1: timespec
     ldr x7, [x6]
     subs x7, x3, x7               // x7: since the change
     b.mi 3f
-    add x6, x6, #16               // the slope after it
+    add x6, x6, #16               // use the offset and rate for times after the change
 3:  ldp x11, x12, [x6, #8]
     mul x13, x7, x12
     smulh x14, x7, x12
-    extr x13, x14, x13, #32       // gained since
+    extr x13, x14, x13, #32       // the drift since the change; the rate has 32 fractional bits
     add x11, x11, x13
     dmb ishld
     ldr x13, [x10]
@@ -81,13 +93,13 @@ tribunal_skew_clock_gettime:      // w0: clock, x1: timespec
     mov w9, #{MONOTONIC}
     lsr w9, w9, w2
     tbz w9, #0, 5f
-4:  ldaxr x7, [x6]                // never less than was ever shown
+4:  ldaxr x7, [x6]                // atomic maximum: a monotonic clock never goes back
     cmp x7, x3
     b.ge 6f
     stlxr w9, x3, [x6]
     cbnz w9, 4b
     b 7f
-5:  str x3, [x6]                  // for observers
+5:  str x3, [x6]                  // record the time of day for ClockObserver
     b 7f
 6:  clrex
     mov x3, x7
@@ -131,8 +143,7 @@ tribunal_skew_end:
     LINE = const LINE,
 );
 
-/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of
-/// [`FUNCTIONS`]: an offset in bytes.
+/// Returns the offset in bytes, within the stub, of the replacement for each of [`FUNCTIONS`].
 pub fn offsets() -> [u64; FUNCTIONS.len()] {
     let begin = (&raw const BEGIN).addr();
     [&raw const CLOCK_GETTIME, &raw const GETTIMEOFDAY].map(|at| (at.addr() - begin) as u64)

@@ -1,16 +1,28 @@
-//! x86-64.
+//! The machine code and the register conventions for clock faults on x86-64.
+//!
+//! The assembly is the *stub*, which is copied into a process to skew its clocks. It never runs in this
+//! program. The clock functions of the vDSO of that process are overwritten with a [`jump`] to it. Its
+//! `clock_gettime` works in four steps:
+//!
+//! * It gets the true time with a system call. Clocks that are never skewed return that time.
+//! * It reads the entry (*line*) of the clock from the *control page*, the memory through which the harness
+//!   sets the skew (`control_page.rs`). It retries if the counter of the page has changed, as in a seqlock.
+//! * It adds the offset `ahead + ((true time - at) * surplus >> 32)`. A line has five words: the time `at` of
+//!   the last change, then `ahead` and `surplus` for times before `at`, then both for times after `at`.
+//! * It records the result in the control page. A monotonic clock returns the largest result so far.
+//!
+//! The other replacements convert the result for `CLOCK_REALTIME`. The functions after the assembly encode
+//! jumps, and access the registers of a thread that ptrace has stopped.
 #![expect(unsafe_code, reason = "machine code, to be copied into another process")]
 
 use super::super::control_page::{LINE, MONOTONIC, SHOWN, TABLE, TABLES, WALL};
 use super::{BEGIN, CLOCK_GETTIME, GETTIMEOFDAY};
 use libc::user_regs_struct;
 
-/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub,
-/// the code that shows the process changed clocks.
+/// The length in bytes of the jump to the stub, which overwrites the beginning of a vDSO function.
 pub const JUMP: usize = 12;
 
-/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks.
-/// The first one is checked to recognise an earlier replacement.
+/// The vDSO functions that the stub replaces. The first one is checked to recognise an earlier replacement.
 pub const FUNCTIONS: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
 
 /// The instruction that makes a system call (`syscall`).
@@ -34,8 +46,8 @@ std::arch::global_asm!(
 tribunal_skew_begin:
     .ascii "tribunal skew 2"
     .byte 0
-    .quad 0                       // the control page
-    .skip 48                      // what the jumps replaced
+    .quad 0                       // the address of the control page
+    .skip 48                      // the vDSO bytes that the jumps have overwritten
 
 tribunal_skew_clock_gettime:      // edi: clock, rsi: timespec
     endbr64
@@ -43,10 +55,10 @@ tribunal_skew_clock_gettime:      // edi: clock, rsi: timespec
     syscall
     test rax, rax
     jne 9f
-32: cmp edi, 11                   // begin of the part that the other functions call
+32: cmp edi, 11                   // the other functions enter here; 11 is the highest clock id
     ja 8f
     mov eax, {CHANGED}
-    bt eax, edi
+    bt eax, edi                   // is this clock one of the skewed ones?
     jnc 8f
     mov r8, [rip + tribunal_skew_begin + 16]
     imul r11, [rsi], 1000000000
@@ -59,11 +71,11 @@ tribunal_skew_clock_gettime:      // edi: clock, rsi: timespec
     add ecx, eax
     lea r9, [r8 + rcx + {TABLES}] // r9: this clock's line
     mov rax, r11
-    sub rax, [r9]                 // since the change
+    sub rax, [r9]                 // rax: the time since the change
     js 3f
-    add r9, 16                    // the slope after it
+    add r9, 16                    // use the offset and rate for times after the change
 3:  imul qword ptr [r9 + 16]
-    shrd rax, rdx, 32             // gained since
+    shrd rax, rdx, 32             // the drift since the change; the rate has 32 fractional bits
     add rax, [r9 + 8]
     cmp r10, [r8]
     jne 2b                        // the tables changed meanwhile
@@ -73,7 +85,7 @@ tribunal_skew_clock_gettime:      // edi: clock, rsi: timespec
     mov ecx, {MONOTONIC}
     bt ecx, edi
     jnc 5f
-    mov rcx, rax                  // never less than was ever shown
+    mov rcx, rax                  // atomic maximum: a monotonic clock never goes back
     mov rax, [r9]
 4:  cmp rax, rcx
     jge 6f
@@ -81,8 +93,8 @@ tribunal_skew_clock_gettime:      // edi: clock, rsi: timespec
     jne 4b
     mov rax, rcx
     jmp 6f
-5:  mov [r9], rax                 // for observers
-6:  cqo
+5:  mov [r9], rax                 // record the time of day for ClockObserver
+6:  cqo                           // split into seconds and nanoseconds
     mov ecx, 1000000000
     idiv rcx
     test rdx, rdx
@@ -108,7 +120,7 @@ tribunal_skew_gettimeofday:       // rdi: timeval or null, rsi: timezone or null
     sub rsp, 16
     mov rsi, rsp
     xor edi, edi                  // CLOCK_REALTIME
-    mov eax, 228
+    mov eax, 228                  // SYS_clock_gettime
     syscall
     call 32b
     mov rdi, [rsp + 16]
@@ -116,7 +128,7 @@ tribunal_skew_gettimeofday:       // rdi: timeval or null, rsi: timezone or null
     mov [rdi], rax
     mov rax, [rsp + 8]
     xor edx, edx
-    mov ecx, 1000
+    mov ecx, 1000                 // nanoseconds to microseconds
     div rcx
     mov [rdi + 8], rax
     add rsp, 16
@@ -130,7 +142,7 @@ tribunal_skew_time:               // rdi: where to put it, or null
     sub rsp, 16
     mov rsi, rsp
     xor edi, edi
-    mov eax, 228
+    mov eax, 228                  // SYS_clock_gettime
     syscall
     call 32b
     mov rax, [rsp]
@@ -157,8 +169,7 @@ unsafe extern "C" {
     static TIME: ();
 }
 
-/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of
-/// [`FUNCTIONS`]: an offset in bytes.
+/// Returns the offset in bytes, within the stub, of the replacement for each of [`FUNCTIONS`].
 pub fn offsets() -> [u64; FUNCTIONS.len()] {
     let begin = (&raw const BEGIN).addr();
     [&raw const CLOCK_GETTIME, &raw const GETTIMEOFDAY, &raw const TIME].map(|at| (at.addr() - begin) as u64)
@@ -177,11 +188,13 @@ pub fn destination(code: &[u8; JUMP]) -> Option<u64> {
     if jump(to) == *code { Some(to) } else { None }
 }
 
-/// Returns the target of the function at this offset if its code is nothing but a relative jump.
+/// Returns the offset to which a function jumps, if its whole `code` is one relative jump. `offset` is where
+/// the function begins in the vDSO.
 pub fn continuation(offset: usize, code: &[u8]) -> Option<usize> {
     /// The instruction that marks targets of indirect jumps, and has no other effect (`endbr64`).
     const LANDING: [u8; 4] = [0xf3, 0x0f, 0x1e, 0xfa];
     let jump = code.strip_prefix(&LANDING).unwrap_or(code);
+    // The opcodes are `jmp rel32` and `jmp rel8`. The distance counts from the end of the instruction.
     let distance = match jump {
         [0xe9, distance @ ..] => i32::from_le_bytes(distance.try_into().ok()?).into(),
         [0xeb, distance] => i64::from(distance.cast_signed()),
@@ -198,6 +211,7 @@ pub fn address(registers: &user_regs_struct) -> u64 {
 
 /// Returns whether a stopped thread was interrupted in a system call.
 pub fn is_in_system_call(_pid: i32, registers: &user_regs_struct) -> bool {
+    // The kernel keeps the number of the current system call in `orig_rax`, and -1 outside of calls.
     registers.orig_rax.cast_signed() >= 0
 }
 

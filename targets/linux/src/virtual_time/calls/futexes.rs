@@ -1,4 +1,9 @@
-//! futex(2). No thread waits in the kernel, so the supervisor has the queues.
+//! Implements futex(2) in the supervisor, because no thread may wait in the kernel.
+//!
+//! There are no separate wait queues. A waiter is a thread of the scheduler with [`Waiting::Futex`], and the
+//! scheduler lists its threads in the order in which they began to wait. Within a process, a futex is
+//! identified by its address. Between processes, it is identified by the inode and the offset of its shared
+//! mapping. Only one thread runs at a time, so plain reads and writes of the futex word are atomic.
 
 use super::{Call, Outcome, Step, require};
 use crate::virtual_time::NEVER;
@@ -20,7 +25,8 @@ struct Futex {
     is_shared: bool,
 }
 
-/// `timeout` is a second count for the operations on two words.
+/// `other` and `last` are `uaddr2` and `val3` of futex(2). For the operations on two futex words, `timeout`
+/// is a second count (`val2`).
 pub fn futex(
     call: &mut Call<'_>,
     address: u64,
@@ -64,8 +70,8 @@ pub fn futex(
         _ => return Err(libc::ENOSYS),
     };
 
-    // Linux prefers a thread that has slept. Otherwise a busy one could take a lock back each time, as it
-    // does that of Python.
+    // Linux prefers a thread that has slept. Otherwise a busy thread could take a lock back each time, as
+    // happens with the GIL of Python.
     if woken > 0 && call.thread.throttled_turns >= LONGEST_RUN {
         call.thread.deadline = call.scheduler.after(1);
         call.thread.is_throttled = true;
@@ -157,7 +163,7 @@ impl Futex {
         call.wait(waiting, libc::ETIMEDOUT)
     }
 
-    /// Linux compares the count only after it has woken a thread.
+    /// Wakes up to `count` waiters, and returns their number. As in Linux, a count of 0 still wakes one.
     fn wake(self, call: &mut Call<'_>, count: u32, bits: u32) -> usize {
         let mut woken = 0;
         for thread in self.waiters(call, bits).take((count as i32).max(1) as usize) {
@@ -182,6 +188,8 @@ impl Futex {
     /// Changes the word as `FUTEX_WAKE_OP` does. Returns whether its former value meets the condition.
     fn operate(self, call: &Call<'_>, encoded: u32) -> Result<bool, i32> {
         let old = self.read(call)? as i32;
+        // From the highest bit down, the fields are: a flag to use `1 << operand` (1 bit), the operation (3),
+        // the comparison (4), the operand (12) and the bound (12). The shifts sign-extend the last two.
         let code = encoded as i32;
         let operand = code << 8 >> 20;
         let bound = code << 20 >> 20;
@@ -193,8 +201,8 @@ impl Futex {
         conditions.get((encoded >> 24 & 15) as usize).copied().ok_or(libc::ENOSYS)
     }
 
-    /// Takes a lock with priority inheritance, which has the id of its owner. It waits only if it has a
-    /// `limit`, which may be null.
+    /// Takes a priority-inheritance lock, whose word holds the thread id of its owner. `limit` is the address
+    /// of the timeout, which may be null, with its clock. Without a `limit`, the call only tries.
     fn lock(self, call: &mut Call<'_>, limit: Option<(u64, Clock)>) -> Outcome {
         let word = self.read(call)?;
         let caller = call.thread.id as u32;

@@ -2,6 +2,10 @@
 //!
 //! A handler gets the [`Call`] and its arguments by name. It returns a [`Step`], or the error number with
 //! which the call fails.
+//!
+//! A handler never blocks. If its call has to wait, it returns [`Step::Wait`] with the state to remember.
+//! When the thread becomes ready, the handler runs again from its beginning, and finds that state in
+//! `Call::waited`.
 
 pub mod async_io;
 pub mod descriptors;
@@ -65,7 +69,8 @@ pub struct Call<'c> {
     system_call: &'c SystemCall,
     /// What it has waited for; `None` at its first attempt.
     waited: Option<Waiting>,
-    /// What its thread has done again and again before it. That ends unless the handler gives it back.
+    /// What the thread has done repeatedly before this call. The streak ends unless the handler stores it in
+    /// the thread again.
     streak: Streak,
 }
 
@@ -188,7 +193,8 @@ impl<'c> Call<'c> {
         Ok(Step::Execute)
     }
 
-    /// Lets it wait, unless a signal ends it, or its time limit with the error `late`.
+    /// Lets the call wait. It fails with the error `late` if its time limit has passed, and is interrupted if
+    /// a signal is pending.
     fn wait(&mut self, waiting: Waiting, late: i32) -> Outcome {
         require(!self.has_expired(), late)?;
         if self.thread.is_interrupted(0) { self.interrupt() } else { Ok(Step::Wait(waiting)) }

@@ -1,5 +1,10 @@
-//! The calls that wait for several descriptors. The supervisor polls copies of them, and lets a call go on
-//! when one is ready.
+//! `poll`, `select`, `epoll_wait` and their variants.
+//!
+//! The supervisor polls its own copies of the descriptors, without blocking. If none is ready, the thread
+//! waits in virtual time. For `poll` and `select`, the supervisor writes the results itself. An epoll
+//! descriptor is readable while it has events, so the kernel executes `epoll_wait` once that cannot block.
+//!
+//! `mask` is always the address of the signal mask of the call, or null.
 
 use super::time::{MICROS, NANOS};
 use super::{Call, Outcome, Step, require, signal_files};
@@ -76,7 +81,8 @@ impl Call<'_> {
         Watched { number, descriptor, events }
     }
 
-    /// Returns what becomes of a call with this number of ready descriptors, unless it returns that number.
+    /// Returns the outcome of a call that is interrupted or must wait. Returns `None` if the caller is to
+    /// report its results, because descriptors are ready or the time limit has passed.
     fn unless_ready(&mut self, ready: usize, mask: u64, watched: Vec<Watched>) -> Option<Outcome> {
         if ready > 0 {
             self.thread.idle_calls = 0;
@@ -103,7 +109,8 @@ impl Call<'_> {
     }
 }
 
-/// It stops only because another thread may wait for the set, which it can make ready.
+/// This call is intercepted only because it can make an epoll descriptor ready, for which another thread may
+/// wait.
 pub fn epoll_ctl(_: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
@@ -167,6 +174,7 @@ fn await_list(call: &mut Call<'_>, address: u64, count: u32, timeout: Option<u64
         require(count <= MAX_DESCRIPTORS, libc::EINVAL)?;
         let list = call.tracee.bytes(address, 8 * count as usize).ok_or(libc::EFAULT)?;
         call.limit(timeout);
+        // A `pollfd` has eight bytes: `fd` (32 bits), `events` (16) and `revents` (16).
         let entries = list.as_chunks().0.iter().map(|entry| u64::from_le_bytes(*entry));
         entries.map(|entry| call.watch(entry as i32, (entry >> 32) as i16)).collect()
     };

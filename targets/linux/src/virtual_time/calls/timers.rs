@@ -1,4 +1,8 @@
 //! The calls that create, set and read timers.
+//!
+//! The timers themselves are in `schedule/timers.rs`. The handlers here refer to a timer by its index in the
+//! list of the scheduler. A `unit` is the number of nanoseconds in the second field of a `timespec` or
+//! `timeval`.
 
 use super::time::{MICROS, NANOS};
 use super::transfer::Transfer;
@@ -8,7 +12,8 @@ use crate::virtual_time::schedule::timers::{Effect, Timer, TimerId};
 use crate::virtual_time::trace::channel::take_token;
 
 impl Call<'_> {
-    /// Returns the place of one of the timers of setitimer(2), which each process has.
+    /// Returns the index of the setitimer(2) timer `which` of the calling process. The timer is created at
+    /// its first use.
     fn interval_timer(&mut self, which: i32) -> Result<usize, i32> {
         let (signal, clock) = match which {
             libc::ITIMER_REAL => (libc::SIGALRM, libc::CLOCK_MONOTONIC),
@@ -42,8 +47,9 @@ impl Call<'_> {
         Ok([self.duration(address, unit)?, self.duration(address + 16, unit)?])
     }
 
-    fn report_timer(&self, place: usize, address: u64, unit: u64) -> Outcome {
-        let [interval, left] = self.scheduler.read_timer(place, self.thread);
+    /// Writes the interval and the remaining time of a timer to `address`, unless that is null.
+    fn report_timer(&self, index: usize, address: u64, unit: u64) -> Outcome {
+        let [interval, left] = self.scheduler.read_timer(index, self.thread);
         self.write_words(
             address,
             [interval / SECOND, interval % SECOND / unit, left / SECOND, left % SECOND / unit],
@@ -51,41 +57,43 @@ impl Call<'_> {
         Ok(Step::Return(0))
     }
 
-    fn replace_setting(&mut self, place: usize, flags: i32, new: u64, old: u64) -> Outcome {
+    fn replace_setting(&mut self, index: usize, flags: i32, new: u64, old: u64) -> Outcome {
         let setting = self.setting(new, NANOS)?;
-        self.report_timer(place, old, NANOS)?;
-        self.scheduler.set_timer(place, self.thread, setting, flags & libc::TIMER_ABSTIME != 0);
+        self.report_timer(index, old, NANOS)?;
+        self.scheduler.set_timer(index, self.thread, setting, flags & libc::TIMER_ABSTIME != 0);
         Ok(Step::Return(0))
     }
 }
 
 pub fn alarm(call: &mut Call<'_>, seconds: u32) -> Outcome {
-    let place = call.interval_timer(libc::ITIMER_REAL)?;
-    let [_, left] = call.scheduler.read_timer(place, call.thread);
-    call.scheduler.set_timer(place, call.thread, [0, u64::from(seconds) * SECOND], false);
+    let index = call.interval_timer(libc::ITIMER_REAL)?;
+    let [_, left] = call.scheduler.read_timer(index, call.thread);
+    call.scheduler.set_timer(index, call.thread, [0, u64::from(seconds) * SECOND], false);
+    // The remaining time is rounded to the nearest second, but a pending alarm never gives 0.
     Ok(Step::Return((left.saturating_add(SECOND / 2) / SECOND).max(left.min(1)) as i64))
 }
 
 pub fn getitimer(call: &mut Call<'_>, which: i32, result: u64) -> Outcome {
-    let place = call.interval_timer(which)?;
-    call.report_timer(place, result, MICROS)
+    let index = call.interval_timer(which)?;
+    call.report_timer(index, result, MICROS)
 }
 
 pub fn setitimer(call: &mut Call<'_>, which: i32, new: u64, old: u64) -> Outcome {
     let [interval, value] = if new == 0 { [0, 0] } else { call.setting(new, MICROS)? };
-    let place = call.interval_timer(which)?;
-    call.report_timer(place, old, MICROS)?;
-    call.scheduler.set_timer(place, call.thread, [if value == 0 { 0 } else { interval }, value], false);
+    let index = call.interval_timer(which)?;
+    call.report_timer(index, old, MICROS)?;
+    call.scheduler.set_timer(index, call.thread, [if value == 0 { 0 } else { interval }, value], false);
     Ok(Step::Return(0))
 }
 
-/// The kernel checks the arguments and chooses the number. Its own timer is never set.
+/// The kernel checks the arguments and chooses the timer id. The kernel's timer is never armed.
 pub fn timer_create(call: &mut Call<'_>, clock: i32, event: u64, result: u64) -> Outcome {
     let clock = call.clock(clock)?;
     call.execute()?;
     let number = call.tracee.integer(result).ok_or(libc::EFAULT)?;
 
-    // `sigevent` has the value, the signal with the way to notify, and the thread.
+    // The words of a `sigevent` are `sigev_value`, `sigev_signo` (low half) with `sigev_notify` (high half),
+    // and the thread id. Without a `sigevent`, the timer sends `SIGALRM` with its id as the value.
     let [value, how, target] =
         if event == 0 { [number.into(), libc::SIGALRM as u64, 0] } else { call.words(event)? };
     let mut threads = call.scheduler.threads.iter().map(Box::as_ref).chain([&*call.thread]);
@@ -117,8 +125,8 @@ pub fn timer_getoverrun(call: &mut Call<'_>, timer: i32) -> Outcome {
 }
 
 pub fn timer_delete(call: &mut Call<'_>, timer: i32) -> Outcome {
-    let place = call.posix_timer(timer)?;
-    call.scheduler.timers.remove(place);
+    let index = call.posix_timer(timer)?;
+    call.scheduler.timers.remove(index);
     Ok(Step::Execute)
 }
 
@@ -139,9 +147,9 @@ pub fn timerfd_create(call: &mut Call<'_>, clock: i32, flags: i32) -> Outcome {
 
 pub fn timerfd_settime(call: &mut Call<'_>, number: i32, flags: i32, new: u64, old: u64) -> Outcome {
     require(flags & !(libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET) == 0, libc::EINVAL)?;
-    let place = call.timer_file(number)?;
-    let has_token = call.scheduler.timers[place].count > 0;
-    call.replace_setting(place, flags, new, old)?;
+    let index = call.timer_file(number)?;
+    let has_token = call.scheduler.timers[index].count > 0;
+    call.replace_setting(index, flags, new, old)?;
     if has_token {
         take_token(&call.descriptor(number)?.file);
     }
@@ -149,14 +157,14 @@ pub fn timerfd_settime(call: &mut Call<'_>, number: i32, flags: i32, new: u64, o
 }
 
 pub fn timerfd_gettime(call: &mut Call<'_>, number: i32, result: u64) -> Outcome {
-    let place = call.timer_file(number)?;
-    call.report_timer(place, result, NANOS)
+    let index = call.timer_file(number)?;
+    call.report_timer(index, result, NANOS)
 }
 
-/// Reads the timerfd at this place.
-pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Outcome {
+/// Reads the timerfd at this index: the number of expirations, as eight bytes.
+pub(super) fn read(call: &mut Call<'_>, index: usize, transfer: &Transfer) -> Outcome {
     require(transfer.length() >= 8, libc::EINVAL)?;
-    let count = std::mem::take(&mut call.scheduler.timers[place].count);
+    let count = std::mem::take(&mut call.scheduler.timers[index].count);
     if count == 0 {
         return transfer.wait(call, libc::POLLIN, 0);
     }

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 /// After so many equal requests, each further one is delayed by a millisecond more.
 const REPETITIONS: u32 = 100;
-/// The longest delay, which TCP does not yet take for a loss, and the longest time between two requests that
-/// is no pause, in nanoseconds.
+/// The longest delay, in nanoseconds. It is below the shortest retransmission timeout of TCP.
 const DELAY: u64 = 150_000_000;
+/// A request that follows the previous one after more than this many nanoseconds ends the streak.
 const PAUSE: u64 = 4_000_000;
 /// Larger segments may be parts of an upload.
 const LONGEST_REQUEST: usize = 1_000;

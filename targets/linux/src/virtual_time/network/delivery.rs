@@ -80,6 +80,8 @@ impl Network {
         self.close_channel(id);
     }
 
+    /// Handles a timer event. The event is stale, and is ignored, if the socket has planned another time
+    /// since.
     fn expire(&mut self, id: SocketId, planned: u64) {
         let Some(socket) = self.sockets.get_mut(&id).filter(|socket| socket.timer == planned) else { return };
         debug_assert!(planned <= self.now, "the timer of a connection fires early");
@@ -169,8 +171,8 @@ impl Network {
         }
     }
 
-    /// Answers the first packet of a connection, unless too many wait to be accepted. Then the caller sends
-    /// it again.
+    /// Answers a SYN with a new server-side socket. If the accept queue is full, the SYN is dropped, and the
+    /// client retransmits it.
     fn answer(&mut self, listener: SocketId, caller: SocketId, packet: &Packet) {
         let Some(parent @ Socket { role: Role::Listening { backlog, queue }, .. }) = self.get(listener)
         else {
@@ -216,6 +218,7 @@ impl Network {
         self.serve(id);
     }
 
+    /// Puts an established connection into the accept queue, or resets it if the listener is gone.
     fn queue_connection(&mut self, listener: SocketId, id: SocketId) {
         let Some(Socket { role: Role::Listening { queue, .. }, channel: Some(channel), .. }) =
             self.sockets.get_mut(&listener)
@@ -232,7 +235,7 @@ impl Network {
     }
 }
 
-/// Ranks the sockets at a port. A peer counts most, then an address of its own, then IPv4.
+/// Ranks the sockets at a port. Being connected counts most, then a specific local address, then IPv4.
 fn specificity(socket: &Socket) -> [bool; 3] {
     [socket.peer.is_some(), !socket.local.ip().is_unspecified(), !socket.is_ipv6]
 }

@@ -1,5 +1,8 @@
-//! Moves data between connections and the channels of their programs, and notices which sockets programs have
-//! closed.
+//! Moves data between TCP connections and their programs, and notices which sockets programs have closed.
+//!
+//! A program's descriptor is one end of a *channel*, a pair of Unix sockets. *Input* is what the program has
+//! written: it goes from the channel into the send buffer of the connection. *Output* is what has arrived for
+//! the program: it goes from the receive buffer into the channel. [`Network::serve`] moves both.
 
 use super::socket::Stream;
 use super::tcp::Connection;
@@ -63,6 +66,7 @@ impl Network {
             unread.extend(&self.buffer[..length]);
             taken += length;
         }
+        // The bytes from the channel are older than the others, so they move to the front.
         unread.rotate_right(taken);
         Some(stream)
     }
@@ -129,6 +133,7 @@ impl Network {
 
         if let Some(channel) = &mut socket.channel {
             let had_data = take_input(stream, channel, &mut self.buffer, Connection::room);
+            // As in Linux, closing with unread data, or with a linger time of 0, resets the connection.
             let has_left_unread = stream.has_left_unread || !stream.connection.unread.is_empty();
             if stream.is_closed && (has_left_unread || resets_on_close) {
                 stream.connection.transmit(self.now);

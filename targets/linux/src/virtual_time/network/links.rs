@@ -1,4 +1,8 @@
 //! The links between machines: how long a packet takes, and what faults do to it.
+//!
+//! A link leads from one machine to another, and has its own random generator. It computes the arrival time
+//! of a packet when the packet is sent; the network keeps the packet until then. Packets arrive in order,
+//! unless a fault reorders them.
 
 use crate::net::{FrameCounts, Impairment};
 use crate::virtual_time::RESOLUTION;
@@ -11,7 +15,7 @@ const SHORTEST_LATENCY: u64 = 100_000;
 const LONGEST_LATENCY: u64 = 300_000;
 /// How much later a packet arrives that others are to overtake.
 const REORDERING: u64 = 10_000_000;
-/// The size of the headers of a packet.
+/// The size in bytes of the Ethernet, IPv4 and TCP headers, with the timestamp option.
 const HEADERS: u64 = 66;
 /// The longest queue of a link with a limited rate, and the most packets that a link holds. Further ones are
 /// lost.
@@ -39,10 +43,11 @@ struct Link<P> {
     is_cut: bool,
     impairment: Impairment,
     counts: FrameCounts,
-    /// When the last packet arrives, which later ones must not overtake, and when it has left a link with a
-    /// limited rate.
+    /// When the last packet arrives. Later packets must not overtake it.
     last_arrival: u64,
+    /// When a link with a limited rate has finished sending its queue.
     busy_until: u64,
+    /// The packets that a fault holds back, each with its size in bytes.
     held: Vec<(P, u64)>,
     rng: Rng,
 }

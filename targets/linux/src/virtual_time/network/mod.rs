@@ -1,12 +1,14 @@
-//! The network between the machines of a world: their sockets, and the packets on their way.
+//! The simulated network of a world (a whole test in virtual time): the sockets of its machines, and the
+//! packets on their way.
 //!
-//! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what
-//! programs do with sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and
-//! timers do.
+//! It replaces the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what programs do
+//! with sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and timers do.
+//! Arrivals and timers are events in one queue, ordered by virtual time.
 //!
-//! A TCP or UDP socket in a world is one end of a pair of Unix sockets. So the kernel still does `epoll`,
-//! `fork` and the passing of descriptors, and the supervisor implements only the protocol. The kernel's own
-//! TCP would run its timers in real time.
+//! The descriptor of a TCP or UDP socket is one end of a pair of Unix sockets, a *channel*. So the kernel
+//! still does `epoll`, `fork` and the passing of descriptors, and the supervisor implements only the
+//! protocol. A channel is *spent* once the supervisor has closed its end. The *caller* of a connection is the
+//! socket that has called `connect`.
 
 mod busy_polls;
 mod containers;
@@ -75,7 +77,7 @@ pub struct Network {
     by_inode: BTreeMap<u64, SocketId>,
     /// The sockets that are bound to each port of each machine.
     by_port: BTreeSet<(Host, u16, SocketId)>,
-    /// The socket that answers each one that has called.
+    /// The server-side socket of each connection, by the id of its caller.
     by_caller: BTreeMap<SocketId, SocketId>,
     /// The sockets with spent channels, the oldest first. Nothing reports when their programs close them.
     ended: Vec<SocketId>,
@@ -89,6 +91,7 @@ pub struct Network {
     control_port: u16,
     /// What will happen, by its time and then in the order in which it was planned.
     events: BTreeMap<(u64, u64), Event>,
+    /// The number of events planned so far, which orders the events of one instant.
     planned: u64,
     /// Watches the supervisor's ends of all sockets.
     epoll: Epoll,

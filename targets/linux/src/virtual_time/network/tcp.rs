@@ -1,4 +1,12 @@
 //! One end of a TCP connection, with the timers of Linux (tcp(7)). It does no I/O and reads no clock.
+//!
+//! The owner passes in segments ([`Connection::receive`]) and the time ([`Connection::expire`]), calls
+//! [`Connection::transmit`], and takes the segments to send from the `outbox`. The protocol is a simplified
+//! TCP with cumulative acknowledgements, a receive window, retransmission with exponential backoff,
+//! zero-window probes and keepalives. A fixed limit, [`FLIGHT`], replaces congestion control.
+//!
+//! Sequence numbers are called *offsets*. They start at 0 and never wrap, and the FIN takes one offset. Times
+//! are in nanoseconds.
 
 use crate::virtual_time::NEVER;
 use std::collections::{BTreeMap, VecDeque};
@@ -66,8 +74,11 @@ pub struct Keepalive {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
+    /// `SYN-SENT`.
     Calling,
+    /// `SYN-RECEIVED`.
     Answering,
+    /// `ESTABLISHED`, and all states of closing.
     Open,
 }
 
@@ -80,6 +91,7 @@ pub struct Connection {
     pub outbox: Vec<Segment>,
     /// The bytes that have arrived in order, and that the program has not got yet.
     pub unread: VecDeque<u8>,
+    /// Whether the peer's FIN, and all data before it, has arrived.
     pub has_peer_ended: bool,
     /// The offsets of the last urgent bytes.
     pub urgent_received: Option<u64>,
@@ -89,25 +101,37 @@ pub struct Connection {
 
     /// What the program has written, from the offset `acked` on.
     unacked: VecDeque<u8>,
+    /// The first offset that the peer has not acknowledged (`SND.UNA`).
     acked: u64,
+    /// The first offset that has never been sent (`SND.NXT`).
     sent: u64,
     /// The offset of the end of this direction, once it is known.
     end: Option<u64>,
+    /// The offset at which the peer's receive window ends.
     peer_limit: u64,
 
+    /// The next offset that is expected from the peer (`RCV.NXT`).
     next: u64,
-    /// The segments that have overtaken others, by their offsets.
+    /// The segments that have arrived out of order, by their offsets: the data, and whether a FIN follows.
     early: BTreeMap<u64, (Vec<u8>, bool)>,
+    /// The end of the receive window, as last sent to the peer.
     announced_limit: u64,
 
+    /// When the retransmission timer expires; [`NEVER`] if it is not running.
     retry_at: u64,
+    /// The number of retransmission timeouts since the last progress.
     retries: u32,
+    /// When data was last retransmitted.
     resent_at: u64,
-    /// What was sent at the last timeout. All of it may be lost.
+    /// The value of `sent` at the last timeout. All unacknowledged data before it may be lost.
     suspect: u64,
+    /// The latest sample of the round-trip time.
     round_trip: u64,
+    /// Since when an acknowledgement has been awaited. The time to give up counts from here.
     waiting_since: u64,
+    /// When the last segment has arrived.
     heard_at: u64,
+    /// The number of keepalive probes since `heard_at`.
     probes: u32,
 }
 
@@ -191,7 +215,7 @@ impl Connection {
         self.end.get_or_insert(self.acked + self.unacked.len() as u64);
     }
 
-    /// Sends what it may: new data, and the news that the program has made room.
+    /// Sends as much new data as the windows allow, and a window update if the program has read enough.
     pub fn transmit(&mut self, now: u64) {
         if !self.is_open() {
             return;
@@ -230,6 +254,7 @@ impl Connection {
         let from = (offset - self.acked) as usize;
         let to = (until - self.acked) as usize;
 
+        // `unacked` is a ring buffer, so the range may span both of its slices.
         let (front, back) = self.unacked.as_slices();
         let in_front = &front[from.min(front.len())..to.min(front.len())];
         let in_back = &back[from.saturating_sub(front.len())..to.saturating_sub(front.len())];
@@ -240,6 +265,7 @@ impl Connection {
         until + u64::from(is_last)
     }
 
+    /// Retransmits the oldest unacknowledged segment.
     fn resend(&mut self, now: u64) {
         let until = self.send_from(self.acked, self.sent, now);
         self.sent = self.sent.max(until);
@@ -251,6 +277,7 @@ impl Connection {
         (first << self.retries.min(10)).min(LONGEST_RETRY)
     }
 
+    /// Returns the offset at which the receive window ends.
     fn limit(&self) -> u64 {
         self.next + self.settings.receive_buffer.saturating_sub(self.unread.len()) as u64
     }
@@ -267,6 +294,7 @@ impl Connection {
         self.heard_at = now;
         self.probes = 0;
 
+        // Handle resets and the handshake first. Any segment but a SYN or a reset completes the handshake.
         match (self.phase, &segment) {
             (Phase::Calling, Segment::Reset) => return Err(libc::ECONNREFUSED),
             (_, Segment::Reset) if self.has_peer_ended && self.end.is_none() => return Err(libc::EPIPE),
@@ -309,6 +337,7 @@ impl Connection {
         self.next
     }
 
+    /// Stores a segment, and moves all data that is now in order to `unread`.
     fn take_data(&mut self, offset: u64, bytes: Vec<u8>, is_last: bool) {
         if self.early.get(&offset).is_none_or(|(known, _)| known.len() <= bytes.len()) {
             self.early.insert(offset, (bytes, is_last));
@@ -340,7 +369,8 @@ impl Connection {
             self.retry_at = NEVER;
         }
 
-        // An answer to an older segment does not show whether the last repetition has arrived.
+        // Retransmit at once if the acknowledgement reveals a loss. An answer to an older segment does not
+        // show whether the last retransmission has arrived.
         let is_recent = echo.is_some_and(|sent_at| sent_at >= self.resent_at && now > self.resent_at);
         let is_lost = has_gap || has_advanced && self.acked < self.suspect;
         if is_recent && is_lost && self.acked < self.sent {
@@ -393,6 +423,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Sends a keepalive probe, or gives up on a silent peer.
     fn keep_alive(&mut self, now: u64) -> Result<(), i32> {
         let is_over = match (self.settings.keepalive, self.settings.user_timeout) {
             _ if self.is_orphan => return Err(libc::ETIMEDOUT),

@@ -1,4 +1,10 @@
 //! What the clocks of a sandbox show, and when its waits end.
+//!
+//! Computing takes no virtual time, but a loop that reads the clock must still see it advance. So there are
+//! two monotonic times. `clocks.monotonic` is the *true* time, which the owner of the sandbox sets. `shown`
+//! is what programs read: each reading advances it, and that time is charged to the thread as CPU time. Once
+//! `shown` is [`LEAD`] ahead, the reader has to wait for the true time. Programs read `shown` without a
+//! ptrace stop, from a page that they share with the supervisor (`trace/vdso.rs`).
 
 use super::Scheduler;
 use super::thread::Thread;
@@ -14,9 +20,9 @@ pub const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
 /// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and
 /// time passes. A message takes longer, so it does not seem to arrive before it was sent.
 const LEAD: u64 = 64 * STEP;
-/// After so many readings of the processor's counter without a system call, each takes up to so many
-/// nanoseconds.
+/// After this many readings of the time stamp counter without a system call, further readings get jitter.
 const EVEN_READINGS: u32 = 32;
+/// The longest time that a reading with jitter takes, in nanoseconds.
 const JITTER: u64 = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,8 +35,8 @@ pub enum Clock {
 }
 
 impl Thread {
-    /// Returns how long it pauses after it has found nothing to do: longer each time, so that a loop lets
-    /// time pass quickly.
+    /// Counts a poll, yield or spin that has found nothing to do, and returns how long the thread pauses. The
+    /// pause doubles each time after the eighth, so that a busy loop lets time pass quickly.
     pub fn idle_pause(&mut self) -> u64 {
         self.idle_calls = self.idle_calls.saturating_add(1);
         (RESOLUTION << self.idle_calls.saturating_sub(8).min(16)).min(LONGEST_IDLE_PAUSE)
@@ -81,8 +87,8 @@ impl Scheduler {
         self.shown >= self.clocks.monotonic + LEAD
     }
 
-    /// Executes the instruction that reads the processor's counter, if a thread has stopped at one. Returns
-    /// whether it has.
+    /// Emulates the instruction that reads the time stamp counter, if the thread has stopped at one. Returns
+    /// whether it had.
     pub fn read_counter(&mut self, thread: &mut Thread) -> bool {
         // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there
         // is none.
@@ -97,7 +103,7 @@ impl Scheduler {
         is_reading
     }
 
-    /// Writes the clocks into the process of a thread.
+    /// Writes the clocks into the shared page of a process, before one of its threads runs.
     pub fn show_clocks(&mut self, thread: &Thread) {
         debug_assert!(self.shown >= self.clocks.monotonic, "a program would read a time that has passed");
         let shown = self.shown;
@@ -109,8 +115,8 @@ impl Scheduler {
         wall_offset.store(clocks.wall_offset, Relaxed);
     }
 
-    /// Takes over the time that a thread has read last, so that no other thread or process reads an earlier
-    /// one.
+    /// Reads the monotonic clock back from the shared page after a thread has run, so that no other thread or
+    /// process reads an earlier time.
     pub fn collect_clock(&mut self, thread: &mut Thread) {
         // A program that writes into the page must not move the clock far.
         let latest = self.shown.max(self.clocks.monotonic + LEAD) + STEP;

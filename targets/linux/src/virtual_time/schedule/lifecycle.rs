@@ -1,4 +1,7 @@
-//! Threads and processes begin, execute programs, and end.
+//! Updates the scheduler when threads and processes are created, execute programs, and exit.
+//!
+//! Waiting threads are in ptrace stops and not in the kernel's queues, so the kernel cannot wake them when a
+//! process exits. This file does so for futexes, locks and the parent of a `vfork`.
 
 use super::Scheduler;
 use super::thread::{Process, Resource, Thread};
@@ -102,8 +105,8 @@ impl Scheduler {
         }
     }
 
-    /// Wakes the waiters of the words that the kernel changes at the end of a thread: that of `join`, and
-    /// those of robust mutexes.
+    /// Wakes the waiters of the futex words that the kernel changes when a thread exits: the thread id that
+    /// it clears for `pthread_join`, and robust mutexes, which get `FUTEX_OWNER_DIED`.
     fn notice_futexes(&mut self, leader: Tracee) {
         for thread in &mut self.threads {
             let tracee = thread.tracee;
@@ -116,7 +119,8 @@ impl Scheduler {
         }
     }
 
-    /// Ends a thread that stands before its exit, alone or with its process.
+    /// Ends a thread that is stopped at `PTRACE_EVENT_EXIT`. Its process ends too, unless the thread has
+    /// called `exit` and other threads remain.
     pub fn end_thread(&mut self, thread: &Thread, status: i32) {
         let is_alone = SystemCall::of(thread.tracee).number() == libc::SYS_exit && libc::WIFEXITED(status);
         if !is_alone || self.threads_of(thread.leader).next().is_none() {

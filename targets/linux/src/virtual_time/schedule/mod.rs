@@ -1,4 +1,9 @@
 //! The threads of a sandbox: which exist, what each waits for, and which runs next.
+//!
+//! Only one thread runs at a time. For its turn (`turn.rs`) it is taken out of [`Scheduler::threads`], and
+//! afterwards it is appended again. All other threads are in a ptrace stop, usually at the entry of a system
+//! call. A waiting thread becomes *ready* when its deadline passes or when the awaited event may have
+//! happened; its call is then attempted again. A process is identified by its thread group *leader*.
 
 pub mod clock;
 pub mod descriptors;
@@ -30,8 +35,8 @@ pub struct Scheduler {
     pub timers: Vec<Timer>,
     pub signal_files: Vec<SignalFile>,
     pub clocks: Clocks,
-    /// What the monotonic clock has shown to the program last: a little more than the true value if readings
-    /// have passed it.
+    /// The latest reading of the monotonic clock by any thread. Each reading advances it, so it can be a
+    /// little ahead of `clocks.monotonic`.
     pub shown: u64,
     pub order: Order,
     /// The results of `rdrand`, and the points at which spinning threads are stopped.
@@ -40,10 +45,11 @@ pub struct Scheduler {
     pub has_async_signals: bool,
     /// Why the program cannot go on in virtual time.
     pub obstacle: Option<String>,
-    /// The first process, and how it has ended.
+    /// The leader of the first process.
     pub first: Tracee,
+    /// The exit status of the first process, once it has ended.
     pub exit: Option<ExitStatus>,
-    /// The first threads of the processes that may have got a signal, and have not looked for it yet.
+    /// The leaders of the processes that may have received a signal since `announce_signals` last ran.
     signalled: Vec<Tracee>,
     /// The seeds of the random bytes of new processes.
     seeds: Rng,

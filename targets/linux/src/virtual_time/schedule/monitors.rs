@@ -1,19 +1,20 @@
-//! Lets the monitor of Go's runtime sleep while it has nothing to do.
+//! Lets the monitor thread of Go's runtime (`sysmon`) sleep while it has nothing to do.
 //!
-//! The monitor wakes every 20 µs after any work, to take the processor from a thread that blocks. That would
-//! be two of five stops of a server. So while all other threads are idle, the monitor gets its longest sleep,
-//! which it otherwise reaches only after it has found nothing for a while.
+//! After any work, the monitor wakes every 20 µs to take the processor from a thread that blocks in a system
+//! call. These sleeps would cause two in five ptrace stops of a server. So while all other threads are idle,
+//! the monitor *dozes*: it gets its longest sleep, which it otherwise reaches only after it has found nothing
+//! for a while. The doze is cut short when another thread blocks.
 
 use super::Scheduler;
 use super::thread::{Thread, Waiting};
 
-/// Its shortest and its longest sleep, in nanoseconds.
+/// The shortest and the longest sleep of the monitor, in nanoseconds.
 const SHORTEST: u64 = 20_000;
 const LONGEST: u64 = 10_000_000;
 
 impl Thread {
-    /// Returns whether it runs at this instant, or waits in one of the two ways in which the runtime waits
-    /// for work.
+    /// Returns whether the thread is ready to run, or waits as an idle thread of Go's runtime does: in
+    /// `epoll_pwait`, or on a private futex with the value 0.
     fn needs_no_monitor(&self) -> bool {
         const WAIT: i32 = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
         if self.is_ready && self.held_until.is_none() {
@@ -26,8 +27,8 @@ impl Thread {
 }
 
 impl Scheduler {
-    /// Returns how a thread waits that has called `nanosleep` itself, for this time. The C library uses
-    /// another call.
+    /// Returns how a thread waits that has called `nanosleep` for `time`, and lengthens the sleep of an idle
+    /// monitor. Go makes this system call directly, while the C library uses another one.
     pub fn doze(&mut self, thread: &mut Thread, time: u64) -> Waiting {
         let has_others = self.threads_of(thread.leader).next().is_some();
         let is_monitor = self.profile.lets_monitors_doze && time == SHORTEST && has_others;

@@ -4,14 +4,16 @@ use super::thread::Thread;
 use crate::virtual_time::RESOLUTION;
 use history::Rng;
 
-/// At one of so many calls that other threads can notice, the thread gets another priority.
+/// A thread gets a new priority at one in this many system calls that other threads can notice, on average.
 const CALLS_PER_CHANGE: u64 = 100;
 
 /// How often threads are delayed, and for how long: all powers of two from the resolution on are equally
 /// likely.
 #[derive(Debug, Clone, Copy)]
 pub struct Delays {
+    /// One in this many calls is delayed, on average.
     calls_per_delay: u64,
+    /// The longest delay is `RESOLUTION << doublings`.
     doublings: u64,
 }
 
@@ -29,7 +31,7 @@ impl Delays {
 pub struct Order {
     pub rng: Rng,
     pub delays: Option<Delays>,
-    /// After how many more calls the thread that makes the next one is paused, if one is to be.
+    /// If a pause is requested, the number of calls that still pass before the calling thread is paused.
     pub pause_in: Option<u64>,
 }
 
@@ -55,18 +57,18 @@ impl Order {
         if self.delays.is_some() { self.rng.bits() } else { 0 }
     }
 
-    /// Returns the place of the thread that runs next; `None` if none is ready.
+    /// Returns the index of the thread that runs next; `None` if none is ready.
     pub fn choose(&mut self, threads: &[Box<Thread>]) -> Option<usize> {
         let mut ready = threads.iter().enumerate().filter(|(_, thread)| thread.can_run());
-        if let Some((place, _)) = ready.clone().find(|(_, thread)| thread.is_urgent) {
-            return Some(place);
+        if let Some((index, _)) = ready.clone().find(|(_, thread)| thread.is_urgent) {
+            return Some(index);
         }
         if self.delays.is_some() {
-            return ready.max_by_key(|(_, thread)| thread.priority).map(|(place, _)| place);
+            return ready.max_by_key(|(_, thread)| thread.priority).map(|(index, _)| index);
         }
 
         let count = ready.clone().count() as u64;
-        ready.nth(if count > 1 { self.rng.below(count) as usize } else { 0 }).map(|(place, _)| place)
+        ready.nth(if count > 1 { self.rng.below(count) as usize } else { 0 }).map(|(index, _)| index)
     }
 
     /// Decides whether the running thread is interrupted before a call that others can notice.

@@ -1,5 +1,11 @@
-//! Signals are the kernel's. When one may have arrived, each thread that waits in the supervisor looks
-//! whether it is due.
+//! Lets waiting threads notice their signals.
+//!
+//! The kernel queues and delivers signals as usual. But a thread that waits in virtual time is in a ptrace
+//! stop, which a signal does not interrupt. So whatever may have sent a signal calls
+//! [`Scheduler::record_signal`]. [`Scheduler::announce_signals`] then makes the waiting threads of the
+//! recipient ready, and the handlers of their calls check [`Thread::is_interrupted`].
+//!
+//! A set of signals is a `u64` in which signal `n` is bit `n - 1`, as in the kernel.
 
 use super::Scheduler;
 use super::thread::Thread;
@@ -14,7 +20,7 @@ const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINC
 /// ready only for the process with the signal, so the supervisor could not watch it.
 #[derive(Debug)]
 pub struct SignalFile {
-    /// The first threads of the processes that have it.
+    /// The leaders of the processes that have this descriptor.
     pub users: Vec<Tracee>,
     pub signals: u64,
     pub channel: Channel,
@@ -22,7 +28,7 @@ pub struct SignalFile {
 }
 
 impl SignalFile {
-    /// Makes it ready if one of these pending signals is its own.
+    /// Makes the descriptor readable if its mask contains one of the `pending` signals.
     pub fn show(&mut self, pending: u64) {
         if pending & self.signals != 0 && !std::mem::replace(&mut self.has_token, true) {
             self.channel.add_token();
@@ -34,14 +40,14 @@ const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// Returns the signals that wait for a thread or its process.
+/// Returns the set of signals that are pending for a thread or its process.
 pub fn pending(tracee: Tracee) -> u64 {
     tracee.queued_signals().iter().fold(0, |set, info| set | bit(info[0]))
 }
 
 impl Thread {
-    /// Returns whether a signal ends its wait. `mask` is the address of the signals that its call blocks, or
-    /// null for its usual ones.
+    /// Returns whether a signal ends the wait of the thread. `mask` is the address of the signal mask of a
+    /// call such as `ppoll`, or null to use the thread's own mask.
     pub fn is_interrupted(&mut self, mask: u64) -> bool {
         // A call with a mask of its own may unblock a signal that has been pending for long.
         if !std::mem::take(&mut self.may_have_signal) && mask == 0 {
@@ -60,7 +66,7 @@ impl Thread {
             return false;
         }
 
-        // The kernel keeps ignored signals for a tracer.
+        // The kernel queues even ignored signals for a traced thread, but they must not end the wait.
         let status = self.tracee.file("status");
         let [ignored, caught] =
             ["SigIgn:", "SigCgt:"].map(|name| u64::from_str_radix(field(&status, name), 16).unwrap_or(0));
@@ -69,7 +75,8 @@ impl Thread {
 }
 
 impl Scheduler {
-    /// Records that a signal was sent to the process of this first thread, or with `None` to any.
+    /// Records that a signal may have been sent to the process with this leader, or with `None` to any
+    /// process.
     pub fn record_signal(&mut self, recipient: Option<Tracee>) {
         let recipient = if self.profile.aims_wakeups { recipient } else { None };
         let leaders = self.processes.iter().map(|process| process.leader);
@@ -77,18 +84,22 @@ impl Scheduler {
             .extend(leaders.filter(|leader| recipient.is_none_or(|recipient| recipient == *leader)));
     }
 
-    /// Corrects the details of a signal that a process takes: the overruns of its timer, and the real times
-    /// of a child. Returns whether there was something to correct.
+    /// Corrects the `siginfo_t` of a signal that a process is about to receive. Returns whether it has
+    /// changed.
     pub fn complete_info(&self, leader: Tracee, info: &mut SignalInfo) -> bool {
+        // The fifth word is `si_pid`, or `si_timerid` in the signal of a POSIX timer.
         let [signal, _, code, _, sender, ..] = *info;
         match self.find_timer(TimerId::Posix(leader, sender)) {
+            // `si_overrun` includes the expirations since the signal was queued.
             Some(place) if code == libc::SI_TIMER => info[5] = self.timers[place].count as i32,
-            // Only the supervisor has no id in the sandbox.
+            // The supervisor has sent the signal of an interval timer, because no other sender lacks a pid in
+            // the sandbox. `si_code` must name the kernel instead.
             _ if [libc::SIGALRM, libc::SIGVTALRM, libc::SIGPROF].contains(&signal)
                 && (code, sender) == (libc::SI_USER, 0) =>
             {
                 info[2] = libc::SI_KERNEL
             }
+            // `si_utime` and `si_stime` are real CPU times, which would not repeat.
             _ if signal == libc::SIGCHLD && code > 0 => info[8..12].fill(0),
             _ => return false,
         }

@@ -19,6 +19,7 @@ pub struct Process {
     pub leader: Tracee,
     /// Its id inside the sandbox.
     pub id: i32,
+    /// Its pidfd.
     pub handle: Rc<OwnedFd>,
     /// Its random bytes.
     pub rng: Rng,
@@ -43,9 +44,9 @@ pub struct Thread {
     pub id: i32,
     pub is_ready: bool,
     pub priority: u64,
-    /// Whether a fault holds it before its call.
+    /// Whether a pause fault keeps the thread from making its system call.
     pub is_paused: bool,
-    /// When it goes on, if it is held at a place.
+    /// When the thread goes on, if a fault holds it at a place (a watched point in its program).
     pub held_until: Option<u64>,
     /// Whether a signal has stopped its process.
     pub is_stopped: bool,
@@ -53,7 +54,7 @@ pub struct Thread {
     pub is_urgent: bool,
     /// When it becomes ready, on the monotonic clock.
     pub deadline: u64,
-    /// The system call at the beginning of which it stands. Without one, it simply goes on.
+    /// The system call at whose entry the thread is stopped; `None` if it can simply be resumed.
     pub call: Option<SystemCall>,
     /// What that call waits for; `None` if it was not attempted yet.
     pub waiting: Option<Waiting>,
@@ -72,14 +73,15 @@ pub struct Thread {
     /// How often it has polled, yielded or spun in vain since it last waited.
     pub idle_calls: u32,
     pub stops: Stops,
-    /// Whether it waits only so that time passes, and at how many instants in a row it has done so.
+    /// Whether the thread is busy, and waits only so that virtual time passes.
     pub is_throttled: bool,
+    /// At how many instants in a row the thread has been throttled.
     pub throttled_turns: u32,
-    /// The length of the loop in which it was switched away.
+    /// The number of instructions in the spin loop in which the thread was preempted, if it was.
     pub spins_in: Option<usize>,
 }
 
-/// How often a thread has stopped at the last instant at which it has run.
+/// The number of ptrace stops of a thread at the last virtual instant at which it has run.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stops {
     pub instant: u64,
@@ -109,9 +111,9 @@ pub struct Streak {
 #[derive(Debug)]
 pub enum Waiting {
     Sleep,
-    /// The turn of the threads that it has woken, of which there are so many.
+    /// A busy thread has woken this many futex waiters, and lets them run first.
     Woken(usize),
-    /// A thread of its process that blocks.
+    /// The monitor of Go's runtime sleeps until another thread of its process blocks (`monitors.rs`).
     Doze,
     /// A signal, or the end of a child.
     Signal,
@@ -125,7 +127,7 @@ pub enum Waiting {
     },
     /// A change of something that cannot be polled.
     Resource(Resource),
-    /// A lock of a file. With a lock of POSIX, this is the id of the process that has it.
+    /// A file lock. For a POSIX lock, the field is the id of the process that holds it.
     Lock(Option<i32>),
     /// A writer of a named pipe. The supervisor has its other end in the meantime.
     Writer(File),
@@ -161,10 +163,12 @@ pub enum Resource {
 pub struct FutexWait {
     pub address: u64,
     pub expected: u32,
+    /// The bit set of `FUTEX_WAIT_BITSET`.
     pub bits: u32,
-    /// Whether other processes may wake it, and then the file and the offset of its word once these were
-    /// needed.
+    /// Whether other processes may wake the waiter: the call had no `FUTEX_PRIVATE_FLAG`.
     pub is_shared: bool,
+    /// The inode and the file offset of the futex word, if it is in a shared mapping. They are looked up on
+    /// demand.
     pub place: OnceCell<Option<(u64, u64)>>,
     pub is_woken: bool,
 }

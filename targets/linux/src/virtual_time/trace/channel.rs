@@ -1,7 +1,11 @@
-//! A descriptor of a program behind which the supervisor stands: one end of a pair of Unix sockets.
+//! Channels: Unix socket pairs that stand in for simulated descriptors, such as TCP sockets and timerfds.
 //!
-//! So the kernel does `read`, `write`, `epoll`, `dup` and `fork` for it, and reports when its last copy is
-//! closed.
+//! The program has one end, and the supervisor (its tracer) has the other. So the kernel still does `read`,
+//! `write`, `epoll`, `dup` and `fork` for the descriptor, and reports when its last copy is closed.
+//!
+//! The supervisor controls what `poll` reports in two ways. A *token* is a byte that it sends only to make
+//! the program's end readable. *Filler* is data that it writes through a copy of the program's end, and
+//! leaves unread, to make that end unwritable.
 #![expect(unsafe_code, reason = "send(2), recv(2), setsockopt(2)")]
 
 use super::system_call::SystemCall;
@@ -33,8 +37,9 @@ pub struct Channel {
     holder: Holder,
     /// How many bytes of [`FILLER`] precede what the program writes.
     filler: usize,
-    /// Whether the program can get no more bytes through it, and whether it can write no more.
+    /// Whether the direction towards the program is shut down.
     pub has_ended_stream: bool,
+    /// Whether the direction from the program is shut down.
     pub has_ended_writes: bool,
 }
 
@@ -136,8 +141,8 @@ impl Channel {
         self.holder = Holder { process: Rc::downgrade(process), number };
     }
 
-    /// Returns a copy of the program's end, if it is still where it was. A copy that is kept would hide that
-    /// it is closed.
+    /// Returns a copy of the program's end, if the descriptor by which it was last used still refers to it.
+    /// The copy must be dropped soon, or the supervisor would not notice when the program closes its end.
     pub fn of_program(&self) -> Option<File> {
         let file = File::from(borrow(&*self.holder.process.upgrade()?, self.holder.number).ok()?);
         if !file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode) {
@@ -161,7 +166,7 @@ impl Channel {
         sent.unwrap_or_else(|| self.send(&[byte]))
     }
 
-    /// Returns how many bytes of the program are in it.
+    /// Returns how many bytes the program has written that the supervisor has not read yet.
     pub fn written(&self) -> usize {
         self.end.as_ref().map_or(0, super::streams::unread).saturating_sub(self.filler)
     }
@@ -180,7 +185,7 @@ impl Channel {
         is_new
     }
 
-    /// Ends the other direction.
+    /// Shuts down the direction from the program, so that its writes fail.
     pub fn end_writes(&mut self) {
         // Afterwards, `close` could not leave the byte that it needs for an error.
         self.fill(1);

@@ -1,4 +1,8 @@
 //! Compiles a seccomp filter, which decides for each system call whether it stops at the supervisor.
+//!
+//! The filter is a classic BPF program (seccomp(2)). Neighbouring system call numbers with the same rule are
+//! merged into ranges. The program finds the range by binary search, and then tests an argument if the rule
+//! needs that.
 
 use libc::{BPF_ABS, BPF_JA, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, BPF_W, sock_filter};
 
@@ -12,8 +16,8 @@ const NATIVE: u32 = 0xc000_003e;
 const ALLOW: sock_filter = statement(BPF_RET, libc::SECCOMP_RET_ALLOW);
 const STOP: sock_filter = statement(BPF_RET, libc::SECCOMP_RET_TRACE);
 
-/// When a call stops. The first field of a variant is the place of an argument, of which the lower half
-/// counts.
+/// When a system call stops. The first field of a variant is the index of an argument, of which only the
+/// lower 32 bits are tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stops {
     Never,
@@ -34,9 +38,9 @@ fn load(offset: u32) -> sock_filter {
     statement(BPF_LD | BPF_W | BPF_ABS, offset)
 }
 
-/// Loads the lower half of the argument at this place.
-fn argument(place: u32) -> sock_filter {
-    load(ARGUMENTS + 8 * place)
+/// Loads the lower 32 bits of the argument with this index.
+fn argument(index: u32) -> sock_filter {
+    load(ARGUMENTS + 8 * index)
 }
 
 /// Returns the instruction that skips the next one unless a test holds.
@@ -61,6 +65,7 @@ fn search(ranges: &[(u32, Stops)]) -> Vec<sock_filter> {
     let [(_, rule)] = ranges else {
         let (lower, upper) = ranges.split_at(ranges.len() / 2);
         let lower = search(lower);
+        // A conditional jump can skip at most 255 instructions, so an unconditional one skips the lower half.
         let choice = vec![only_if(BPF_JGE, upper[0].0), statement(BPF_JMP | BPF_JA, lower.len() as u32)];
         return [choice, lower, search(upper)].concat();
     };
@@ -68,11 +73,11 @@ fn search(ranges: &[(u32, Stops)]) -> Vec<sock_filter> {
     match *rule {
         Stops::Never => vec![ALLOW],
         Stops::Always => vec![STOP],
-        Stops::WithBits(place, bits) => vec![argument(place), only_if(BPF_JSET, bits as u32), STOP, ALLOW],
-        Stops::WithoutBits(place, bits) => vec![argument(place), only_if(BPF_JSET, bits as u32), ALLOW, STOP],
-        Stops::WithValues(place, values) => {
+        Stops::WithBits(index, bits) => vec![argument(index), only_if(BPF_JSET, bits as u32), STOP, ALLOW],
+        Stops::WithoutBits(index, bits) => vec![argument(index), only_if(BPF_JSET, bits as u32), ALLOW, STOP],
+        Stops::WithValues(index, values) => {
             let tests = values.iter().flat_map(|value| [only_if(BPF_JEQ, *value as u32), STOP]);
-            [argument(place)].into_iter().chain(tests).chain([ALLOW]).collect()
+            [argument(index)].into_iter().chain(tests).chain([ALLOW]).collect()
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The ground of the supervisor: ptrace, registers, the start of a program, its vDSO and its filter.
+//! The lowest layer of the supervisor: ptrace, registers, the start of a program, its vDSO and its filter.
 //!
 //! Apart from the numbers of system calls, only this folder depends on the processor.
 //!

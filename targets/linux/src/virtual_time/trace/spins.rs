@@ -11,11 +11,10 @@ use history::Rng;
 use iced_x86::{Decoder, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 use std::collections::BTreeMap;
 
-/// The flags that arithmetic sets, and the direction. Others depend on the way in which the thread was
-/// stopped.
+/// The bits CF, PF, AF, ZF, SF, DF and OF of `eflags`. Other bits depend on how the thread was stopped.
 const FLAGS: u64 = 0xcd5;
 
-/// The flag that makes the processor step.
+/// The trap flag (TF) of `eflags`, which makes the processor single-step.
 const TRAP: u64 = 0x100;
 
 /// The general registers in the order of their numbers, the address of the next instruction, and the flags.
@@ -26,9 +25,9 @@ type State = [u64; 18];
 pub enum Finding {
     /// It spins in a loop of this many instructions, and stands at the chosen one.
     Spins(usize),
-    /// It has run on as it would have anyway.
+    /// No spin loop was found. The steps have only executed what the thread would have executed anyway.
     Works,
-    /// It has done so, and has come to this stop.
+    /// The thread has reached this stop before a spin loop was found.
     Stopped(Stop),
 }
 
@@ -74,7 +73,8 @@ fn step_to_chosen_state(tracee: Tracee, longest: usize, rng: &mut Rng) -> Result
     Ok(states.len())
 }
 
-/// Steps a thread until everything is as it was. Returns the states on the way.
+/// Single-steps a thread until its registers, and all memory that it has written, have their initial values
+/// again. Returns the state before each instruction of that round.
 fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
     let mut registers = tracee.registers();
     let vectors = tracee.vector_registers();
@@ -83,6 +83,7 @@ fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
     let mut factory = InstructionInfoFactory::new();
 
     while states.len() < longest && !RESTARTS.contains(&(registers.rax as i64)) {
+        // An x86 instruction has at most 15 bytes.
         let code = tracee.code(registers.rip, 15);
         let instruction = Decoder::with_ip(64, &code, registers.rip, 0).decode();
         for (begin, length) in written(&mut factory, &instruction, &registers).ok_or(Finding::Works)? {
@@ -116,14 +117,16 @@ fn step(tracee: Tracee) -> Result<(), Finding> {
     }
     // A system call leaves the flags in a register.
     let registers = tracee.registers();
+    // The `syscall` instruction copies the flags to `r11`, where the trap flag of the step must not remain.
     if registers.orig_rax as i64 >= 0 {
         tracee.set_registers(&Registers { r11: registers.r11 & !TRAP, ..registers });
     }
     Ok(())
 }
 
-/// Returns whether these are the registers of a system call that does not stop, and with which programs poll.
-fn only_looks(registers: &Registers) -> bool {
+/// Returns whether the registers describe a system call that programs poll with, and that the seccomp filter
+/// lets pass. A spin loop may contain such calls.
+fn is_polling_call(registers: &Registers) -> bool {
     match registers.rax as i64 {
         libc::SYS_epoll_wait | libc::SYS_epoll_pwait => registers.r10 as i32 == 0,
         libc::SYS_ioctl => registers.rsi as u32 == libc::FIONREAD as u32,
@@ -143,7 +146,7 @@ fn written(
     use FlowControl::{Exception, Interrupt, XbeginXabortXend};
     use Mnemonic::{Popfq, Pushfq, Syscall};
     if matches!(instruction.mnemonic(), Pushfq | Popfq)
-        || instruction.mnemonic() == Syscall && !only_looks(registers)
+        || instruction.mnemonic() == Syscall && !is_polling_call(registers)
         || matches!(instruction.flow_control(), Interrupt | Exception | XbeginXabortXend)
     {
         return None;

@@ -1,5 +1,8 @@
-//! A system call at which a thread has stopped, and the ways to end it, to replace it and to make others
-//! beside it.
+//! A system call at whose entry a thread is stopped, and the ways to skip, replace, restart or precede it.
+//!
+//! All of them edit the registers with ptrace. On x86-64, `orig_rax` holds the number of the call, and the
+//! kernel skips the call if that is -1. `rax` holds the result. To restart a call, `rip` is moved back to the
+//! `syscall` instruction, and the number is put into `rax` again.
 
 use super::tracee::{Registers, Stop, Tracee};
 
@@ -10,7 +13,8 @@ const NONE: u64 = u64::MAX;
 
 /// The error of a call that a pending signal has ended before it did anything. Programs never see it.
 pub const ERESTARTSYS: i32 = 512;
-/// The results of a call that is to be made again.
+/// The kernel's internal results for a call that is to be restarted, from `-ERESTART_RESTARTBLOCK` to
+/// `-ERESTARTSYS`.
 pub(super) const RESTARTS: std::ops::RangeInclusive<i64> = -516..=-512;
 
 /// A call with the registers that its thread had at its beginning.

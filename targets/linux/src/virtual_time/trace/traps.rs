@@ -1,4 +1,8 @@
-//! Sets breakpoints, and takes back all that one has done to its thread.
+//! Sets `int3` breakpoints in a traced program, and hides their effects from it.
+//!
+//! A breakpoint replaces the first byte of an instruction. A thread that hits it stops with `SIGTRAP`, one
+//! byte further on. [`undo`] restores the byte, the instruction pointer and the signal state. [`step_over`]
+//! then executes the original instruction, and sets the breakpoint again.
 
 use super::tracee::{Registers, Stop, Tracee};
 use super::vdso::SCRATCH;
@@ -7,8 +11,8 @@ use std::os::unix::fs::FileExt;
 
 const BREAKPOINT: u8 = 0xcc;
 const PAGE: u64 = 4096;
-/// So many bytes must be as in the file. A library may have been unloaded, and a program may have changed its
-/// code.
+/// A breakpoint is set only if this many bytes in memory equal those in the program's file. A library may
+/// have been unloaded, and a program may have changed its code.
 const COMPARED: usize = 4;
 
 /// The kernel's `struct sigaction`, which begins with the handler.
@@ -18,8 +22,8 @@ const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// Returns whether a function does not begin with a breakpoint, nor with what gets one for `cpuid` or
-/// `rdrand`.
+/// Returns whether a function with this code can get a breakpoint. It cannot if it begins with one, or if its
+/// first bytes may hold `cpuid` (`0f a2`) or `rdrand` (`0f c7`), which get breakpoints of their own.
 pub fn can_have_one(code: &[u8]) -> bool {
     code[0] != BREAKPOINT && !code.windows(2).take(COMPARED).any(|pair| matches!(pair, [0x0f, 0xa2 | 0xc7]))
 }
@@ -33,6 +37,7 @@ pub fn insert(tracee: Tracee, mut entries: Vec<(u64, &[u8])>) {
     }
     let Ok(memory) = File::options().write(true).open(format!("/proc/{}/mem", tracee.0)) else { return };
 
+    // Breakpoints that are less than a page apart are set with a single read and write.
     for near in entries.chunk_by(|one, next| next.0 - one.0 < PAGE) {
         let begin = near[0].0;
         let mut bytes = tracee.code(begin, (near[near.len() - 1].0 - begin) as usize + COMPARED);
@@ -82,6 +87,7 @@ pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAct
     tracee.set_registers(&registers);
 
     let blocked = tracee.blocked_signals();
+    // A blocked `SIGILL` is taken as the sign that `SIGTRAP` was blocked too.
     let was_blocked = blocked & bit(libc::SIGILL) != 0;
     if let Some(action) = action.filter(|[handler, ..]| was_blocked || *handler == libc::SIG_IGN as u64) {
         tracee.block_signals(u64::MAX);

@@ -1,5 +1,15 @@
-//! The clocks of a program: a vDSO of our own reads them from a page of its memory, so that no stop is
-//! needed.
+//! A replacement for the kernel's vDSO, with which a program reads virtual time without a ptrace stop.
+//!
+//! After each `exec`, [`install`] maps a tiny ELF library at [`IMAGE`] and points `AT_SYSINFO_EHDR` at it.
+//! Its functions read three words from the following page, which is shared with the supervisor:
+//!
+//! ```text
+//! CLOCKS + 0    the monotonic clock, in nanoseconds; each reading adds STEP
+//! CLOCKS + 8    the limit: from here on, a reading calls sched_yield, so that the supervisor lets time pass
+//! CLOCKS + 16   the time of day minus the monotonic clock
+//! ```
+//!
+//! Other clocks, such as those for CPU time, fall back on the system call.
 #![expect(unsafe_code, reason = "machine code")]
 
 use super::shared_page::SharedPage;
@@ -23,7 +33,9 @@ pub const ZEROS: std::ops::Range<u64> = IMAGE + 0x800..CLOCKS - 0x100;
 const CODE_64: u64 = 0x33;
 
 // A shared library with three functions of one version, which Go requires. Its hash table has one bucket,
-// whose chain has all symbols.
+// whose chain has all symbols. The data is laid out as in elf(5): the ELF header, the program headers
+// (`PT_LOAD` and `PT_DYNAMIC`), the dynamic section, the symbols, the hash table, the version of each symbol,
+// the version definition, and the strings. The code follows.
 std::arch::global_asm!(
     r#"
     .pushsection .rodata.tribunal_vdso, "a", @progbits
@@ -202,6 +214,7 @@ pub fn install(tracee: Tracee, process: &OwnedFd, rng: &mut Rng) -> Result<Share
             _ => true,
         };
     }
+    // Make the program map a page for the library, and copy the library into it.
     let mmap = Registers {
         rax: libc::SYS_mmap as u64,
         rdi: IMAGE,

@@ -1,4 +1,12 @@
-//! Finds the files that the paths of a program name, which has its own view of the file system.
+//! Resolves the paths that a traced program passes to system calls.
+//!
+//! The program has its own root, working directory and descriptors, so the supervisor (its tracer) cannot
+//! open such a path as it is. It starts from `/proc/PID/root`, `/proc/PID/cwd` or `/proc/PID/fd/N` instead,
+//! and refuses to follow symbolic links from there. If the path contains a link, the program itself is made
+//! to open the path, and the supervisor copies the descriptor. That is slower, but follows links correctly.
+//!
+//! A *handle* is a descriptor opened with `O_PATH`: it identifies a file without reading it. A [`Place`] is a
+//! directory entry, which need not exist. `directory` is always the `dirfd` argument of openat(2).
 #![expect(unsafe_code, reason = "openat2(2)")]
 
 use crate::disk::internal::{Place, id_of};
@@ -19,7 +27,8 @@ pub fn path_of(file: &File) -> PathBuf {
 }
 
 impl Call<'_> {
-    /// Returns a handle of the file with a path that begins at the descriptor `directory`.
+    /// Returns a handle of the file at `path`, following symbolic links. An empty path names `directory`
+    /// itself.
     pub(in super::super) fn find(&mut self, directory: i32, path: &Path) -> Option<File> {
         let base = match directory {
             _ if path.is_absolute() => format!("/proc/{}/root", self.tracee.0),
@@ -38,8 +47,10 @@ impl Call<'_> {
         }
     }
 
-    /// Lets the program follow a path. Links such as `/proc/self` lead elsewhere for anything else.
+    /// Makes the program open a path, and copies the resulting handle. In the supervisor, `/proc/self` and
+    /// absolute links would lead to the wrong file.
     fn find_as_program(&mut self, directory: i32, path: &Path) -> Option<File> {
+        // The path must be a C string in the program's memory.
         self.write(SCRATCH, &[path.as_os_str().as_bytes(), &[0]].concat()).ok()?;
         let arguments = [directory as u64, SCRATCH, libc::O_PATH as u64];
         let number = result_of(self.system_call.precede_with(libc::SYS_openat, &arguments)).ok()?;
@@ -49,12 +60,14 @@ impl Call<'_> {
         handle.ok().map(File::from)
     }
 
-    /// Returns the file with the path at an address, or with null that of the descriptor itself.
+    /// Returns the metadata of the file that [`Call::handle_at`] finds, following symbolic links.
     pub(super) fn file_at(&mut self, directory: i32, address: u64) -> Option<Metadata> {
         self.handle_at(directory, address, 0)?.metadata().ok()
     }
 
-    /// Returns a handle of that file. With `AT_SYMLINK_NOFOLLOW` in `flags`, it may be a symbolic link.
+    /// Returns a handle of the file named by the path at `address` in the program's memory. A null address
+    /// names `directory` itself. With `AT_SYMLINK_NOFOLLOW` in `flags`, a final symbolic link is not
+    /// followed.
     pub(super) fn handle_at(&mut self, directory: i32, address: u64, flags: i32) -> Option<File> {
         let path = if address == 0 { PathBuf::new() } else { self.tracee.path(address)? };
         if flags & libc::AT_SYMLINK_NOFOLLOW != 0
@@ -66,7 +79,7 @@ impl Call<'_> {
         self.find(directory, &path)
     }
 
-    /// Returns the entry of a directory that has a path. Only the directory must exist.
+    /// Returns the directory entry that `path` names. Only its parent directory must exist.
     pub(super) fn place(&mut self, directory: i32, path: &Path) -> Option<Place> {
         let handle = self.find(directory, path.parent()?)?;
         let name = path.file_name()?.to_owned();
@@ -75,14 +88,16 @@ impl Call<'_> {
         Some(Place { directory, name, before: fs::symlink_metadata(&path).ok(), path, _handle: handle })
     }
 
+    /// Like [`Call::place`], for the path at `address` in the program's memory.
     pub(super) fn place_at(&mut self, directory: i32, address: u64) -> Option<Place> {
         self.place(directory, &self.tracee.path(address)?)
     }
 }
 
+/// Returns a handle of `path` below `base`. Fails with `ELOOP` if any component is a symbolic link.
 fn open_without_links(base: &File, path: &Path) -> io::Result<File> {
     let path = CString::new(path.as_os_str().as_bytes())?;
-    // The flags, the mode and the way to resolve.
+    // These are the fields of `struct open_how`: `flags`, `mode` and `resolve`.
     let how = [(libc::O_PATH | libc::O_CLOEXEC) as u64, 0, libc::RESOLVE_NO_SYMLINKS];
 
     // SAFETY: the text ends with a null, `how` has the layout of `open_how`, and nothing else owns a new
