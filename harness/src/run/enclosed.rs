@@ -1,5 +1,8 @@
-//! Runs a test in an enclosure, such as a virtual machine: the part of the host, and that of the program
-//! inside.
+//! Runs a test in an *enclosure*: a virtual machine, or the simulator of servers.
+//!
+//! Two Tribunal processes take part. The *host* prepares the test, loads it into the enclosure, and checks
+//! the history afterwards (`record_enclosed`). The *guest* runs inside, starts the nodes and records the
+//! history (`record_inside`). It reports how the run has ended in the file `outcome.json`.
 
 use super::engine::EndReason;
 use super::prepared::UncheckedRun;
@@ -66,7 +69,7 @@ impl PreparedTest {
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) -> Result<Box<dyn Guest>, HarnessError> {
-        // It gets the copies in the run directory, so that a repeated run gets the same.
+        // The enclosure reads the copies in the run directory, so that a repeated run gets the same inputs.
         self.run_directory.write_plan(&self.faults.plan)?;
         self.copy_inputs()?;
 
@@ -231,15 +234,15 @@ pub(super) fn shares_run_directory() -> bool {
 
 /// Returns the test that the program in the enclosure runs.
 fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec {
-    // Checking during the run takes time there.
+    // Checking during the run takes time inside the enclosure, so it is off by default.
     let fail_fast = Some(spec.fail_fast.unwrap_or(false));
-    // Otherwise the host copies the enclosure for the branch.
+    // If the target inside does not repeat exactly, the host makes a branch by copying the enclosure.
     let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
-    // The world has the strikes and the steps. If the controller knew them, they would change the run before
-    // their time.
+    // The enclosure injects the strikes and the steps itself. If the guest knew them, they would change the
+    // run before their time.
     let strikes = if spec.strikes.is_empty() { Vec::new() } else { vec![strikes::NONE.to_owned()] };
     let steps = if spec.steps.is_empty() { Vec::new() } else { vec![steps::NONE.to_owned()] };
-    // The world also kills a node during its first start.
+    // The enclosure also kills a node during its first start.
     let first_start = match spec.first_start {
         Some(FirstStart::Killed(_)) => Some(FirstStart::Synced),
         other => other,

@@ -1,5 +1,9 @@
 //! A node that does not start again after a kill during its first start is an anomaly, and no error of the
 //! harness.
+//!
+//! A test can kill a node before a chosen system call of its very first start. If the cluster then fails to
+//! start, a control run without that kill decides: if the cluster starts there, the kill was the cause, and
+//! the run gets a short history in which the node has crashed.
 
 use super::engine::EndReason;
 use super::{Executor, PreparedTest, Reporter, Test};

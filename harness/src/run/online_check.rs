@@ -95,8 +95,8 @@ impl Worker {
             let begin = Instant::now();
             let budget = Budget::new(TIME_BUDGET, MEMORY_BUDGET);
             if let Some(violation) = online_checkers.iter_mut().find_map(|online| online.violation(&budget)) {
-                if let Ok(mut place) = self.violation.lock() {
-                    *place = Some(violation);
+                if let Ok(mut shared) = self.violation.lock() {
+                    *shared = Some(violation);
                 }
                 self.violation_found.store(true, Ordering::Relaxed);
                 return;
@@ -125,6 +125,7 @@ impl Worker {
 struct Tail {
     file: BufReader<File>,
     line: Vec<u8>,
+    /// Whether the header line of the file is still to be skipped.
     header: bool,
 }
 

@@ -1,5 +1,7 @@
-//! Decides which runs are checked for their recovery, and makes the control run for a finding that rests only
-//! on a log.
+//! Decides which runs are checked for whether the system has recovered from its faults.
+//!
+//! One sign of a missing recovery is a node that keeps logging the same failure. That alone proves little, so
+//! a *control run* without faults checks whether the node logs the line anyway.
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::rules::recovery::{self, RecoveryCheck};
@@ -54,8 +56,8 @@ impl PreparedTest {
         RecoveryCheck { history, run: &self.run_directory.path, patience, may_write }.run(cluster, stop)
     }
 
-    /// Removes a report of endless retries, unless a run without faults lacks them. A program may try for
-    /// ever to reach the internet.
+    /// Removes a report of endless retries, unless a control run without faults shows that the faults have
+    /// caused them. For example, a program may always keep trying to reach the internet.
     pub(super) fn set_aside_usual_retries(
         &self,
         reports: &mut Vec<Report>,

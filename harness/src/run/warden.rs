@@ -1,4 +1,8 @@
 //! Starts the warden, the process that cleans up if the controller is killed.
+//!
+//! The *controller* is the Tribunal process that runs a test. The warden is a second process, `tribunal
+//! warden`, which outlives it and removes what it has left behind: mounts, containers and cgroups. A *probe*
+//! tries out, before the test, whether a kind of fault is possible on this machine.
 
 use super::program;
 use crate::backends::Disks;

@@ -206,6 +206,8 @@ impl MembershipController {
         };
         let adds_before_start =
             self.interface == MembershipInterface::Administration { adds_before_start: true };
+        // Other systems than the reference node lose a member only after all joining nodes have become
+        // voters.
         let mut newcomers = join.iter().chain(&roster.reported.learners).filter(|node| !leave.contains(node));
         let may_remove = self.interface == MembershipInterface::Nodes
             || newcomers.all(|node| roster.is_reported_voter(*node));

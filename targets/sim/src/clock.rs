@@ -2,6 +2,7 @@
 
 use history::Time;
 
+/// The rate of a clock that keeps true time, in parts per million.
 const TRUE_RATE: u64 = 1_000_000;
 
 /// The simulated monotonic clock of a node. It starts at any value, and may run faster or slower than true
@@ -46,6 +47,7 @@ impl Clock {
     }
 }
 
+/// Returns `span * by / over`, rounded down, and at most `u64::MAX`.
 fn scale(span: u64, by: u64, over: u64) -> u64 {
     u64::try_from(u128::from(span) * u128::from(by) / u128::from(over)).unwrap_or(u64::MAX)
 }

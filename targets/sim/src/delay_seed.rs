@@ -29,9 +29,10 @@ impl DelaySeed {
     /// disk, and 0 for a message of a client. Without a seed, `rng` stays as it is.
     pub fn reseed(self, rng: &mut Rng, from: u16, to: u16, now: Time) {
         if let Some(seed) = self.0 {
-            let place = u64::from(from) << 16 | u64::from(to);
-            // Any odd constant separates nearby times and places.
-            *rng = Rng::new((seed ^ now.0).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(place));
+            let link = u64::from(from) << 16 | u64::from(to);
+            // The factor is 2^64 divided by the golden ratio, as in Fibonacci hashing. It spreads nearby
+            // times apart, so that adding the link does not give the seed of another time.
+            *rng = Rng::new((seed ^ now.0).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(link));
         }
     }
 }

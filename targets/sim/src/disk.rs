@@ -76,11 +76,12 @@ impl<R: Clone> Disk<R> {
             return damage;
         }
         let synced = self.durable.len();
-        // The number of unsynced records that have reached the disk without a gap.
+        // `whole` counts the unsynced records that have reached the disk without a gap.
         let mut whole = 0;
         let tears = unsynced == Some(Unsynced::Torn) && !self.unsynced.is_empty();
         let torn = if tears { Some(rng.below(self.unsynced.len() as u64) as usize) } else { None };
         for at in 0..self.unsynced.len() {
+            // Of four equally likely fates, 0 loses the record, 1 tears it, and 2 and 3 write it.
             let fate = match unsynced {
                 Some(Unsynced::Lost) => 0,
                 _ if torn == Some(at) => 1,

@@ -1,4 +1,4 @@
-//! Faults of resources and stored data: processor limits, frozen control groups, corrupted logs.
+//! Faults of resources and stored data: CPU limits, frozen cgroups, corrupted logs.
 
 use crate::Simulation;
 use crate::throttle::Throttle;
@@ -122,6 +122,7 @@ impl<P: Protocol> Simulation<P> {
         machine.disk.kill(&mut self.disk_rng);
         machine.disk_failed = true;
         self.stop_process(node);
+        // 74 is `EX_IOERR` of sysexits.h.
         let how = format!("exit status: 74; {LAST_LOG_LINE}disk fault: {disk_fault}");
         self.report(ClusterEvent::Exited { node, how });
     }
@@ -129,6 +130,7 @@ impl<P: Protocol> Simulation<P> {
     /// Ends a node that has found its log damaged at this record while booting.
     pub(crate) fn exit_on_damaged_log(&mut self, node: NodeId, record: usize) {
         self.machine(node).stop();
+        // 65 is `EX_DATAERR` of sysexits.h.
         let how = format!("exit status: 65; {LAST_LOG_LINE}its log is damaged at record {record}");
         self.report(ClusterEvent::Exited { node, how });
     }

@@ -6,11 +6,14 @@ use std::collections::BinaryHeap;
 
 /// Scheduled events, ordered by time; events at the same time are ordered as they were scheduled.
 pub struct EventQueue<T> {
+    /// For each event its time, its sequence number, and its index in `slots`.
     heap: BinaryHeap<Reverse<(Time, u64, u32)>>,
     // The events are kept outside the heap, so that sorting moves only 24 bytes for each, whatever their
     // size.
     slots: Vec<Option<T>>,
+    /// The indices of the empty slots.
     vacant: Vec<u32>,
+    /// The number of all events so far, which is the next sequence number.
     scheduled: u64,
 }
 

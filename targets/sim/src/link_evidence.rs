@@ -1,4 +1,7 @@
-//! The results of link faults. As on a real network, one is installed only when it has affected a message.
+//! The results of link faults.
+//!
+//! As on a real network, a cut or an impairment counts as installed only once it has affected a message.
+//! Until then its result is held back. If its repair comes first, it is reported as doubtful.
 
 use cluster::internal::Reported;
 use history::internal::FaultResult;

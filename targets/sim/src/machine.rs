@@ -62,7 +62,7 @@ pub enum Event<P: Protocol> {
         from: NodeId,
         /// The message, in the protocol's own type.
         message: P::Message,
-        /// Its place among the recorded messages, if it is one of them.
+        /// The index of the message among the recorded ones; `None` if it is not recorded.
         number: Option<usize>,
     },
     /// A client's request arrives at a node.

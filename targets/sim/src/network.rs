@@ -1,4 +1,9 @@
 //! The simulated network between the nodes.
+//!
+//! The network does not deliver messages itself. [`Network::send`] decides the fate of a message and returns
+//! its arrival times, for which the simulation schedules events. Three things affect a message: the
+//! [`Environment`] of the run, with its usual delays and losses; the [`Conditions`], which add very late
+//! messages and duplicates; and the injected faults of its directed link.
 
 use crate::delay_seed::DelaySeed;
 use crate::{Conditions, Environment};
@@ -34,7 +39,7 @@ pub struct Network<M> {
     /// The messages recorded since they were last taken, up to a maximum number; `None` if messages are not
     /// recorded.
     pub recorded: Option<Vec<SentMessage>>,
-    /// Whether each of them has reached a running node.
+    /// For each recorded message, whether a copy has reached a running node.
     pub(crate) is_received: Vec<bool>,
     /// The kind of fault that has affected the last message.
     pub(crate) last_effect: Option<FaultKind>,
@@ -111,13 +116,13 @@ impl<M> Network<M> {
         arrivals
     }
 
-    /// Returns the place that the next message gets among the recorded ones; `None` if it is not recorded.
+    /// Returns the index that the next message gets in `recorded`; `None` if it will not be recorded.
     pub(crate) fn next_number(&self) -> Option<usize> {
         self.recorded.as_ref().map(Vec::len).filter(|number| *number < MAX_RECORDED)
     }
 
-    /// Corrects the planned arrival of a recorded message: its receiver has got a copy at this time, or was
-    /// down.
+    /// Replaces the planned arrival of the recorded message `number` with the actual one. `time` is `None` if
+    /// the message has not reached a running node. Once a copy was received, later copies change nothing.
     pub(crate) fn record_arrival(&mut self, number: Option<usize>, time: Option<Time>) {
         let Some((number, recorded)) = number.zip(self.recorded.as_mut()) else { return };
         self.is_received.resize(recorded.len(), false);
@@ -126,6 +131,7 @@ impl<M> Network<M> {
         }
     }
 
+    /// Applies the faults of the link and the random losses to a message, and returns its arrival times.
     fn transmit(
         &mut self,
         now: Time,
@@ -270,7 +276,8 @@ impl<M> Network<M> {
         leaves + delay
     }
 
-    // The simulator passes messages, not bytes: each counts as a frame of 200 bytes.
+    /// Queues a message on the link with the index `at`, whose rate is limited, and returns when it leaves.
+    /// The simulator passes messages, not bytes, so each counts as a frame of 200 bytes.
     fn queue(&mut self, at: usize, now: Time, bytes_per_second: u32) -> Time {
         let link = &mut self.links[at];
         let takes = Duration::from_secs_f64(200.0 / f64::from(bytes_per_second));

@@ -1,4 +1,12 @@
-//! The simulated cluster.
+//! The simulated cluster: a discrete-event simulation of all nodes, their disks and the network.
+//!
+//! Each node runs a protocol *core*, a state machine without I/O. The simulation takes the earliest event
+//! from its queue, advances the virtual time to it, and passes an input to a core. The core returns
+//! *effects*: messages to send, replies to clients, and records to write. Effects that follow a record wait
+//! until the disk has synced that record. Performing an effect schedules further events, after random delays.
+//!
+//! Each start or stop of a process begins a new *incarnation* of its node. Timers, syncs and boots of an
+//! earlier incarnation are ignored. All randomness comes from the seed, so a run repeats exactly.
 
 use crate::clock::Clock;
 use crate::event_queue::EventQueue;
@@ -28,12 +36,14 @@ const MAX_ATTEMPTS: u64 = 1 << 16;
 /// The limit of events at one instant. It is never reached by a correct core, not even after a long pause.
 const MAX_EVENTS_AT_ONCE: u32 = 1_000_000;
 
+const NANOSECONDS_PER_HOUR: u64 = 3_600_000_000_000;
+
 /// A simulated cluster whose nodes run the protocol `P`, in one thread and in virtual time.
 pub struct Simulation<P: Protocol> {
     pub(crate) now: Time,
     pub(crate) events: EventQueue<Event<P>>,
     pub(crate) machines: Vec<Machine<P>>,
-    // All nodes, and the initial members.
+    /// All nodes, including the spares.
     pub(crate) ids: Vec<NodeId>,
     pub(crate) initial_members: Vec<NodeId>,
     pub(crate) roster: Roster,
@@ -44,10 +54,12 @@ pub struct Simulation<P: Protocol> {
     pub(crate) network: Network<(NodeId, NodeId, P::Message)>,
     environment: Environment,
     options: Options,
+    /// Whether clients send a call again if no response has arrived.
     retries: bool,
     pub(crate) elections: Elections,
     unconfirmed: UnconfirmedFaults,
     pub(crate) tracer: Option<Tracer>,
+    /// The open calls, by their numbers.
     calls: BTreeMap<u64, OpenCall>,
     calls_made: u64,
     /// The events that `next` has not returned yet.
@@ -84,7 +96,7 @@ struct OpenCall {
 /// Draws a clock that shows any time of its first hour, and runs up to `drift` parts per million too fast or
 /// too slowly.
 fn draw_clock(rng: &mut Rng, drift: u32) -> Clock {
-    let shown = Time(rng.below(3_600_000_000_000));
+    let shown = Time(rng.below(NANOSECONDS_PER_HOUR));
     let slowest = 1_000_000 - u64::from(drift);
     let rate = slowest + rng.between(0, 2 * u64::from(drift));
     Clock::new(shown, rate as u32)
@@ -257,7 +269,8 @@ impl<P: Protocol> Simulation<P> {
         self.schedule_wake(node);
     }
 
-    /// Performs the effects that may be performed now, in order.
+    /// Writes the records that the core has requested, and performs the effects that need not wait for a
+    /// sync. Starts a sync if there are new records and none is in progress.
     fn flush(&mut self, node: NodeId) {
         let mut effects = std::mem::take(&mut self.effects);
         let mut ready = std::mem::take(&mut self.ready);
@@ -277,6 +290,7 @@ impl<P: Protocol> Simulation<P> {
         let disk_fault = if syncs && !was_syncing { machine.disk_fault } else { None };
         self.effects = effects;
         if syncs && !was_syncing {
+            // Schedule the end of the new sync, and report its beginning if a fault waits for that.
             let slowness = match disk_fault {
                 Some(DiskFault::SlowSyncs { delay_ms }) => Duration::from_millis(u64::from(delay_ms)),
                 _ => Duration::ZERO,
@@ -297,6 +311,7 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
+    /// Sends the messages and replies in `ready`, and keeps the emptied buffer for reuse.
     fn perform(&mut self, node: NodeId, mut ready: Vec<Effect<P::Message, P::Record>>) {
         for effect in ready.drain(..) {
             match effect {
@@ -369,6 +384,8 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
+    /// Passes `Input::Wake` to the core if its alarm has expired, and otherwise schedules the next wake. A
+    /// wake that an earlier one has replaced is ignored.
     fn wake(&mut self, node: NodeId, incarnation: u32) {
         let now = self.now;
         let machine = self.machine(node);
@@ -463,6 +480,8 @@ impl<P: Protocol> Simulation<P> {
         self.drive(to, Input::Request { id, call_id, call });
     }
 
+    /// Handles a response at its client, which completes the call or sends it to the next node. A response to
+    /// an earlier attempt is ignored.
     fn receive_response(&mut self, id: RequestId, outcome: Outcome) {
         let call = id.0 / MAX_ATTEMPTS;
         let Some(open) = self.calls.get_mut(&call).filter(|open| open.attempt == id.0 % MAX_ATTEMPTS) else {
@@ -482,8 +501,8 @@ impl<P: Protocol> Simulation<P> {
         self.events.schedule(at, Event::Request { to, id });
     }
 
-    /// The client's call times out. If the last attempt was refused and the next one not yet sent, that
-    /// attempt leaves no doubt.
+    /// Completes a call that has timed out. If a retrying client is waiting after a refusal, no request is
+    /// under way, so that refusal counts as the last outcome instead of a timeout.
     fn time_out(&mut self, call: u64) {
         let Some(open) = self.calls.get(&call) else { return };
         let refused = if self.retries { open.refused.clone() } else { None };
@@ -725,6 +744,7 @@ impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
             self.advance_to(time);
             let arrived = self.arrived_messages.len();
             self.handle(event);
+            // Return early, so that the harness can inject the fault that waits for this message.
             if self.arrived_messages.len() > arrived && self.cluster_events.is_empty() {
                 return Ok(None);
             }

@@ -1,19 +1,22 @@
-//! A limit of a node's processor time.
+//! A limit of a node's CPU time.
 
 use history::Time;
 
 /// The period in which a quota is renewed, in nanoseconds: the default of the kernel's CPU bandwidth control.
 const PERIOD: u64 = 100_000_000;
-/// The processor time that a core needs for one event, in nanoseconds. Without it a limit would have no
+/// The CPU time that a core needs for one event, in nanoseconds. Without it a limit would have no
 /// effect.
 const STEP: u64 = 100_000;
 
-/// A limit of a node's processor time, like that of a control group: there is a quota for each period, and
+/// A limit of a node's CPU time, like that of a cgroup: there is a quota for each period, and
 /// when it is exhausted, the process waits for the next period.
 #[derive(Debug, Clone, Copy)]
 pub struct Throttle {
+    /// The CPU time that the node may use in each period, in nanoseconds.
     quota: u64,
+    /// The number of the current period, counted from the beginning of the run.
     period: u64,
+    /// The CPU time that the node has used in the current period, in nanoseconds.
     used: u64,
     /// How often the process had to wait because its quota was exhausted.
     pub waited: u64,
@@ -27,7 +30,7 @@ impl Throttle {
         Throttle { quota, period: 0, used: 0, waited: 0 }
     }
 
-    /// Uses the processor time that the node needs to handle one event at the virtual time `now`.
+    /// Uses the CPU time that the node needs to handle one event at the virtual time `now`.
     ///
     /// # Errors
     /// The beginning of the next period, if the quota of this one is exhausted.

@@ -1,4 +1,4 @@
-//! The course of one run: its throughput and latency over time, its outages, and when faults were in force.
+//! The timeline of one run: its throughput and latency over time, its outages, and when faults were in force.
 
 use super::measure::{Metric, is_answered, quantile, time_of};
 use crate::check::fault_results::FaultAttempt;
@@ -16,7 +16,7 @@ const WRITES_IN_OUTAGE: f64 = 12.0;
 const MAX_INTERVALS: f64 = 80.0;
 const SHORTEST_INTERVAL: f64 = 0.25;
 
-/// The median time between random arrivals, as a share of the mean time: ln 2.
+/// The median gap between the arrivals of a Poisson process, divided by the mean gap: ln 2.
 const MEDIAN_OF_ARRIVALS: f64 = 0.69;
 
 /// A part of a run. Its times are seconds since the beginning of the main phase.
@@ -51,6 +51,7 @@ pub struct Timeline {
     end: f64,
 }
 
+/// An operation with the times of its invocation and its success, in seconds of the main phase.
 struct Operation {
     begin: f64,
     success: Option<f64>,
@@ -108,7 +109,10 @@ impl Timeline {
             overlaps
         });
 
+        // The interval is the smallest multiple of `SHORTEST_INTERVAL` that gives at most `MAX_INTERVALS`
+        // intervals.
         let interval = SHORTEST_INTERVAL * (end / MAX_INTERVALS / SHORTEST_INTERVAL).ceil().max(1.0);
+        // Only whole intervals are plotted. The added 0.01 keeps one that is all but complete.
         let mut latencies = vec![Vec::new(); (end / interval + 0.01) as usize];
         for (begin, success) in operations.iter().filter_map(|op| Some((op.begin, op.success?))) {
             if let Some(of_interval) = latencies.get_mut((success / interval) as usize) {

@@ -15,7 +15,7 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The largest number of moments.
+/// The largest number of moments at which the run is branched.
 const MOMENTS: usize = 16;
 /// Moments are whole milliseconds, so that `--until` with a printed one gives the same branches.
 const MILLISECOND: u64 = 1_000_000;
@@ -141,8 +141,8 @@ impl Replay<'_> {
     }
 }
 
-/// A branch that an error has ended before the anomaly proves nothing. Counting it as sound could move the
-/// cause to a wrong moment.
+/// Returns whether a branch has shown the anomaly. A branch that an error has ended before the anomaly proves
+/// nothing, and counting it as valid could move the cause to a wrong moment. So its error is returned.
 fn shows_anomaly(is_found: bool, failure: Option<HarnessError>, at: Time) -> Result<bool, HarnessError> {
     match failure {
         Some(error) if !is_found => {
@@ -199,8 +199,8 @@ fn deciding_event<'r>(run: &'r RunResult, period: &RangeInclusive<Time>) -> Opti
     fault.or(events.next())
 }
 
-/// Measures the chance at both ends of a period in milliseconds, and then wherever it jumps. `measure`
-/// returns `None` to give up.
+/// Measures the chance of the anomaly at the milliseconds `begin` and `end`, and then bisects the period in
+/// which the chance rises most. `measure` returns `None` to give up.
 fn search(
     anomaly: String,
     begin: u64,

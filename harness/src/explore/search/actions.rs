@@ -1,4 +1,9 @@
 //! What a search can do at a place, and the strike for each action within what a system promises.
+//!
+//! An [`Action`] is abstract, such as "stop the node while a thread is held here". A [`Promise`] lists the
+//! faults that the system claims to tolerate. [`Promise::strike`] turns a place and an action into a concrete
+//! strike: it draws one of the promised faults, the length of the hold, the delay of the fault, and how long
+//! the fault lasts. The parent module defines the terms.
 
 use super::place_kind::PlaceKind;
 use cluster::Roles;
@@ -9,9 +14,9 @@ use nemesis::internal::{Intent, Strike, describe};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The lengths of holds, in milliseconds. A cluster that tolerates no pause gets only what any busy machine
-/// does to a thread.
+/// The lengths of holds, in milliseconds. A length that is listed twice is drawn twice as often.
 const HOLDS: [u64; 6] = [10, 30, 150, 150, 400, 400];
+/// The lengths for a cluster that tolerates no pause. Any busy machine delays a thread for so long.
 const SHORT_HOLDS: [u64; 2] = [10, 50];
 /// The time for the longest hold, a restart and some requests.
 const MILLISECONDS_PER_STOP: u64 = 800;
@@ -19,18 +24,20 @@ const MILLISECONDS_PER_STOP: u64 = 800;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
+    /// The thread that has reached the place is suspended for a while.
     Hold,
-    /// A kill or a power cut while the thread is held, or soon after it has gone on.
+    /// A kill or a power cut while the thread is held.
     StopDuringHold,
+    /// A kill or a power cut soon after the hold has ended.
     StopAfterHold,
     Kill,
     PowerCut,
     /// The node is cut off, or its connections break.
     Isolate,
     Pause,
-    /// The call fails.
+    /// The write or sync fails.
     Fail,
-    /// A fault of the definition comes while the thread is held.
+    /// A custom fault of the system definition, such as a backup, begins while the thread is held.
     Administer,
 }
 
@@ -41,8 +48,8 @@ pub struct Promise {
     pub roles: Roles,
     /// The roles that the user neither builds nor mounts, if there are others.
     pub stock_roles: Vec<String>,
-    /// If a test runner is the load, the milliseconds that part its requests into equal shares. Nothing
-    /// happens at other times.
+    /// If a test runner generates the load, the times in milliseconds that divide its requests into equal
+    /// shares. The system is idle at other times.
     pub requests: Vec<u64>,
     pub nodes: u16,
     /// The length of the main phase.
@@ -51,7 +58,7 @@ pub struct Promise {
     pub has_servers: bool,
 }
 
-/// Lets a strike wait only at these nodes, unless there are none or its fault is promised only for others.
+/// Restricts a strike to these nodes, unless the list is empty or the fault already selects its nodes.
 pub fn only_at(mut strike: Strike, nodes: &[NodeId]) -> Strike {
     if !nodes.is_empty() {
         strike.fault.intent.of.get_or_insert(Selector::These(nodes.to_vec()));
@@ -65,8 +72,8 @@ impl Action {
         [Hold, StopDuringHold, StopAfterHold, Kill, PowerCut, Isolate, Pause, Fail, Administer]
     };
 
-    /// Returns the actions that make sense at a place. Other machines and disks see only calls, so a fault at
-    /// once needs no other place.
+    /// Returns the actions that make sense at a place. Other nodes and disks observe only system calls, so a
+    /// fault without a hold is tried only at calls and messages, and not in functions.
     pub fn at(place: &str) -> &'static [Action] {
         use Action::*;
         match PlaceKind::of(place) {
@@ -161,7 +168,8 @@ impl Promise {
         if self.nodes == 1 || tolerates_pause { &HOLDS } else { &SHORT_HOLDS }
     }
 
-    /// Draws the strike for an action from a millisecond on.
+    /// Draws a strike for an action at a place. The strike begins to wait at the millisecond `from` of the
+    /// main phase. Returns `None` if no promised fault fits the action, or the place is not valid.
     pub fn strike(&self, place: &str, action: Action, from: u64, rng: &mut Rng) -> Option<Strike> {
         let mut intent = match action {
             Action::Hold => Intent::new(describe(&Kind::built_in(HOLD))),
@@ -182,20 +190,22 @@ impl Promise {
                 _ => "",
             });
         }
-        // The other replicas would repair what one has lost.
+        // One stop in eight hits all nodes, because other replicas would repair what a single node has lost.
         let is_stop = ["kill", "crash"].contains(&kind);
         if is_stop && intent.of.is_none() && self.nodes > 1 && rng.below(8) == 0 {
             intent = intent.of(Selector::All);
         }
 
-        // Before a stop, the other threads need time to store what they have seen. At a call they need only
-        // answer, and would otherwise store what it has not.
+        // Before a stop, the other threads need time to store what they have seen, so the shortest hold is
+        // left out. But a hold at a system call must be short: the other threads need only answer, and with
+        // more time they would store what the held thread has not.
         let holds = match (action, self.holds(intent.of.as_ref())) {
             (Action::StopDuringHold, all) if !PlaceKind::of(place).is_code() => &all[..2],
             (Action::StopDuringHold | Action::StopAfterHold, all) => &all[1..],
             (_, all) => all,
         };
         let hold = *rng.pick(holds)?;
+        // `held` is the length of the hold, and `after` the delay of the fault. Both count from the hit.
         let (held, after) = match action {
             Action::Hold | Action::Administer => (Some(hold), None),
             Action::StopDuringHold => (Some(hold), Some(hold * 9 / 10)),

@@ -1,4 +1,9 @@
 //! The strikes of one run, and what the strategies share while they choose them.
+//!
+//! An [`Aim`] is the result: a seed and a list of strikes. To build it, all pairs of a reached place and an
+//! allowed action go into two queues, one for holds and one for other faults. Then each strategy takes part
+//! with its own probability, and adds strikes to a shared `Draft`. Most strategies divide the run into equal
+//! periods, called *slots*, to spread their strikes. The parent module defines the other terms.
 
 use super::actions::{Action, Promise};
 use super::ledger::{Ledger, functions_in};
@@ -10,9 +15,10 @@ use history::{NodeId, Rng};
 use linux::virtual_time::internal::Depth;
 use nemesis::internal::Strike;
 
-/// The size of all strikes of a run. They are one argument of a command, which Linux limits to twice as much.
+/// The largest total size of the strikes of a run. They are passed as one command-line argument, which Linux
+/// limits to 128 KiB (`MAX_ARG_STRLEN`).
 const MAX_BYTES: usize = 64 << 10;
-/// The largest number of strikes that share a time, because each is unlikely to hit.
+/// The largest number of strikes in one slot. A slot gets several if each is unlikely to hit.
 const PER_SLOT: usize = 5;
 
 /// A run of a search.
@@ -29,7 +35,7 @@ pub struct Aim {
 pub(super) struct Chosen {
     pub strike: String,
     pub strategy: &'static str,
-    /// Its place and its action, if the ledger counts it.
+    /// The place and the action of the strike, if the ledger counts a hit as a try of that pair.
     pub pair: Option<(String, Action)>,
 }
 
@@ -37,15 +43,20 @@ pub(super) struct Chosen {
 pub(super) struct Draft<'d> {
     pub aim: Aim,
     pub tuning: &'d Tuning,
-    /// What the system tolerates in this run: with a few of its custom faults, and with all.
+    /// The faults that this run may use: those of `whole_promise`, but only a random share of the custom
+    /// ones.
     pub promise: Promise,
+    /// All faults that the system tolerates.
     pub whole_promise: &'d Promise,
-    /// The pairs whose action is a plain hold, and all others.
+    /// The pairs whose action is a plain hold.
     pub holds: Queue<'d>,
+    /// The pairs with any other action.
     pub faults: Queue<'d>,
     /// Whether a strategy has taken the whole run.
     pub is_complete: bool,
+    /// Whether strategies that add many stops may still take part.
     may_stop: bool,
+    /// The name of the strategy that is adding its strikes.
     strategy: &'static str,
 }
 
@@ -64,6 +75,8 @@ impl Aim {
         let has_stock = streams.split("stock").coin(tuning.stock_services);
 
         let roles = promise.roles.clone();
+        // Queue each allowed action at each place that a run has reached. Most runs leave out the places of
+        // stock services, which the user has not built.
         let mut holds = Queue::default();
         let mut faults = Queue::default();
         if let Some(scope) = ledger.scopes.get(scope) {
@@ -93,6 +106,7 @@ impl Aim {
         // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for
         // more stops.
         let may_stop = !is_blind(self.seed) || promise.nodes == 1;
+        // While no pair in own code is known, as in the first run, every enabled strategy takes part.
         let is_first = holds.own_pairs() + faults.own_pairs() == 0;
         let mut draft = Draft {
             aim: self,
@@ -119,11 +133,12 @@ impl Aim {
 }
 
 impl<'d> Draft<'d> {
-    /// Adds a strike that no pair stands for.
+    /// Adds a strike that the ledger does not count as a try of any pair.
     pub fn add_free(&mut self, strike: Option<Strike>) {
         self.push(strike, None);
     }
 
+    /// Adds a strike that counts as a try of `pair` if it hits.
     pub fn add(&mut self, pair: Pair<'_>, strike: Option<Strike>) {
         self.push(strike, Some((pair.name.to_owned(), pair.action)));
     }
@@ -161,10 +176,12 @@ impl<'d> Draft<'d> {
             }
             let Some(class) = queue.draw_class(|_| true, rng) else { return };
 
-            let mut hits = 0.0;
+            // Add strikes until the expected number of hits in this slot exceeds one half.
+            let mut expected_hits = 0.0;
             for _ in 0..PER_SLOT {
                 let Some(pair) = queue.take(class, rng) else { break };
-                // Another place may come only once.
+                // A place that is not steady may be reached only once, so its strike may begin to wait at any
+                // time before the end of the slot.
                 let is_steady = class.frequency == Frequency::Steady;
                 let from = rng.between(if is_steady { slot + length / 2 } else { 0 }, slot + length);
                 let Some(mut strike) = self.promise.strike(pair.name, pair.action, from, rng) else {
@@ -179,8 +196,8 @@ impl<'d> Draft<'d> {
                 }
                 self.add(pair, Some(strike));
 
-                hits += if is_steady { pair.chance } else { pair.chance / 2.0 };
-                if hits > 0.5 {
+                expected_hits += if is_steady { pair.chance } else { pair.chance / 2.0 };
+                if expected_hits > 0.5 {
                     break;
                 }
             }

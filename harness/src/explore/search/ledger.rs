@@ -1,4 +1,11 @@
 //! The sum of all records: the places of each system, and how often each action was tried there.
+//!
+//! The ledger is built by adding [`Record`]s, from a corpus or from the runs of this search. For each system
+//! it has the functions of the latest build. For each scope (a system with its options) it has the places and
+//! their tries. When a function changes, the tries at its places are reset, so that the search returns there.
+//!
+//! After a run, `Ledger::news` compares the survey of the run with the ledger, and returns the differences as
+//! new records. The parent module defines the terms.
 
 use super::actions::Action;
 use super::aim::Aim;
@@ -39,13 +46,17 @@ pub(super) struct Scope {
 
 #[derive(Debug, Default)]
 pub(super) struct Place {
+    /// Whether the place is in the program itself, and not in a library.
     pub is_own: bool,
-    /// Whether the main phase of a run has reached it, and on which node.
+    /// Whether the main phase of a run has reached the place.
     pub is_reached: bool,
+    /// A node that has reached the place.
     pub node: u16,
+    /// Whether a run has reached the place within `STEADY_WITHIN`, and before any fault.
     pub is_steady: bool,
     /// The number of this search's runs that have reached it.
     visits: u32,
+    /// How many strikes have hit here, indexed by `Action`.
     pub tries: [u32; Action::ALL.len()],
 }
 
@@ -53,6 +64,7 @@ impl Scope {
     /// Estimates the share of the runs that reach a place.
     pub fn chance_of(&self, place: &Place) -> f64 {
         let surveys = if place.is_own { self.surveys } else { self.surveys_of_libraries };
+        // The added half visit and one survey make the estimate 0.5 before the first run, and never zero.
         ((f64::from(place.visits) + 0.5) / f64::from(surveys + 1)).min(1.0)
     }
 
@@ -63,7 +75,7 @@ impl Scope {
 }
 
 impl Place {
-    /// Returns whether a visit is worth a record.
+    /// Returns whether a visit shows something new: that the place is reached at all, or that it is steady.
     fn gains_by(&self, visit: &Visit, run: &Run) -> bool {
         (!self.is_steady && is_steady(visit, run)) || (!self.is_reached && visit.first.is_some())
     }
@@ -126,7 +138,8 @@ impl Ledger {
         self.scopes.entry(name.to_owned()).or_default()
     }
 
-    /// Forgets what was tried in the functions that have changed. Several shards report the same change.
+    /// Applies the changes to the functions of a file, and forgets what was tried in the changed functions.
+    /// Several shards may report the same change; only the first report has an effect.
     fn change_functions(&mut self, name: &str, file: &str, changes: &BTreeMap<String, Option<Catalogued>>) {
         let system = self.systems.entry(name.to_owned()).or_default();
         let is_new_build = system.files.contains_key(file);
@@ -159,8 +172,8 @@ impl Ledger {
         system.changed.extend(changed);
     }
 
-    /// Counts the places that a run has reached. A corpus does without these counts, since a few runs give
-    /// them back.
+    /// Counts the places that a run has reached. A corpus does not store these counts, because a few runs
+    /// estimate them again.
     pub(super) fn count(&mut self, scope: &str, depth: Depth, survey: &Survey) {
         let scope = self.scope(scope);
         scope.surveys += 1;
@@ -172,12 +185,14 @@ impl Ledger {
         }
     }
 
-    /// Returns the records of a run.
+    /// Returns the records of a run: the functions that have changed, the strikes that it has tried, and the
+    /// places that it was the first to reach. The ledger itself stays as it is.
     pub(super) fn news(&self, system: &str, scope: &str, aim: &Aim, explored: Explored) -> Vec<Record> {
         let Explored { survey, hits, first_fault, .. } = explored;
         let known = self.scopes.get(scope);
         let mut records = Vec::new();
 
+        // Compare the functions of each file with those of the last known build.
         for (file, functions) in survey.functions {
             let before = self
                 .systems
@@ -195,6 +210,7 @@ impl Ledger {
             }
         }
 
+        // Keep only the visits that add to what the ledger knows.
         let strikes: Vec<_> = aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned().collect();
         let run = Run { seed: aim.seed, strikes, first_fault };
         let mut places = survey.places;
@@ -209,6 +225,7 @@ impl Ledger {
             })
             .count();
 
+        // Count the strikes and hits of each strategy. A pair counts as tried only if its strike has hit.
         let mut strategies = BTreeMap::<String, Tally>::new();
         let mut pairs = Vec::new();
         for chosen in &aim.chosen {

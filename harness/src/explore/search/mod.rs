@@ -3,10 +3,21 @@
 //!
 //! Each run leaves [`Record`]s. The [`Ledger`] is their sum, and a corpus keeps them for later searches.
 //!
-//! A search is a sweep that adds strikes to each test. The world injects them without the controller, so a
+//! A search is a sweep that adds strikes to each test. The simulator injects them without the engine, so a
 //! strike changes nothing until it hits. `shrink` can therefore find the strike that matters by bisection.
 //! Snapshots would avoid repeating the start of each run, but would have to copy sockets, files and
 //! namespaces.
+//!
+//! The terms of this module:
+//!
+//! * A *place* is a point in a node's execution, such as a function, a sync or the arrival of a message.
+//! * A *strike* is a fault that waits until a node reaches a place. It *hits* when that happens.
+//! * A *hold* suspends the one thread that has reached a place. A *stop* is a kill or a power cut.
+//! * A *pair* is a place with an action, which says what kind of strike to try there.
+//! * A *survey* is the list of the places that one run has reached.
+//! * *Own* code is the code of the program under test, as opposed to its libraries.
+//! * A *scope* is one combination of a system and options. Tries are counted for each scope.
+//! * A [`Promise`] lists the faults that the system claims to tolerate. Strikes use only those faults.
 
 mod actions;
 mod aim;
@@ -43,13 +54,15 @@ pub struct Guide {
 /// What this search has done with one combination of a system and options.
 #[derive(Default)]
 struct Progress {
+    /// The numbers of runs that have begun and that have ended.
     begun: u64,
     ended: u64,
+    /// The total duration of the runs that have ended.
     seconds: f64,
-    /// Whether a run has listed the functions of today's build.
+    /// Whether a run of this search has reported places, so that the ledger knows the current build.
     is_surveyed: bool,
     anomalies: BTreeSet<String>,
-    /// How its suite behaves without faults, once a run has found out.
+    /// How the test suite behaves without faults, once a run has measured that.
     baseline: Option<Baseline>,
 }
 
@@ -99,7 +112,7 @@ impl Guide {
         self.scopes.entry(scope.to_owned()).or_default().anomalies.insert(anomaly.to_owned())
     }
 
-    /// Learns from a run that has taken this time, and returns what was new.
+    /// Adds the results of a run that has taken `seconds` to the ledger, and returns the new records.
     pub fn learn(
         &mut self,
         system: &str,

@@ -1,8 +1,11 @@
 //! The order in which pairs of a place and an action get their turns.
 //!
-//! Within a class of places, those that were tried least come first. The classes share the strikes, or a few
-//! renames would wait for thousands of functions, and the functions of each request for some that hardly any
-//! run reaches.
+//! The pairs are grouped into classes, by the kind of place, by how often runs reach it, and by the role of
+//! the node. For each strike, a class is drawn at random by weight. Within that class, a pair that was tried
+//! least is taken. A class has completed a *round* when each of its pairs was tried once more.
+//!
+//! With one queue for all pairs, a few renames would wait behind thousands of functions, and the functions
+//! that each request passes would wait behind those that hardly any run reaches.
 
 use super::actions::Action;
 use super::ledger::Place;
@@ -13,6 +16,7 @@ use std::collections::BTreeMap;
 /// A place is rare if no more than this share of the runs reaches it.
 const RARE: f64 = 0.35;
 
+/// A place, and an action to try there.
 #[derive(Clone, Copy)]
 pub struct Pair<'l> {
     pub name: &'l str,
@@ -26,16 +30,19 @@ pub struct Pair<'l> {
     pub role: Option<&'l str>,
 }
 
+/// What the pairs of one class have in common.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Class<'l> {
     /// Whether its pairs were never tried since their code has changed.
     is_urgent: bool,
+    /// Whether the places are in the program itself, and not in a library.
     is_own: bool,
     pub sort: Sort,
     pub frequency: Frequency,
     role: Option<&'l str>,
 }
 
+/// The kind of a place: a function or line, a write, sync or rename, or a message or output.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sort {
     Code,
@@ -43,9 +50,12 @@ pub enum Sort {
     Other,
 }
 
+/// How often runs reach a place.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Frequency {
+    /// A run has reached the place early and without faults, so it probably recurs all the time.
     Steady,
+    /// The place is not steady, but more than the share `RARE` of the runs reaches it.
     Common,
     Rare,
 }
@@ -55,14 +65,15 @@ pub enum Frequency {
 struct Rank {
     /// How often the pair was tried.
     tries: u32,
-    /// How often any fault was tried at its place, and one more if its action can wait.
+    /// Breaks ties: the tries of all actions but plain holds at the place, plus one for a less promising
+    /// action.
     others: u32,
 }
 
 /// The pairs of a class.
 type Ranks<'l> = BTreeMap<Rank, Vec<Pair<'l>>>;
 
-/// Returns how often all pairs of a class were tried.
+/// Returns the number of rounds that a class has completed, which is the lowest number of tries of its pairs.
 fn rounds(ranks: &Ranks<'_>) -> u32 {
     ranks.keys().next().map_or(0, |rank| rank.tries)
 }
@@ -71,8 +82,11 @@ fn rounds(ranks: &Ranks<'_>) -> u32 {
 pub struct Queue<'l>(BTreeMap<Class<'l>, Ranks<'l>>);
 
 impl Class<'_> {
-    /// Threads meet in the functions that each request passes, and a disk keeps what a fault has done.
-    /// Libraries have more code than a program, and more users who have tested it.
+    /// Returns the relative share of the strikes that the class gets.
+    ///
+    /// Steady code weighs most, because threads race in the functions that each request passes. Disk calls
+    /// weigh more because a disk keeps the effects of a fault. Libraries weigh least: they have more code
+    /// than the program, and more users who have tested it.
     fn weight(self) -> f64 {
         match (self.sort, self.frequency) {
             _ if !self.is_own => 0.1,
@@ -146,10 +160,14 @@ impl<'l> Queue<'l> {
         let mut sum = 0.0;
         let mut drawn = None;
         for (class, ranks) in &self.0 {
+            // Changed code comes before everything else. Libraries wait until each steady pair in own code
+            // was tried.
             let is_open = if has_urgent { class.is_urgent } else { class.is_own || !has_untried };
             if !is_open || !is_wanted(class) {
                 continue;
             }
+            // The share of a class grows with the logarithm of its size, and falls with the square of its
+            // lead in rounds over the slowest class.
             let size = f64::from((ranks.values().map(Vec::len).sum::<usize>() + 1).ilog2());
             let lead = (f64::from(rounds(ranks)) + 1.0) / (f64::from(least) + 1.0);
 

@@ -1,4 +1,7 @@
 //! Leaves out items of a list as long as a property holds (delta debugging).
+//!
+//! It tries to remove chunks of half the length of the list, then of a quarter, and so on down to single
+//! items.
 
 /// Returns a part of `items` for which `holds` is true and from which no single item can be left out. `holds`
 /// must be true for all of them; it is called with parts that get smaller.

@@ -40,7 +40,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use trials::{Effort, REAL_TRIES, TIME_BUDGET, Trials};
 
-/// The environment variable that saves a test the runs which find the faults that its anomaly needs.
+/// If this environment variable is set, a failed test makes no further runs to find the faults that its
+/// anomaly needs. Its page shows the faults near the anomaly instead.
 pub const NEARBY_FAULTS: &str = "TRIBUNAL_NEARBY_FAULTS";
 
 /// The number of seeds with which the whole run is tried, before it counts as not reproducible.
@@ -98,7 +99,7 @@ pub struct Shrinker {
     symptoms: Vec<String>,
     /// Whether the definition fixes the number of nodes.
     has_roles: bool,
-    /// Whether a check of the definition has found the anomaly.
+    /// Whether a custom check of the system definition has found the anomaly.
     is_rule: bool,
     /// Parts of the recorded run that may suffice, the smallest first.
     recorded_parts: Vec<Candidate>,
@@ -136,11 +137,14 @@ impl Shrinker {
             whole = experiment;
         }
 
+        // Of the strikes (faults that wait for a place in the code), only those that have hit can matter.
         let hits = faults::strikes::of_hits(history).map(|(_, strike, _)| strike);
         let hits: Vec<_> = hits.filter(|hit| test.spec.strikes.contains(hit)).collect();
         let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
         let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
 
+        // A simulated protocol can also be shrunk by way of its plan, if that has steps which choose their
+        // nodes at run time. See `restarts.rs`.
         let has_plan = test.spec.on.properties().runs_without_files && !runs_programs && hits.is_empty();
         let plan = if has_plan { test.clone().planned().ok() } else { None };
         let plan = plan.filter(|steps| steps.iter().any(|step| step.action.intent().is_some()));
@@ -292,6 +296,7 @@ impl Shrinker {
             if parts.iter().any(|part| self.accept(Candidate { seed, ..part.clone() }, effort)) {
                 return true;
             }
+            // The value of an effort is its largest number of seeds, so the next round has new seeds.
             seed = seed.wrapping_add(if effort == Effort::Quick { 1 } else { effort as u64 });
         }
 

@@ -1,4 +1,9 @@
 //! Finds the faults of a run without which its anomaly disappears.
+//!
+//! This runs automatically after a cheap run has failed, so that its page can name the faults that matter. A
+//! shrinker first leaves out faults while any occurrence of the anomaly remains. If the remaining faults
+//! cannot cause the recorded occurrence (see `occurrence.rs`), the search begins again and accepts only that
+//! occurrence. Finally the remaining faults are mapped back to their times in the recorded history.
 
 use super::occurrence::{self, Occurrence};
 use super::trials::Effort;
@@ -22,7 +27,7 @@ use std::time::Duration;
 
 /// The budget, in runs as [`Limits::runs`] counts them.
 const RUNS: u32 = 20_000;
-/// The user waits for the verdict meanwhile.
+/// The time limit of the search. It is short, because the user waits for the verdict meanwhile.
 const LAST_LIMIT: Duration = Duration::from_secs(30);
 
 /// A run with an anomaly.

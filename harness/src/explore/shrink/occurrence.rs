@@ -3,6 +3,9 @@
 //! One bug often has several ways to one anomaly: a read is stale on an isolated old leader, and also on the
 //! successor of a killed one. Any of them will do for the smallest run, but the page of the recorded run must
 //! name the faults of its own way.
+//!
+//! Two runs have reached an anomaly in the same way if it occurs at about the same time, and on nodes with
+//! the same *exposure*: each fault affects them alike, even if their numbers differ.
 
 use super::candidate::Candidate;
 use checkers::Anomaly;
@@ -62,12 +65,13 @@ impl Occurrence {
     }
 }
 
-/// Returns for each node how much of each fault it gets.
+/// Returns the distinct exposures of these nodes. Each has one number for each fault.
 fn exposures(faults: &[&Fault], nodes: &[NodeId]) -> BTreeSet<Vec<usize>> {
     nodes.iter().map(|node| faults.iter().map(|fault| exposure(fault, *node)).collect()).collect()
 }
 
-/// Returns how much of a fault a node gets. The number of its links tells the sides of a partition apart.
+/// Returns how much a fault affects a node: the number of its affected links for a network fault, which tells
+/// the sides of a partition apart, and otherwise 1 for a victim and 0 for any other node.
 fn exposure(fault: &Fault, node: NodeId) -> usize {
     match fault {
         Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {

@@ -1,4 +1,9 @@
 //! The ways in which a run is made smaller, and their order.
+//!
+//! A [`Pass`] proposes one kind of change to the smallest run so far, such as fewer faults or fewer nodes. A
+//! change is *accepted* if the changed run still shows the anomaly, and that run is then the new best one. A
+//! [`Stage`] repeats its passes until they leave out nothing more. Its [`Effort`] says with how many seeds a
+//! change is tried before it is rejected. The lists of stages below differ by what a run costs.
 
 use super::Shrinker;
 use super::candidate::{Candidate, READABLE_FAULTS, READABLE_OPERATIONS, duration_including};
@@ -85,7 +90,8 @@ pub const COSTLY: &[Stage] = &[always(
     &[FREE_FINAL_READS, UNRELATED, KINDS, FAULTS, OPERATIONS, FINAL_READS, NODES, CLIENTS, END, PAUSES],
 )];
 
-/// The stages for a system that is its own model. Each run tries its experiment many times.
+/// The stages for a test that checks a system against its own behaviour instead of a model. Each run repeats
+/// its experiment many times, so a quick effort suffices.
 pub const OF_EXPERIMENT: &[Stage] = &[always(Effort::Quick, &[FAULTS, SETUP])];
 
 /// The stages that find the faults which an anomaly needs. They keep the nodes, and the distances between the

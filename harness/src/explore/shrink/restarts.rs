@@ -30,6 +30,8 @@ impl Shrinker {
         small.retain(|part| part.fault_count() <= FEW_FAULTS && !self.planned_parts.is_empty());
 
         let mut smallest = None;
+        // The first round begins with a small part of the recorded run, and each later round with the plan
+        // and new seeds.
         for restart in 0..=RESTARTS {
             let has_begun = match restart {
                 0 => small.iter().any(|part| self.accept(part.clone(), Effort::Usual)),

@@ -1,7 +1,9 @@
-//! Finds the strike that has caused an anomaly.
+//! Finds the strike that has caused an anomaly. A *strike* is a fault that waits until a thread reaches a
+//! given place in the code, and it *hits* when that happens.
 //!
-//! A run without its later strikes is the same until the first of them, so a bisection finds the one that
-//! decides. Only then are its operations written down, which changes the order of threads.
+//! Without its later strikes, a run stays exactly the same up to the first strike that was left out. So a
+//! bisection finds the shortest prefix of the strikes that still causes the anomaly. Only then are the
+//! operations of the run turned into a fixed list, because that changes the order of threads.
 
 use super::Shrinker;
 use super::candidate::Candidate;
@@ -18,9 +20,12 @@ impl Shrinker {
     /// Repeats a test with ever fewer of the strikes that have hit, in their order. The last run with the
     /// anomaly becomes the best.
     pub(super) fn bisect_strikes(&mut self, test: &Test, hits: &[String]) {
+        // `high` is the lowest number of strikes that has shown the anomaly, or one more than all strikes at
+        // first. Numbers below `low` are ruled out.
         let mut low = 0;
         let mut high = hits.len() + 1;
-        // A suite ends its run when it fails, so the cause is among the last strikes.
+        // A test suite ends its run when it fails, so the cause is among the last strikes. In that case the
+        // search steps back from the end, with a growing stride, until the bisection takes over.
         let mut stride = if self.is_rule && self.best.operations.main.is_empty() { 2 } else { high };
 
         while low < high && !self.trials.is_over() {
@@ -66,8 +71,8 @@ pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> V
         window.time = to;
         let window = window.move_earlier(Time::ZERO, from);
 
-        // Without the rest of the run, the count of visits means another thread, and the first is the one
-        // that others overtake.
+        // In a shorter run, the n-th visit of the place is that of another thread. So also try the first
+        // visit, whose thread the others can overtake.
         let mut at_first_visit = window.clone();
         at_first_visit.strikes[0].at.nth = None;
         parts.extend([at_first_visit, window]);

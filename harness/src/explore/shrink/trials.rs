@@ -1,4 +1,11 @@
 //! Runs the candidates of a shrinker, within its budget.
+//!
+//! A *candidate* is a smaller version of the recorded run. An *attempt* runs it with one seed after another
+//! until the anomaly shows. Cheap candidates are simulated in memory, on all CPUs. Other candidates run one
+//! at a time in a run directory, of which only the last one with the anomaly is kept.
+//!
+//! The budget is a deadline and a number of runs. A large simulated run counts as several: that is its
+//! *weight*.
 
 use super::candidate::Candidate;
 use super::found_anomaly::{FoundAnomaly, WantedAnomaly};

@@ -1,4 +1,11 @@
-//! How many seeds it took until each known bug was found.
+//! The table that shows how many seeds a sweep needed to find each planted bug (`--bug`).
+//!
+//! The runs of one bug with the same options are ordered by seed. A *find* is a run with the verdict
+//! `invalid`. Each find ends a sample: the number of runs since the previous find, the find itself included.
+//! The table shows the median and the worst of these samples.
+//!
+//! For example, finds at the seeds 3, 4 and 11 of 20 give the samples 3, 1 and 7, so the median is 3. The
+//! last nine runs found nothing, which is longer than any sample, so the worst is shown as `> 9`.
 
 use super::results::{TestLine, bug_and_others, combination};
 use crate::explore::Conclusion;
@@ -11,6 +18,7 @@ use std::fmt::Write as _;
 /// A row of the table: a bug in one test. Rows are sorted by these fields.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Subject {
+    /// The index of the bug in `Bug::ALL`. A bug that is not listed there sorts last.
     index_in_catalogue: usize,
     bug: String,
     /// The other options of the test.
@@ -24,10 +32,10 @@ struct Search {
     runs: usize,
     /// The number of runs without a verdict, because the harness failed. They say nothing about the bug.
     errors: usize,
-    /// The number of runs from each find to the next one, the first counted from the beginning.
-    finds: Vec<usize>,
-    /// The number of runs after the last find.
-    since: usize,
+    /// For each find, the number of runs since the previous find or the beginning, the find included.
+    runs_per_find: Vec<usize>,
+    /// The number of runs after the last find, or of all runs if there was no find.
+    runs_since_find: usize,
     /// The first anomaly, with its checker.
     anomaly: String,
 }
@@ -39,14 +47,16 @@ pub fn table(results: &[TestLine]) -> String {
     if searches.is_empty() {
         return String::new();
     }
-    let found = searches.values().filter(|search| !search.finds.is_empty()).count();
+    let found = searches.values().filter(|search| !search.runs_per_find.is_empty()).count();
     let mut page = format!(
         "\n{found} of {} found. Seeds until each was found:\n\n",
         counted(searches.len(), "bug was", "bugs were")
     );
     let mut rows = vec![["bug", "test", "found", "median", "worst", "first anomaly"].map(str::to_owned)];
     for (Subject { bug, options, .. }, search) in &searches {
-        let median = search.median().map_or_else(|| format!("> {}", search.since), |seeds| seeds.to_string());
+        let median = search
+            .median()
+            .map_or_else(|| format!("> {}", search.runs_since_find), |seeds| seeds.to_string());
         rows.push([
             bug.clone(),
             options.clone(),
@@ -57,6 +67,7 @@ pub fn table(results: &[TestLine]) -> String {
         ]);
     }
 
+    // Pad each column to its widest cell.
     let mut widths = [0; 6];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -70,6 +81,8 @@ pub fn table(results: &[TestLine]) -> String {
     page
 }
 
+/// Groups the results by bug and options, and counts each group in the order of its seeds. Results without a
+/// seed or a bug are left out.
 fn searches(results: &[TestLine]) -> BTreeMap<Subject, Search> {
     let mut lines: Vec<(u64, &TestLine)> =
         results.iter().filter_map(|line| Some((line.subject.seed?, line))).collect();
@@ -86,10 +99,11 @@ fn searches(results: &[TestLine]) -> BTreeMap<Subject, Search> {
     searches
 }
 
-/// Returns how the table calls a test: by the user's own words for it, without the bug and the defaults of
-/// sweeps.
+/// Returns the text of the column `test`, such as `raft --swarm`: the command line without the subcommand,
+/// the seed, the bug, and the options `--on` and `--black-box`, for which a sweep has defaults.
 fn label(test: &[String]) -> String {
-    let mut words = bug_and_others(combination(test)).1.into_iter().skip(1);
+    let (_bug, command) = bug_and_others(combination(test));
+    let mut words = command.into_iter().skip(1);
     let mut others = Vec::new();
     while let Some(word) = words.next() {
         if word == "--on" {
@@ -102,18 +116,19 @@ fn label(test: &[String]) -> String {
 }
 
 impl Search {
+    /// Counts the run with the next seed.
     fn add(&mut self, line: &TestLine) {
         if line.is_error() {
             self.errors += 1;
             return;
         }
         self.runs += 1;
-        self.since += 1;
+        self.runs_since_find += 1;
         if line.verdict == Conclusion::Invalid {
-            if self.finds.is_empty() {
+            if self.runs_per_find.is_empty() {
                 self.anomaly.clone_from(&line.what);
             }
-            self.finds.push(std::mem::take(&mut self.since));
+            self.runs_per_find.push(std::mem::take(&mut self.runs_since_find));
         }
     }
 
@@ -125,21 +140,22 @@ impl Search {
         } else {
             format!(" ({})", counted(self.errors, "error", "errors"))
         };
-        format!("{} of {}{errors}", self.finds.len(), self.runs)
+        format!("{} of {}{errors}", self.runs_per_find.len(), self.runs)
     }
 
     /// Returns the median number of seeds until a find; `None` if there was none.
     fn median(&self) -> Option<usize> {
-        let mut finds = self.finds.clone();
-        finds.sort_unstable();
-        finds.get(finds.len() / 2).copied()
+        let mut samples = self.runs_per_find.clone();
+        samples.sort_unstable();
+        samples.get(samples.len() / 2).copied()
     }
 
-    /// Returns the largest number of seeds without a find, the last one included.
+    /// Returns the largest number of runs that a find has needed. If even more runs have followed the last
+    /// find, or there was no find, returns the number of those runs as a lower bound, such as `> 9`.
     fn worst(&self) -> String {
-        match self.finds.iter().max() {
-            Some(worst) if *worst >= self.since => worst.to_string(),
-            _ => format!("> {}", self.since),
+        match self.runs_per_find.iter().max() {
+            Some(worst) if *worst >= self.runs_since_find => worst.to_string(),
+            _ => format!("> {}", self.runs_since_find),
         }
     }
 }

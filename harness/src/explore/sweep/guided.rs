@@ -1,4 +1,9 @@
 //! The tests of a search. A search is a sweep with a guide, which adds strikes to each test.
+//!
+//! A *strike* is a fault that waits until a node reaches a given place in its code. For each test, the guide
+//! chooses strikes among the faults that the system promises to tolerate, and afterwards learns which places
+//! the run has reached. The combinations of a system and options share the time: the next test belongs to the
+//! combination that was charged the least so far.
 
 use super::results::{self, TestLine};
 use super::{Shared, Sweep, one_test, result_line};
@@ -72,7 +77,7 @@ impl Guidance {
             listener,
         )?;
 
-        // A strike that has not hit has changed nothing, so the command does without it.
+        // A strike that has not hit has changed nothing, so the command that repeats the run leaves it out.
         let explored = ended.explored.take();
         let mut strikes = aim.strikes.clone();
         if let Some(explored) = &explored {
@@ -84,6 +89,8 @@ impl Guidance {
         let has_killed_first_start =
             explored.as_ref().is_some_and(|explored| explored.survey.first_start.is_some());
 
+        // Compute the time that is charged to this combination. A system with a higher weight is charged
+        // less, and a run that only repeats known symptoms is charged more.
         let weight = system.and_then(|system| preset::of(&system)?.weight);
         let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
         let mut has_new_symptom = false;

@@ -2,6 +2,11 @@
 //!
 //! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that
 //! have none, or only an error.
+//!
+//! The plan of a sweep lists its tests as command lines. A *combination* is such a command line without its
+//! seed. Threads take the tests from a shared queue until it is empty or a limit is reached. A *search* is a
+//! sweep whose tests also get faults at chosen places in the code (see `guided.rs`). Afterwards, [`findings`]
+//! groups the failed tests by their probable cause.
 
 pub(super) mod child;
 pub mod detection;
@@ -224,7 +229,7 @@ impl Sweep {
         limits.fail_fast || self.max_anomalies < u32::MAX
     }
 
-    /// Returns where the tests run, if the name of their target does not say that.
+    /// Returns descriptions of where the tests run, for targets whose names do not say that.
     pub fn places(&self) -> BTreeSet<String> {
         self.specs.values().flatten().filter_map(|spec| spec.on.backend().place()).collect()
     }

@@ -112,6 +112,8 @@ impl Clients {
         self.nodes[(turn % self.nodes.len() as u64) as usize]
     }
 
+    /// Returns the index of the worker of a process. With `n` workers, worker `i` has the processes `i`, `i +
+    /// n`, `i + 2n` and so on.
     fn worker_of(&self, process: ProcessId) -> usize {
         process.0 as usize % self.workers.len()
     }

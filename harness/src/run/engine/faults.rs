@@ -1,29 +1,35 @@
 //! Keeps track of the faults that a run has requested.
+//!
+//! The engine requests a fault from the cluster, and later receives its result: installed, skipped or
+//! doubtful. A *repair* is a request that undoes the faults of one kind, and has a result too. The engine
+//! uses this bookkeeping to wait for outstanding results, to repair every injected kind before the final
+//! reads, and to react when a node exits by itself.
 
 use history::internal::{Fault, Kind};
 use history::{FaultKind, NodeId};
 use std::collections::BTreeSet;
 
-/// The kinds of faults because of which a node may exit.
-const EXPLAIN_EXITS: [FaultKind; 3] = [FaultKind::Disk, FaultKind::Damage, FaultKind::Pressure];
+/// The kinds of faults that can make a correct node exit by itself.
+const KINDS_THAT_EXPLAIN_EXITS: [FaultKind; 3] = [FaultKind::Disk, FaultKind::Damage, FaultKind::Pressure];
 
 /// The faults of a run so far.
 #[derive(Default)]
 pub struct Faults {
     /// The number of faults and repairs that have no result yet.
     pub in_progress: usize,
-    /// The kinds of faults that were injected.
+    /// The kinds of all faults and repairs that were requested so far.
     pub injected: BTreeSet<Kind>,
     /// The kinds of faults whose repair has not been requested since their last injection.
     pub unrepaired: BTreeSet<Kind>,
-    /// The faults that the cluster has skipped, until the plan is told so.
+    /// The faults that the cluster has skipped. The main loop passes them on to the executor of the plan, and
+    /// empties this list.
     pub skipped: Vec<Fault>,
-    /// Whether the last repairs have begun.
+    /// Whether the engine has begun to repair all faults at the end of the run.
     pub is_healing: bool,
-    /// Whether a node has exited without a fault that could explain it. More time cannot make such a run
-    /// valid.
+    /// Whether a node has exited before any fault of `KINDS_THAT_EXPLAIN_EXITS` was requested. More time
+    /// cannot make such a run valid, so the final phase does not wait for a slow recovery.
     pub has_lost_node: bool,
-    /// The nodes that had a disk fault. They may exit because of it even after its repair.
+    /// The nodes that had a disk fault. Such a node may still exit after the fault was repaired.
     faulty_disks: BTreeSet<NodeId>,
 }
 
@@ -42,12 +48,15 @@ impl Faults {
         }
     }
 
-    /// Notes that a node has exited, and returns the repair that must follow.
+    /// Notes that a node has exited by itself. Returns a repair that the engine must request, if one is
+    /// needed.
     ///
-    /// Once the disks are repaired, nothing might start a node that exits late because of an I/O error. So
-    /// their repair is repeated, once for each fault of the node's disk.
+    /// The repair of disk faults also restarts the nodes that have exited because of them. But a node can
+    /// exit on an earlier I/O error after that repair, and would then stay down. So the repair is requested
+    /// again in that case. This happens only once for a node, until its disk gets another fault.
     pub fn note_exit(&mut self, node: NodeId) -> Option<Fault> {
-        let is_explained = EXPLAIN_EXITS.iter().any(|kind| self.injected.contains(&Kind::from(*kind)));
+        let is_explained =
+            KINDS_THAT_EXPLAIN_EXITS.iter().any(|kind| self.injected.contains(&Kind::from(*kind)));
         if !is_explained {
             self.has_lost_node = true;
         }

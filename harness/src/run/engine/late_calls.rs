@@ -17,7 +17,7 @@ use std::time::Duration;
 pub struct LateCalls {
     /// How long a call stays open after its timeout.
     pub patience: Duration,
-    /// When the calls time out for which their clients still wait.
+    /// For each client that still waits for its call, the time at which that call times out.
     timeouts: BTreeMap<ProcessId, Time>,
     /// The calls that have timed out.
     overdue: BTreeMap<ProcessId, CallName>,
@@ -52,7 +52,7 @@ impl LateCalls {
         self.overdue.remove(&process)
     }
 
-    /// Returns whether no such call is open.
+    /// Returns whether no call that may be answered late is open.
     pub fn is_empty(&self) -> bool {
         self.timeouts.is_empty() && self.overdue.is_empty()
     }

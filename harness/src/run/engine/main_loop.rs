@@ -69,7 +69,7 @@ impl Engine<'_> {
         phase != Phase::Main || !self.parts.iter().any(|part| part.ends_main_phase())
     }
 
-    /// Records the faults that are due. Returns when the next ones may be.
+    /// Records the faults that are due. Returns the earliest time at which further faults may be due.
     fn record_due_faults(&mut self, executor: &mut Executor) -> Result<Time, HarnessError> {
         let now = self.state.now();
         for part in &mut self.parts {
@@ -178,6 +178,7 @@ impl Engine<'_> {
         Ok(())
     }
 
+    /// Records the fault that a part wants to have injected just before this call, if there is one.
     fn record_step_before(&mut self, call: &Call) -> Result<(), HarnessError> {
         let Some(step) = self.parts.iter().find_map(|part| part.step_before(call)) else { return Ok(()) };
         let view = self.state.view(self.state.now());
@@ -284,7 +285,8 @@ impl Engine<'_> {
         if matches!(result, Injection::Installed(_))
             && let Some((strike, _, node)) = strikes::of_hold(&fault)
         {
-            // A hold begins without a request, when a thread reaches its place.
+            // A hold suspends one thread when it reaches a given place. The engine has not requested the
+            // hold, so it records the request now, just before the result.
             if let Some(places) = &mut self.places {
                 places.add_hit(strike, node);
             }

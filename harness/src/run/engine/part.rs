@@ -1,4 +1,11 @@
 //! The hooks by which a feature takes part in a run.
+//!
+//! The engine only sends calls, injects faults and records both. Everything else, such as pacing the faults
+//! or ending a run early, is a [`Part`] in `run/parts`. The *plan* is the schedule of faults, and the
+//! `Executor` steps through it.
+//!
+//! The main phase has up to three sections: the time until its limit; *overtime*, in which parts extend the
+//! phase while the plan goes on; and *quiet time*, in which clients go on after all faults were repaired.
 
 use super::state::State;
 use cluster::HarnessError;
@@ -9,7 +16,7 @@ use nemesis::internal::{Executor, Step};
 /// A feature of a run. The engine calls each hook of all parts, in their order. By default a hook does
 /// nothing.
 pub trait Part {
-    /// Follows what happens in the run.
+    /// Observes something that has happened in the run.
     fn notice(&mut self, _notice: &Notice<'_>, _state: &State<'_>) -> Result<(), HarnessError> {
         Ok(())
     }

@@ -255,7 +255,7 @@ impl Engine<'_> {
             self.run_until(self.state.now() + attempt, Phase::Final, None)?;
             let has_called = self.state.journal.tally.calls > calls;
 
-            // Each pause doubles the time so far.
+            // A pause lasts as long as the final phase has so far, but at most a fifth of `recovery`.
             let pause = self.state.now().since(begin).min(recovery / 5);
             let next_attempt = self.state.now() + pause;
             while has_called

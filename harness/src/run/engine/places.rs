@@ -1,7 +1,16 @@
-//! Lets faults wait for places during the main phase.
+//! Triggers faults when a node reaches a given place during the main phase.
 //!
-//! The world of servers watches their code by itself, and has the strikes of `--strike` from outside. A
-//! simulated protocol reports its messages, and the strikes wait here.
+//! A *place* is a point in a node's execution, such as a function, a sync, or the arrival of a kind of
+//! message. A *strike* is a fault that waits for a place, and it *hits* when a node gets there. Strikes come
+//! from `--strike` and from the steps of the plan. A *survey* lists the places that a run has reached, so
+//! that a search can aim the strikes of later runs.
+//!
+//! There are two sources of hits:
+//!
+//! * The simulator of servers watches their code itself, and gets the strikes of `--strike` directly. This
+//!   module sends it the places that the plan waits for, and receives hits in [`Places::add_hit`].
+//! * A simulated protocol reports the messages that its nodes receive, and [`Places::strike`] matches them
+//!   against the waiting strikes.
 
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
@@ -13,7 +22,7 @@ use nemesis::internal::{Executor, Registry, Strike};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// What a run tells a search.
+/// What a run reports to the search that has started it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Explored {
     pub survey: Survey,
@@ -21,7 +30,7 @@ pub struct Explored {
     pub hits: Vec<String>,
     /// The millisecond of the main phase in which the first fault other than a hold came.
     pub first_fault: Option<u64>,
-    /// How its suite behaves without faults.
+    /// How the test suite of the run behaves without faults.
     #[serde(default)]
     pub baseline: Option<crate::spec::suite::Baseline>,
 }
@@ -46,7 +55,7 @@ impl Waiting {
     }
 }
 
-/// Removes the first strike that hits.
+/// Counts that `node` has reached `place`, and removes the first strike that hits as a result.
 fn take_hit(strikes: &mut Vec<Waiting>, place: &str, node: NodeId, elapsed: Duration) -> Option<Strike> {
     let index = strikes.iter_mut().position(|waiting| waiting.is_hit(place, node, elapsed))?;
     Some(strikes.remove(index).strike)
@@ -60,14 +69,14 @@ pub struct Places {
     given: Vec<Waiting>,
     /// The strikes of the plan that wait for their places.
     planned: Vec<Waiting>,
-    /// The hits in servers that the executor has not got yet.
+    /// The strikes that have hit, each with its node, until they are passed to the executor.
     hits: Vec<(Strike, NodeId)>,
-    /// The kinds of messages of which the first arrivals are noted.
+    /// The kinds of messages whose first arrival at a leader and at a follower goes into the survey.
     surveyed: Vec<MessageKind>,
     pub explored: Explored,
 }
 
-/// Returns [`Explored::first_fault`].
+/// Returns the millisecond of the main phase in which the first fault other than a hold was requested.
 pub fn first_fault(history: &History) -> Option<u64> {
     let first = history.entries().iter().find(
         |entry| matches!(&entry.event, Event::Inject(fault) if Kind::of(fault) != Kind::built_in(HOLD)),
@@ -92,10 +101,12 @@ impl Places {
         }
     }
 
+    /// Makes the survey cover all kinds of messages of the cluster, and the beginnings of syncs.
     pub fn survey_messages(&mut self, cluster: &dyn Cluster) {
         self.surveyed = cluster.abilities().messages.into_iter().chain(SYNC_BEGINS.parse()).collect();
     }
 
+    /// Notifies the simulator of servers that the main phase begins.
     pub fn begin(&self) -> Result<(), HarnessError> {
         send(&Request::MainPhase(true))
     }
@@ -107,7 +118,7 @@ impl Places {
         send(&Request::MainPhase(false))
     }
 
-    /// Takes a hit in a server.
+    /// Notes that a strike has hit in a server on `node`. `strike` is its text form.
     pub fn add_hit(&mut self, strike: &str, node: NodeId) {
         if let Ok(strike) = Strike::parse(strike, &self.registry) {
             self.hits.push((strike, node));
@@ -120,7 +131,8 @@ impl Places {
         awaits_message || !self.hits.is_empty() || !self.given.is_empty() || !self.surveyed.is_empty()
     }
 
-    /// Passes all hits to the executor.
+    /// Matches the messages that nodes have received against the waiting strikes, and passes all hits to the
+    /// executor.
     pub fn strike(&mut self, view: &ClusterView, executor: &mut Executor) {
         let elapsed = view.now.since(executor.start_time());
         for (kind, node) in &view.received {
@@ -145,11 +157,12 @@ impl Places {
         }
     }
 
-    /// Waits for the places of the executor's steps. Returns the kinds of messages that the cluster must
-    /// report for all places.
+    /// Updates the planned strikes to those that the executor now waits for. Returns the kinds of messages
+    /// that the cluster must report for all waiting strikes and for the survey.
     pub fn follow(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
         let awaited = executor.awaited_places();
         if !self.planned.iter().map(|waiting| &waiting.strike).eq(awaited) {
+            // A strike that still waits keeps its count of arrivals.
             let earlier = std::mem::take(&mut self.planned);
             for strike in awaited {
                 let known = earlier.iter().find(|waiting| waiting.strike == *strike);

@@ -27,13 +27,14 @@ pub struct Pace {
     holds_repairs: bool,
     /// The time of the last fault or repair, unless the system has recovered from it.
     changed: Option<Time>,
-    /// Whether that was a fault.
+    /// Whether the last change was a fault, and not a repair.
     is_fault: bool,
-    /// The clients with a call since then that shows a recovery if it succeeds.
+    /// The clients that have sent a call since the last change whose success would show a recovery.
     callers: BTreeSet<ProcessId>,
-    /// Whether clients have made any call, and any write. A node without a leader may serve reads, so they
-    /// count only without writes.
+    /// Whether clients have made any call.
     has_calls: bool,
+    /// Whether clients have made any write. A node without a leader may serve reads, so a read shows a
+    /// recovery only in a workload without writes.
     has_writes: bool,
     /// The longest time that the system took to recover while a fault was in force, as by an election.
     longest: Duration,
@@ -80,6 +81,7 @@ impl Pace {
             Event::Invoke { process, call, .. } => {
                 self.has_calls = true;
                 self.has_writes |= !call.is_read();
+                // Only writes count if the workload has any, and otherwise reads.
                 if self.changed.is_some() && call.is_read() != self.has_writes {
                     self.callers.insert(*process);
                 }
@@ -104,6 +106,7 @@ impl Pace {
         let Some(changed) = self.changed else { return };
 
         let waited = now.since(changed);
+        // The limit depends on whether the due step is a repair, and whether the last change was a fault.
         let limit = match (step.action.is_repair(), self.is_fault) {
             (true, true) if !self.holds_repairs => Duration::ZERO,
             // The system may not recover at all under this fault. A short recovery was no election.

@@ -1,4 +1,9 @@
 //! What the runs of a regression test must show, because the stored run has shown it.
+//!
+//! A run without the anomaly proves a fix only if it has exercised the same behaviour: a system that refuses
+//! every read has no stale reads either. So [`Needed`] collects *witnesses* from the stored run, such as "a
+//! read of this key succeeded after the fault". Each run that passes removes the witnesses that it has shown.
+//! A witness that remains is a reason not to trust the result.
 
 use crate::check::claims::{self, measures};
 use crate::check::fault_results::fault_attempts;
@@ -22,9 +27,10 @@ pub struct Passed {
 /// Something that has happened in the stored run, and must happen in some run of the test.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Witness {
-    /// The checker that has found the anomaly has decided.
+    /// The checker that has found the anomaly has reached a verdict.
     Verdict,
-    /// This key, or any, was read, with the faults that came before.
+    /// A read of this key, or of any key, was executed. If a fault preceded the reads of the anomaly, only
+    /// reads after the first fault count.
     Read(Option<Key>),
     FinalRead,
     Write,
@@ -35,12 +41,15 @@ enum Witness {
     TestedFault(String),
 }
 
+/// The evidence that the runs of a regression test still have to provide.
 #[derive(Clone)]
 pub struct Needed {
     checker: String,
-    /// Whether that is a check of the user, or the checker of an API. Each run that counts needs its verdict.
+    /// Whether the checker is a custom check or the checker of an API. A run then counts only if that checker
+    /// has found it valid.
     is_always_needed: bool,
-    /// The faults that each such run needs, each with whether it must have had a certain effect.
+    /// The faults that a run must have applied in order to count. The flag says whether the fault must have
+    /// been installed, and not merely have been doubtful.
     faults: BTreeSet<(String, bool)>,
     /// The test that has failed, and the number of tests that its suite has executed.
     test: Option<(String, u32)>,
@@ -148,7 +157,7 @@ impl Needed {
         None
     }
 
-    /// Removes what a run with the faults has shown.
+    /// Removes the witnesses that a run with the faults has shown.
     pub fn remove_shown(&mut self, run: &Passed) {
         let since = if self.reads_follow_fault { first_fault(&run.history).unwrap_or(0) } else { 0 };
         let mut shown = answers(&run.history, since);
@@ -164,7 +173,7 @@ impl Needed {
         });
     }
 
-    /// Returns whether a fixed system may refuse this in each run with the faults.
+    /// Returns whether a fixed system may fail to show this witness in every run with the faults.
     fn may_be_refused(&self, witness: &Witness) -> bool {
         match witness {
             Witness::Write | Witness::Custom(_) | Witness::Verdict => true,
@@ -286,6 +295,7 @@ fn is_executed(op: &Op<'_>) -> bool {
         || matches!((op.call, op.outcome), (Call::Cas { .. }, Outcome::Fail(FailReason::Mismatch { .. })))
 }
 
+/// Returns the witnesses that an operation provides; none if the system has not executed it.
 fn answers_of_op(op: &Op<'_>) -> Vec<Witness> {
     if !is_executed(op) {
         return Vec::new();

@@ -1,4 +1,9 @@
-//! The runs of a regression test: the stored run, others like it, and the controls.
+//! The runs of a regression test: the stored run, its neighbours, and the controls.
+//!
+//! A fix may only change the timing, so that the stored run passes although the bug is still there. So the
+//! test also runs *neighbours*: variants of the stored run, for example with added pauses or longer faults.
+//! *Controls* check that the system has not just stopped working: one control goes on after the repair of the
+//! faults, and one has no faults at all.
 
 use crate::backends::Cost;
 use crate::check::limits;
@@ -63,6 +68,7 @@ impl Neighbours {
         let cost = spec.on.properties().cost;
         // Such a run tries its experiment many times itself.
         let has_experiment = report.checker == own_model::NAME;
+        // The cheaper a run is, the more neighbours it gets.
         let count = match cost {
             _ if has_experiment => 2,
             Cost::Low if file.workload.starts_with(workloads::maelstrom::PREFIX) => 36,

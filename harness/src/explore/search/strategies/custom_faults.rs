@@ -9,7 +9,9 @@ use history::{NodeId, Rng};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// A run gets one custom fault for each period of this length.
 const MILLISECONDS_EACH: u64 = 700;
+/// The largest number of custom faults in a run.
 const MOST: u64 = 20;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
@@ -25,7 +27,8 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
         draft.add_free(Some(strike.lasting(Duration::from_millis(length / 2))));
     }
 
-    // Requests do not pass the writes, syncs and renames of such operations.
+    // Kill nodes at the writes, syncs and renames that are not steady. Ordinary requests do not pass these
+    // places, so they probably belong to the custom faults.
     let mut pair_of_place = BTreeMap::new();
     while let Some(pair) =
         draft.faults.next(|class| class.sort == Sort::Disk && class.frequency != Frequency::Steady, rng)
@@ -38,7 +41,7 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
         }
     }
 
-    // What they have done to the files may show only after a restart.
+    // Restart each node near the end: damage to its files may show only after a restart.
     for node in NodeId::all(promise.nodes) {
         let restart = promise.strike("send:*", Action::Kill, promise.milliseconds * 19 / 20, rng);
         draft.add_free(restart.map(|strike| only_at(strike, &[node])));

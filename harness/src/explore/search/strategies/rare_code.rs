@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
+    // The number of stops that may still be expected to hit. Each strike uses up its chance of a hit.
     let mut room = draft.promise.most_stops() as f64 / 4.0;
     let mut places = BTreeSet::new();
     let mut queue = draft.faults.clone();
@@ -31,7 +32,8 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     }
 }
 
-/// A log line mostly announces what common code then stores, with syncs of about a millisecond each.
+/// Adds the strike for a pair. At an output such as a log line, the stop often comes 1 or 2 ms after the
+/// hold: a log line mostly announces what common code then stores, with syncs of about a millisecond each.
 fn add_stop(draft: &mut Draft<'_>, mut pair: Pair<'_>, rng: &mut Rng) {
     let is_in_syncs = PlaceKind::of(pair.name) == PlaceKind::Output && rng.coin(0.6);
     if is_in_syncs {

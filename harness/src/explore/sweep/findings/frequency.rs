@@ -13,7 +13,7 @@ use crate::explore::sweep::results::TestLine;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The runs must be this many times as frequent as expected.
+/// Runs count as too many only if they are at least this many times as frequent as expected.
 const FACTOR: f64 = 3.0;
 /// The largest p-value at which runs count as too many. It is small, because hundreds of traits are tried.
 const MAX_P_VALUE: f64 = 1e-4;
@@ -24,7 +24,7 @@ const MAX_P_VALUE_OF_MOST: f64 = 1e-3;
 const MAX_TRAITS: usize = 6;
 /// The largest number of conditions that are tried in pairs.
 const MAX_PAIRED: usize = 25;
-/// Fewer runs with common traits show nothing.
+/// The smallest number of runs whose common traits count as evidence.
 const MIN_RUNS: usize = 3;
 
 /// How often a finding was seen when it was accepted.
@@ -213,7 +213,8 @@ fn total_share(entries: &[&Seen], conditions: &[Condition<'_>]) -> f64 {
     entries.iter().map(|seen| seen.share(conditions)).sum()
 }
 
-/// Looks for conditions that far more of all runs meet than before.
+/// Looks for conditions that a far larger share of all runs meets than when the entries were accepted. It
+/// begins without conditions, and greedily adds one at a time until the excess is significant.
 fn too_many<'l>(
     excused: &[&'l TestLine],
     total: usize,
@@ -248,6 +249,8 @@ fn too_many<'l>(
         let scored = unused.map(|condition| {
             let kept = runs.iter().filter(|run| run.meets(condition)).count() as f64;
             let expected = total_share(entries, &[&conditions[..], &[condition]].concat()) * total as f64;
+            // This heuristic score grows with the runs that remain, and falls with the runs that the entries
+            // account for.
             let surprise = kept.powi(3) / (expected + kept / FACTOR + 1.0);
             (condition, surprise)
         });

@@ -1,5 +1,14 @@
-//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults and
-//! places that shrinking has left.
+//! Groups the failed runs of a sweep into *findings*: sets of runs that probably show the same bug.
+//!
+//! A *symptom* is a short description of an anomaly, and similar symptoms form a *family*. The *needs* of a
+//! shrunk run are the groups of faults that it still has, and the places in the code at which it holds
+//! threads. [`Triage::findings`] takes these steps:
+//!
+//! * It leaves out the symptoms that a known finding explains.
+//! * It groups the runs by their verdict, their system and the family of their symptoms.
+//! * It merges each family that is only a consequence of another family into that one.
+//! * It splits a group if its shrunk runs have different needs.
+//! * It joins the findings of a system whose shrunk runs have their fault at the same place.
 
 mod frequency;
 pub mod known;
@@ -47,7 +56,7 @@ pub struct Shrunk {
     pub symptom: String,
     /// The groups of its faults, and the places of its holds.
     pub needs: BTreeSet<String>,
-    /// Where its fault meets the bug, if it has only one fault.
+    /// The place at which its fault triggers the bug, if it has only one fault.
     pub place: Option<String>,
     /// Its size, and what happens in it.
     pub size: String,
@@ -58,7 +67,7 @@ pub struct Shrunk {
     pub run: PathBuf,
 }
 
-/// What is known of a listed finding. Of two states, the earlier one counts.
+/// Whether a known finding still occurs. If several states apply, the variant that is listed first counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
@@ -73,9 +82,9 @@ pub enum State {
 /// Runs that are not valid for one reason.
 #[derive(Debug, Clone)]
 pub struct Finding<'r> {
-    /// The first is the one to look at.
+    /// The runs with this finding. The first is the one that the user should look at.
     pub runs: Vec<&'r TestLine>,
-    /// The most frequent first.
+    /// The symptoms of these runs, the most frequent first.
     pub symptoms: Vec<&'r str>,
     pub smallest: Option<Smallest<'r>>,
 }
@@ -92,7 +101,7 @@ pub struct Smallest<'r> {
 type FamilyRuns<'r> = BTreeMap<usize, Vec<&'r str>>;
 
 impl State {
-    /// Returns its name, and what shows it.
+    /// Returns the name of the state, and a phrase with the evidence for it.
     pub fn words(&self) -> (&'static str, String) {
         match self {
             State::StillThere(0) => ("still there", "in its stored run or a neighbour".to_owned()),
