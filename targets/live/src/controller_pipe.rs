@@ -1,4 +1,9 @@
 //! The pipe between a controller and a warden, by which the warden learns whether it has to clean up.
+//!
+//! The *controller* is the main process of a run, and the *warden* is its child that cleans up if it is
+//! killed. The warden writes one byte to its standard output when it is ready. The controller writes one byte
+//! to the warden's standard input if it has cleaned up itself. If the controller ends without that, the
+//! warden cleans up.
 
 use cluster::HarnessError;
 use linux::process::Process;
@@ -61,8 +66,8 @@ fn start_error(why: io::Error) -> HarnessError {
     HarnessError::new("start the warden, which cleans up if this process is killed", why)
 }
 
-/// Reports that this warden is ready, and waits for its controller. Returns that if it has ended without
-/// cleaning up.
+/// Reports that this warden is ready, and waits for its controller. Returns the controller's process if it
+/// has ended without cleaning up; `None` if there is nothing to clean up.
 pub(crate) fn await_controller(controller: u32) -> Result<Option<Process>, String> {
     let owner = Process::of(controller).ok_or("the controller process does not exist")?;
     // A signal to the controller's terminal or process group must not end its warden.

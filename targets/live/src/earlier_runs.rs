@@ -1,4 +1,8 @@
 //! Removes what killed runs have left on this machine, and checks that nothing of it is in the way.
+//!
+//! Each run has a *warden*, a process that cleans up if the run's main process, the *controller*, is killed.
+//! A new run may start while such a warden is still at work. So it searches `/proc` for wardens without a
+//! controller, and waits for them before it refuses to start.
 
 use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
@@ -53,7 +57,8 @@ fn refuse_leftovers_after(
             return Err(HarnessError::new(doing, why)
                 .advise("`tribunal clean` removes or repairs what killed runs have left, and nothing else"));
         }
-        // Checked before the next look, because a warden may remove something just before it ends.
+        // Check for a warden before the leftovers are listed again, because a warden may remove something
+        // just before it ends.
         may_be_removed = is_warden_cleaning_up();
         if is_late && may_be_removed && !is_announced {
             is_announced = true;
@@ -79,8 +84,8 @@ fn read_lossy(file: &Path) -> String {
     String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
 }
 
-/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several
-/// PIDs.
+/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. A process in a nested
+/// namespace has several PIDs in the line `NSpid`.
 fn is_in_this_namespace(status: &str) -> bool {
     let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
     pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
@@ -95,8 +100,8 @@ fn controller_in(command_line: &str) -> Option<u32> {
     }
 }
 
-/// Removes the mounts and cgroups of runs that have provably ended. What stays, such as that of
-/// another user, is not in the way: each run has its own directory and its own names.
+/// Removes the mounts and cgroups of runs that have provably ended. Leftovers that cannot be removed, such as
+/// those of another user, are not in the way: each run has its own directory and its own names.
 pub fn remove_leftovers() {
     let _not_in_the_way = linux::disk::remove_leftovers();
     let _not_in_the_way = clean_groups();

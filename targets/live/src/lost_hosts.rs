@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::Instant;
 
-/// How long a node may stay down because the connection to its host is lost again whenever it was restored.
+/// How long to keep trying if the connection to a host is lost again each time that it was restored.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Restores the hosts of a cluster to which the connection was lost.

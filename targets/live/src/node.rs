@@ -1,4 +1,14 @@
 //! Starts, signals, observes and reaps the processes of one node.
+//!
+//! A [`Node`] outlives its processes: it may be killed and started many times. Each process has a thread that
+//! spawns it, waits for its exit, and reaps it. [`Hosts`] does the spawning, so the process may run here, in
+//! a container, or on another machine.
+//!
+//! The [`ProcessState`] is kept in a `watch` channel, whose lock also orders the actions on the process.
+//! Signals are sent and the process is reaped under that lock, so no signal reaches a reused PID. An exit
+//! that the harness has not caused is reported as an event of the cluster.
+//!
+//! A started process *serves* once it has announced its addresses and answered a request for its status.
 
 pub(crate) mod calm;
 pub(crate) mod log_lines;
@@ -63,6 +73,7 @@ pub struct Node {
     control: Arc<dyn NodeControl>,
     events: mpsc::Sender<Reported>,
     state: watch::Sender<ProcessState>,
+    /// The thread that runs the current or last process.
     thread_handle: Mutex<Option<JoinHandle<()>>>,
     /// Locked while a process is being started, because several tasks start nodes, and while the node's files
     /// are changed.
@@ -261,6 +272,7 @@ impl Node {
         self.reap(process, &exit_sender);
     }
 
+    /// Builds the command of a new process, which appends its output to the node's log.
     fn command(&self, JoinedCluster { members, joins }: JoinedCluster) -> io::Result<Command> {
         let config = NodeConfig { members, joins, ..self.config.clone() };
         let there = self.hosts.config_on_host(&config);
@@ -275,6 +287,8 @@ impl Node {
         Ok(command)
     }
 
+    /// Waits for the exit of a process, fetches its log, and resets the node's state. Reports the exit if it
+    /// was unexpected. `sender` publishes the exit status to the faults that wait for it.
     fn reap(&self, mut process: Box<dyn ChildProcess>, sender: &watch::Sender<Option<ExitStatus>>) {
         let pid = process.pid();
         if let Err(error) = process.await_exit() {
@@ -310,8 +324,8 @@ impl Node {
                     ),
                 }
             }
-            // It may have crashed just before it was killed: then it is an unexpected exit. If the connection
-            // to its host was lost, it ended because of the harness.
+            // A process that crashed just before it was killed has exited unexpectedly. If the connection to
+            // its host was lost, the process ended because of the harness.
             let is_as_requested =
                 ended.is_none_or(|end| was_killed(end) || state.terminated && exited_on_sigterm(end));
             let expected = lost.is_some() || process.is_replaced() || state.killed && is_as_requested;
@@ -323,6 +337,8 @@ impl Node {
             if !expected {
                 let how = describe_exit(state, &last_line);
                 let mut transition = self.transition();
+                // While the node joins or leaves, only a crash is reported at once. Other exits are
+                // remembered.
                 match transition.kind {
                     None if self.hosts.restarts(self.id(), ended.is_none_or(|end| !end.success())) => {
                         tracing::warn!(
@@ -549,8 +565,8 @@ impl Node {
         Err(format!("{problem} within {} s{setting}; {}", limit.as_secs(), self.exit_summary()))
     }
 
-    /// Returns how long to wait before a starting node is asked again. Frequent questions would slow down a
-    /// start that takes long.
+    /// Returns how long to wait before a starting node is polled again. The interval grows, because frequent
+    /// polls would slow down a long start.
     fn start_interval(&self, waited: Duration) -> Duration {
         match self.hosts.simulation() {
             Some(_) => Duration::from_millis(50),
@@ -558,7 +574,7 @@ impl Node {
         }
     }
 
-    /// Sets the address of this process in the network, unless it has exited.
+    /// Tells the network at which address the process `pid` listens for its peers, unless it has exited.
     fn locate(&self, pid: Pid, peers: SocketAddr) {
         self.state.send_if_modified(|state| {
             if state.is(pid) {
@@ -568,6 +584,8 @@ impl Node {
         });
     }
 
+    /// Marks the process `pid` as serving, and opens the endpoint through which clients reach its address
+    /// `to`.
     fn open(&self, pid: Pid, to: SocketAddr, control: SocketAddr, status: NodeStatus) -> Result<(), String> {
         let clients = self.hosts.open_endpoint(to);
         let clients = clients.map_err(|error| format!("cannot open a proxy for its clients: {error}"))?;
@@ -637,10 +655,10 @@ impl Node {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Requests the node's status regularly and records it, and limits the size of its log and of that of its
-    /// client programs, until the task is cancelled.
+    /// Polls and records the node's status until the task is cancelled. Also limits the size of the node's
+    /// log and of the log of its client programs.
     pub async fn poll_status(self: Arc<Self>, calm: Calm) {
-        let mut known = None;
+        let mut last_leads = None;
         let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
         loop {
             let running =
@@ -658,8 +676,9 @@ impl Node {
                     false
                 });
             }
+            // A change of leadership, or a node that stops or resumes reporting, ends the calm period.
             let leads = self.state(|state| Some(state.serving.as_ref()?.status.as_ref()?.primary));
-            if std::mem::replace(&mut known, leads) != leads {
+            if std::mem::replace(&mut last_leads, leads) != leads {
                 calm.end();
             }
 

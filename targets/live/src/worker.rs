@@ -1,4 +1,9 @@
 //! One client, which makes one call at a time.
+//!
+//! Each client is a task that keeps one connection to each node that it has called. It follows redirects and
+//! retries until the deadline of a call. A call that certainly had no effect fails; a call that times out
+//! after it may have been sent has an unknown outcome. A connection is dropped after an unknown outcome, and
+//! replaced when its node has a new process.
 
 use crate::cluster_state::ClusterState;
 use cluster::{Client, ClusterEvent, Redirect};
@@ -109,6 +114,7 @@ impl Connections {
         }
     }
 
+    /// Sends a call to one node, without redirects or retries.
     async fn call_node(&mut self, node: NodeId, call_id: CallId, call: &Call, deadline: Instant) -> Outcome {
         let address = match self.connect(call_id.process, node, deadline).await {
             Ok((address, _)) => address,
@@ -124,6 +130,7 @@ impl Connections {
             return Outcome::Fail(FailReason::Unreachable);
         };
         let answered = timeout_at(deadline, client.call(call_id, call)).await;
+        // After a timeout, the client may know that the call was never sent, or cannot have had an effect.
         let outcome = match answered.map_err(|_| client.why_unsent()) {
             Ok(outcome) => outcome,
             Err(Some(why)) => Outcome::Fail(FailReason::Other(why)),

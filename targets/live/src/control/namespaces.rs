@@ -19,21 +19,21 @@ use std::time::Instant;
 pub enum NamespaceRequest {
     /// Returns the [`NetworkView`] of a node; null if it is down.
     View(NodeId),
-    /// Resets the connections of a node with these addresses at these ports of its own, or else at all but
-    /// `spared`. Returns their number; null if it is down.
+    /// Resets the connections between a node and the addresses `peers`: those at the node's local `ports`, or
+    /// if that is `None`, at all ports but `spared`. Returns their number; null if the node is down.
     Reset { node: NodeId, peers: BTreeSet<IpAddr>, ports: Option<BTreeSet<u16>>, spared: u16 },
-    /// Cuts the links from and to the clients, or repairs them.
+    /// Sets whether the links from and to the clients (in this order) are cut. The port `spared` stays open.
     CutClients { node: NodeId, cuts: [bool; 2], spared: u16 },
-    /// Returns how many packets these two links have dropped so far.
+    /// Returns how many packets the links from and to the clients have dropped so far.
     ClientDrops(NodeId),
     /// Begins a fault of requests at these servers, each with its addresses and ports.
     Tamper { number: u64, rule: Rule, servers: Vec<(NodeId, BTreeSet<Ipv4Addr>, BTreeSet<u16>)> },
-    /// Returns what it has hit since the last call, and ends it if `ends`.
+    /// Returns what the request fault `number` has hit since the last call, and ends the fault if `ends`.
     TakeHits { number: u64, ends: bool },
     /// Begins a fault of the names that these nodes look up.
     DisturbNames { number: u64, fault: NameFault, nodes: Vec<NodeId> },
-    /// Returns the lookups that it has hit since the last call, each as a node and a name, and ends it if
-    /// `ends`.
+    /// Returns the lookups that the name fault `number` has hit since the last call, each as a node and a
+    /// name, and ends the fault if `ends`.
     TakeLookups { number: u64, ends: bool },
 }
 
@@ -75,7 +75,8 @@ struct RequestFault {
 }
 
 impl NamespaceFaults {
-    /// Executes a request, on a thread that is where the clients are.
+    /// Executes a request. The calling thread must be in the network of the clients, unless
+    /// [`NamespaceFaults::expect_clients_from`] has set their address.
     ///
     /// # Errors
     /// If the kernel refuses, or a node has no namespace of its own.
@@ -188,7 +189,7 @@ impl State {
 fn source_address(to: IpAddr) -> Option<IpAddr> {
     const DISCARD_PORT: u16 = 9;
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    // This sends nothing.
+    // Connecting a UDP socket sends nothing. It only makes the kernel choose a route and a source address.
     socket.connect((to, DISCARD_PORT)).ok()?;
     Some(socket.local_addr().ok()?.ip())
 }

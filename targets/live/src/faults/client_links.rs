@@ -1,4 +1,7 @@
 //! Cuts the links between clients and nodes, by a packet filter in the network namespace of each node.
+//!
+//! [`AllLinks`] wraps the platform's [`Network`]. If that network has no links of clients, `AllLinks` handles
+//! them itself, and passes on only the links between nodes. A filter can only cut a link, not impair it.
 
 use super::Injector;
 use super::namespaces::in_namespaces;
@@ -28,6 +31,7 @@ fn node_of(link: &Link) -> Option<NodeId> {
 }
 
 impl AllLinks<'_> {
+    /// Locks the set of the clients' links that are cut.
     fn cut(&self) -> MutexGuard<'_, BTreeSet<Link>> {
         self.0.client_links.lock().unwrap_or_else(PoisonError::into_inner)
     }

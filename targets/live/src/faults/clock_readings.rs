@@ -1,4 +1,13 @@
 //! Decides whether the times that a node reports show a change of its clocks.
+//!
+//! A *reading* ([`ClockSample`]) holds the wall and monotonic time that a node reported, at some moment
+//! between the request (`from`) and the response (`to`). So each reading gives a [`Range`] for how far a
+//! clock is ahead. A reading *matches* clock settings if that range overlaps the offsets which the settings
+//! predict.
+//!
+//! A change counts as observed when a reading matches the new settings but not the old ones, or when the two
+//! settings cannot be told apart. A changed rate also needs two readings that are far enough apart to measure
+//! it. A monotonic clock has an arbitrary zero, which is estimated first ([`MonotonicOrigin`]).
 
 use super::clocks::{AppliedClockChange, ClockOffsets};
 use crate::node::ClockSample;
@@ -23,7 +32,8 @@ pub struct ClockReadings {
     origin: Option<MonotonicOrigin>,
     /// The readings that match the changed clocks.
     samples: Vec<ClockSample>,
-    /// Whether one of them differs from what the old clocks would show.
+    /// Whether one of these readings shows the change: it does not match the old settings, or the old and new
+    /// settings cannot be told apart.
     is_changed: bool,
 }
 
@@ -92,6 +102,7 @@ impl ClockReadings {
             seen = seen.and(", ", fact!("monotonic-clock", "its monotonic clock {ahead} s", ahead_ns));
         }
 
+        // Report the rates if they have changed, or differ from the true rate of 1,000,000 ppm.
         if (old.wall.rate_ppm != new.wall.rate_ppm || new.wall.rate_ppm != 1_000_000)
             && let Some((first, last)) = self.rate_samples(RATE_WINDOW / 2)
         {
@@ -150,6 +161,7 @@ impl Range {
         self.min.midpoint(self.max)
     }
 
+    /// Returns whether this range, widened by `slack`, overlaps the range between `one` and `other`.
     fn overlaps(self, one: i64, other: i64, slack: i64) -> bool {
         self.min.saturating_sub(slack) <= one.max(other) && one.min(other) <= self.max.saturating_add(slack)
     }
@@ -177,11 +189,13 @@ impl MonotonicOrigin {
 }
 
 impl ClockSample {
+    /// Returns how far the node's wall clock is ahead of the host's.
     fn wall(&self) -> Range {
         let max = self.clock.wall_ns - self.host_wall_ns;
         Range { min: max - nanos_between(self.from, self.to), max }
     }
 
+    /// Returns how far the node's monotonic clock is ahead of a true clock with this origin.
     fn monotonic(&self, origin: &MonotonicOrigin) -> Range {
         let from = nanos_between(origin.epoch, self.from);
         let to = nanos_between(origin.epoch, self.to);

@@ -1,5 +1,15 @@
-//! Faults of whole TCP connections. A reset counts as installed if the kernel has destroyed at least one
-//! socket.
+//! Faults of whole TCP connections (the fault kind `connection`). There are two mechanisms:
+//!
+//! * `reset` and `reset-clients` destroy sockets in the network namespace of a node, once. The fault counts
+//!   as installed if the kernel has destroyed at least one socket.
+//! * `refuse` and `stall` last until their repair. The kernel passes the packets to the harness through a
+//!   netfilter queue, as for faults of single requests (`requests.rs`).
+//!
+//! `half-open` combines both: it drops the server's RST segments, and then destroys the server's sockets.
+//!
+//! The *server* is a node that the fault names, and its *callers* are the nodes and clients that connect to
+//! it. An [`End`] is one node, or all clients together. The [`Scope`] holds the callers and the port to which
+//! the fault applies.
 
 use super::namespaces::{in_namespaces, view};
 use super::tampering::{self, Scope};
@@ -62,7 +72,7 @@ impl Variant {
     }
 }
 
-/// Whose connections with a server are reset.
+/// The peers whose connections with a server are reset.
 #[derive(Clone, Copy)]
 enum Peers {
     Clients,
@@ -96,6 +106,7 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
     };
 
     let hosts = &injector.cluster.hosts;
+    // The kernel of this machine is checked only if the nodes run on it and are not simulated.
     let needs_local_queue = variant.needs_queue() && hosts.starts_children() && hosts.simulation().is_none();
     if let Err(why) = tampering::check_queue(needs_local_queue) {
         return at_once(FaultResult::Skipped(why));
@@ -104,6 +115,7 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
     begin(injector, &fault, variant).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
+/// Injects a variant with the mechanism that it needs.
 fn begin(
     injector: &Arc<Injector>,
     fault: &OpenFault,
@@ -114,15 +126,16 @@ fn begin(
         Variant::Refuse => requests::begin(injector, fault, Tampering::Refuse, Status::default()),
         Variant::Stall => requests::begin(injector, fault, Tampering::Stall, Status::default()),
         Variant::HalfOpen => {
-            // The resets are dropped from now on. The fault's evidence is the destroyed sockets, not these
-            // drops.
+            // Drop the server's RST segments first, so that its callers do not notice the destroyed sockets.
+            // The result of this step is discarded, because the fault's evidence is the destroyed sockets.
             drop(requests::begin(injector, fault, Tampering::DropResets, Status::default())?);
             reset_all(&injector.cluster, fault, variant).map(at_once)
         }
     }
 }
 
-/// Resets the connections of each node of a fault.
+/// Resets the connections of each node that a fault names. The fault is skipped if no node had a connection
+/// to reset.
 fn reset_all(
     cluster: &ClusterState,
     fault: &OpenFault,
@@ -130,6 +143,8 @@ fn reset_all(
 ) -> Result<FaultResult, Box<dyn Error>> {
     let scope = Scope::of(cluster, fault)?;
     let is_half_open = variant == Variant::HalfOpen;
+    // A half-open fault, and a fault that names links or a port, affects only the connections that the server
+    // has accepted. Other faults also reset the connections that the node has opened.
     let accepted_only = is_half_open || scope.is_narrowed;
     let peers = if variant == Variant::ResetClients {
         Peers::Clients
@@ -141,14 +156,14 @@ fn reset_all(
     let others = peers.name();
 
     let mut seen = Vec::new();
-    let mut idle = Vec::new();
+    let mut skip_reasons = Vec::new();
     let mut doubts = Vec::new();
     for (node, callers) in &scope.callers {
         let node = *node;
         let ends: Vec<_> = callers.iter().copied().filter(|end| peers.contains(*end)).collect();
         match reset(cluster, &scope, node, &ends, accepted_only) {
-            Ok(None) => idle.push(format!("{node} is down")),
-            Ok(Some(0)) => idle.push(format!("{node} has no connection with {others}")),
+            Ok(None) => skip_reasons.push(format!("{node} is down")),
+            Ok(Some(0)) => skip_reasons.push(format!("{node} has no connection with {others}")),
             Ok(Some(count)) => {
                 let (connections, were) =
                     if count == 1 { ("connection", "was") } else { ("connections", "were") };
@@ -164,14 +179,14 @@ fn reset_all(
         }
     }
     Ok(if seen.is_empty() && doubts.is_empty() {
-        FaultResult::skipped(&idle)
+        FaultResult::skipped(&skip_reasons)
     } else {
         conclusion(seen, doubts)
     })
 }
 
-/// Resets the connections of a node with these ends: all, or only those that it has accepted. Returns their
-/// number; `None` if it is down.
+/// Resets the connections between `node` and the peers `others`. With `accepted_only`, it resets only those
+/// that `node` has accepted. Returns the number of reset connections; `None` if the node is down.
 fn reset(
     cluster: &ClusterState,
     scope: &Scope,
@@ -190,7 +205,8 @@ fn reset(
 
     let Some(network) = view(cluster, node)? else { return Ok(None) };
     let mut peers: BTreeSet<IpAddr> = scope.addresses(others).into_iter().map(IpAddr::from).collect();
-    // A scope has no IPv6 addresses, whose resets are not dropped.
+    // A scope holds only IPv4 addresses, so add the IPv6 addresses of the other nodes. A half-open fault must
+    // not use them, because RST segments are only dropped for IPv4.
     if !accepted_only {
         for other in others.iter().filter_map(|end| end.node()) {
             if let Some(network) = view(cluster, other)? {
@@ -199,7 +215,7 @@ fn reset(
         }
     }
 
-    // The harness reads the status of the node over one port, and no fault affects that.
+    // The control port is spared, because the harness reads the status of the node over it.
     let ports = if accepted_only { Some(scope.ports(&network)) } else { None };
     Ok(in_namespaces(cluster, NamespaceRequest::Reset { node, peers, ports, spared: PORTS.control })?)
 }

@@ -1,4 +1,8 @@
-//! The system calls at which nodes stand while a fault strikes them. Only a simulator can stop a node there.
+//! Crash points: system calls that trigger a fault, so that the fault hits a node just before it writes,
+//! syncs, renames or sends. Only a simulator can stop a node at such a call.
+//!
+//! [`CrashPoints::set`] tells the simulator which calls to wait for, and [`CrashPoints::take`] returns those
+//! that nodes have reached. The reached call is then added to the evidence of the next fault.
 
 use crate::cluster_state::ClusterState;
 use history::internal::{Access, CrashPoint, Evidence, Fault, FaultResult};
@@ -21,7 +25,7 @@ impl CrashPoints {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for those of these triggers that are system calls, in place of others.
+    /// Makes the simulator wait for the triggers that are system calls. They replace the earlier ones.
     pub fn set(&self, cluster: &ClusterState, triggers: &[MessageKind]) {
         let Some(simulation) = cluster.hosts.simulation() else { return };
         let mut awaited: Vec<CrashPoint> =

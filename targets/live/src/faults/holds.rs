@@ -1,4 +1,6 @@
-//! Holds of threads at places. The simulator begins and ends them by itself, so they are only reported here.
+//! Reports holds. A *hold* stops a thread of a simulated node for some time when it reaches a *place*, a
+//! chosen point in its program. The simulator begins and ends holds by itself, so this module injects
+//! nothing: it records each hit of a place as a fault in the history.
 
 use super::{Mechanism, at_once};
 use crate::cluster_state::ClusterState;

@@ -1,5 +1,10 @@
 //! Faults that hit single things until their repair, such as requests. One counts as installed when it has
 //! certainly had its effect on one of them, and its repair names all that it has hit.
+//!
+//! Each such fault has a task that polls for its *hits*, the things that it has affected, and collects them
+//! in [`Hits`]. The first certain hit is sent as the result of the fault. The repair drops the sender of a
+//! channel, which tells the task to end the fault and to return its hits. A fault without a certain hit gets
+//! its result only then: doubtful if it has a doubtful hit, and otherwise skipped.
 
 use super::{Injector, PendingResult};
 use history::fact;
@@ -11,7 +16,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// How often a fault is asked for what it has hit.
+/// How often the hits of a fault are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many hits of one repair are recorded as data, and how many of them its sentence names.
 const MAX_FACTS: usize = 2_000;
@@ -32,10 +37,13 @@ struct Lasting {
 
 /// What one fault has hit.
 pub struct Hits {
+    /// The certain and the doubtful hits.
     all: Vec<Evidence>,
-    /// What it has chosen, and then left alone.
+    /// The reasons why things that the fault had selected were left alone.
     spared: Vec<Evidence>,
+    /// Takes the result of the fault; `None` once the result was sent.
     result: Option<oneshot::Sender<FaultResult>>,
+    /// Is closed when the fault is repaired.
     ended: watch::Receiver<()>,
 }
 
@@ -132,6 +140,7 @@ pub fn repair_alone(injector: &Injector, fault: &OpenFault, what: &'static str) 
 }
 
 fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
+    // This drops the guards and the senders, which tells the tasks to end their faults.
     let tasks: Vec<_> = lasting.into_iter().map(|lasting| lasting.task).collect();
 
     Box::pin(async move {
@@ -144,7 +153,7 @@ fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
             spared.extend(of_fault.spared);
         }
 
-        // Among requests that are only listed, those that have failed must not be cut off.
+        // Requests that were only listed go last, so that the limits below cut them off before real failures.
         hits.sort_by_cached_key(|hit| hit.facts.iter().any(|fact| serde_json::json!(fact)["listed"] == true));
         let count = hits.len();
         let mut all = fact!("repaired", "{what} that were hit: {count}", count);

@@ -1,5 +1,9 @@
 //! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the
 //! system's own traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
+//!
+//! Every change, including a repair, goes through [`change`]: it reads the counters, changes the links, and
+//! then polls the counters until they show an effect or the fault has ended. The result is concluded from the
+//! difference between the counters.
 
 use super::client_links::AllLinks;
 use super::{Injector, PendingResult, Watched, at_once, nothing_to_do};
@@ -16,7 +20,7 @@ const REPAIR_TIMEOUT: Duration = Duration::from_millis(500);
 const SLOWEST_POLL: Duration = Duration::from_millis(200);
 /// How much longer to observe after the first effect, so that the evidence includes more messages.
 const SETTLING_TIME: Duration = Duration::from_millis(100);
-/// The same, as long as some links have shown no effect.
+/// How much longer to observe after the first effect while some links have still shown none.
 const LONGEST_SETTLING_TIME: Duration = Duration::from_millis(500);
 
 /// Cuts these links, so that they carry nothing.
@@ -135,7 +139,8 @@ fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondi
     )
 }
 
-/// A stream that cannot be split into messages is never dropped; there, held chunks show the cut.
+/// Returns how much traffic a cut has blocked. A stream that cannot be split into messages is never dropped;
+/// there, held chunks show the cut.
 fn blocked(counts: LinkCounts) -> u64 {
     counts.dropped + counts.held
 }
@@ -197,9 +202,10 @@ async fn watch(
     let network = AllLinks(injector);
     let mut watched = Watched::default();
     let mut first_effect = None;
-    let least = if has_fault(&network, links, lasts) { Duration::ZERO } else { REPAIR_TIMEOUT };
+    // After a repair no link has the fault, so the loop would end at once without a minimum time.
+    let minimum_time = if has_fault(&network, links, lasts) { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {
-        let is_over = watched.0 >= least && !has_fault(&network, links, lasts);
+        let is_over = watched.0 >= minimum_time && !has_fault(&network, links, lasts);
         let now = network.counts(links)?;
         let since: Vec<LinkCounts> = now.into_iter().zip(before).map(|(now, before)| now - *before).collect();
         if first_effect.is_none() && since.iter().any(|counts| effect(*counts) > 0) {
@@ -213,6 +219,7 @@ async fn watch(
         if is_over || first_effect.is_some_and(|first| watched.0 >= first + settling) {
             return Ok(since);
         }
+        // Poll less often the longer the links have been watched.
         watched.pause((watched.0 / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
     }
 }

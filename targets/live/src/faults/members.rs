@@ -1,5 +1,13 @@
 //! Changes of the cluster's members, as an administrator would make them. A change counts as installed when
 //! the system reports the new members.
+//!
+//! A [`MembershipController`] decides the steps: start a node, request a change, or stop a node that has
+//! left. This module reads the members, executes these steps, and repeats that until the controller has a
+//! result or a later change supersedes this one.
+//!
+//! The members come from the status of the nodes, or, if the system has an administrative interface, from
+//! requests to it. In the second case nodes are marked as joining or leaving ([`TransitionKind`]), because
+//! many systems end the process of such a node, and that exit is no failure.
 
 use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
@@ -58,6 +66,7 @@ struct ChangeInProgress {
     cluster: Arc<ClusterState>,
     /// Starts and kills nodes.
     injector: Arc<Injector>,
+    /// The sequence number of this change, which shows whether a later change has begun.
     number: u64,
     interface: MembershipInterface,
     controller: MembershipController,
@@ -100,8 +109,9 @@ impl ChangeInProgress {
         }
     }
 
-    /// After the change, until the next one begins: finds out whether nodes that the system did not remove
-    /// exit because it removes them late, or have crashed.
+    /// Watches the nodes that are still marked as leaving after the change, until the next change begins. If
+    /// such a node exits, the system has either removed it late, or it has crashed. The current members
+    /// decide.
     async fn watch_remaining_nodes(mut self) {
         while self.reads_members() && !self.is_superseded() {
             sleep(READ_INTERVAL).await;
@@ -112,7 +122,8 @@ impl ChangeInProgress {
             let cluster = Arc::clone(&self.cluster);
             let _in_progress = cluster.members.in_progress.lock().await;
             if !self.is_superseded() && self.read_members().await {
-                // Exits of members were reported. The other nodes have left.
+                // `read_members` has reported the exits of nodes that are still members. The others have
+                // left.
                 for daemon in &exited {
                     daemon.set_transition(None);
                 }
@@ -135,6 +146,7 @@ impl ChangeInProgress {
         self.is_superseded() || self.controller.is_overdue(self.now())
     }
 
+    /// Returns whether the harness must request the members, instead of finding them in each node's status.
     fn reads_members(&self) -> bool {
         matches!(self.interface, MembershipInterface::Administration { .. })
     }

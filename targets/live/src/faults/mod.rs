@@ -2,6 +2,11 @@
 //!
 //! Faults are injected one after the other, in the order in which they were requested. Observing the effect
 //! of a fault takes time and happens concurrently, so that later faults do not wait for it.
+//!
+//! So each kind of fault has a function that makes the change and returns a [`PendingResult`], a future that
+//! observes the effect. The result is *installed* with evidence of the effect, *skipped* if the fault did not
+//! apply, or *doubtful* if the effect could not be confirmed. In these modules, `seen` collects the evidence,
+//! and `doubts` the reasons for a doubtful result.
 
 mod client_links;
 mod clock_readings;
@@ -49,8 +54,8 @@ use tracing::Instrument;
 /// from membership changes, the fault is already injected or repaired when a function returns this.
 type PendingResult = Pin<Box<dyn Future<Output = FaultResult> + Send>>;
 
-/// How faults of a kind are injected that histories record as open data. The kind is described in the crate
-/// `nemesis`.
+/// The functions that inject and repair one kind of [`OpenFault`], a fault that histories record as a kind, a
+/// variant and free-form parameters. The crate `nemesis` describes the kinds.
 pub struct Mechanism {
     /// The name of the kind.
     pub kind: &'static str,
@@ -197,6 +202,7 @@ impl Watched {
     }
 }
 
+/// Wraps a result that is already known.
 fn at_once(result: FaultResult) -> PendingResult {
     Box::pin(std::future::ready(result))
 }

@@ -1,5 +1,11 @@
 //! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as
 //! installed when all its steps have succeeded.
+//!
+//! An injection runs these steps on its nodes: `Baseline`, `Inject`, a restart with `Reconfigure` if the
+//! fault has one, and `Observe`. A repair runs `Repair`.
+//!
+//! Injections and repairs run one at a time. They form a chain of oneshot channels: each request waits until
+//! the previous request drops its sender.
 
 use super::{Injector, PendingResult, at_once, processes};
 use crate::node::ProcessState;
@@ -25,8 +31,8 @@ fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
     injector.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Injects a fault on some nodes, or without them repairs it. That may take long, so faults of other kinds do
-/// not wait for it.
+/// Injects the fault `name` on `nodes`, or repairs it if `nodes` is `None`. That may take long, so faults of
+/// other kinds do not wait for it.
 pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
     if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
         return at_once(FaultResult::Skipped(format!("the last {name} is still in progress")));
@@ -94,7 +100,7 @@ async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<Evidence>, 
 }
 
 async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<Evidence>, String> {
-    // On all nodes first, because the injection on one may show on the others.
+    // Take the baseline on all nodes first, because the injection on one node may show on the others.
     let _optional = steps(injector, name, OwnStep::Baseline, nodes).await;
 
     let mut seen = steps(injector, name, OwnStep::Inject, nodes).await?;
@@ -121,7 +127,7 @@ async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resu
     }
 
     let healthy = injector.cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
-    // Otherwise this would end another fault.
+    // Restarting a node that is down or paused would end another fault.
     if let Some(node) = nodes.iter().find(|node| !healthy.contains(node)) {
         return Err(format!("{node} was not restarted, because it is down or paused"));
     }

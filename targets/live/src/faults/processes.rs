@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a node that was not ready in time: longer than any run.
 const LATE_START_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// How often nodes with a restart policy are looked at.
+/// How often nodes with a restart policy are checked for an exit.
 const RESTART_DELAY: Duration = Duration::from_millis(250);
 /// The nodes that a signal was sent to, with their processes.
 pub type SignalledNodes = Vec<(Arc<Node>, NodeProcess)>;
@@ -74,6 +74,7 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
                 hosts.graceful_stop(node.id()).unwrap_or((Signal::SIGTERM, SIGNAL_TIMEOUT));
             let end = process.clone().wait_for_exit(patience.saturating_sub(sent.elapsed())).await;
             match end {
+                // By the convention of shells, a process that a signal has ended exits with 128 + its number.
                 Some(end) if exited_on_sigterm(end) || end.code() == Some(128 + signal as i32) => {
                     let after_ms = sent.elapsed().as_millis();
                     let text = format!("{subject} exited within {after_ms} ms after {signal}: {end}");
@@ -184,8 +185,9 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
     })
 }
 
-/// Takes the place of the restart policies of containers, which would also end kills, and takes over the
-/// processes that an orchestrator has started. It runs until it is cancelled.
+/// Restarts external nodes that have exited, as the restart policies of their containers would. The harness
+/// does this itself, because those policies would also undo kill faults. With an orchestrator, it takes over
+/// the new processes that the orchestrator has started. It runs until it is cancelled.
 pub async fn restart_exited(injector: Arc<Injector>) {
     let hosts = &injector.cluster.hosts;
     while hosts.are_external() {
@@ -198,7 +200,7 @@ pub async fn restart_exited(injector: Arc<Injector>) {
                 None => !is_killed && hosts.restarts(*id, has_failed),
             });
             if is_due && hosts.orchestrator().is_some() {
-                // One that needs a new helper must not hold up the others.
+                // A node that needs a new helper must not hold up the other nodes.
                 tokio::spawn(take_over(Arc::clone(&injector), Arc::clone(node)));
             } else if is_due {
                 tokio::spawn(start(&injector, &[*id]).await);
@@ -217,7 +219,8 @@ fn last_process_failed(state: &ProcessState) -> Option<bool> {
     }
 }
 
-/// Makes the process that an orchestrator has started that of a node. No fault reports a failure of this.
+/// Adopts the process that an orchestrator has started as the process of a node. A failure is only logged,
+/// because it belongs to no fault.
 async fn take_over(injector: Arc<Injector>, node: Arc<Node>) {
     let started = start_processes(&injector, &[node.id()]).await;
     let has_failed = node.state(|state| state.start_failed);
@@ -292,8 +295,8 @@ pub async fn resume(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult
     check_stopped(signalled, skipped, false, turn)
 }
 
-/// Waits until the kernel reports the signalled processes as `stopped`, or else as running. The next pause or
-/// resumption waits for `turn`.
+/// Waits until the kernel reports the signalled processes as stopped, or as running if `stopped` is false.
+/// `turn` is held until then, so that the next pause or resumption waits.
 fn check_stopped(
     signalled: SignalledNodes,
     skipped: Vec<String>,

@@ -1,4 +1,9 @@
 //! Faults of single requests, and those faults of connections that last until their repair.
+//!
+//! The parameters of a fault become a [`Rule`], which `tampering.rs` installs at the servers. A task then
+//! polls the rule for its *hits*, the requests or connections that it has selected, and records each as
+//! evidence (`lasting.rs`). A hit is certain, doubtful (the effect may have been another one), or *spared*
+//! (selected, but left alone). For the variant `twice`, this task also sends the second copy of the request.
 
 use super::lasting::{self, Hits};
 use super::tampering::{self, Scope, number};
@@ -74,7 +79,8 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
-/// Puts a fault into force until its repair. Its result is known at its first certain hit, or at that repair.
+/// Installs a fault, which lasts until its repair. Its result is known at its first certain hit, or else at
+/// the repair.
 pub fn begin(
     injector: &Arc<Injector>,
     fault: &OpenFault,
@@ -86,6 +92,7 @@ pub fn begin(
     Ok(lasting::begin(injector, fault, (), |hits| follow(Arc::clone(injector), number, scope, hits)))
 }
 
+/// Builds the rule from the parameters of a fault.
 fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering, status: Status) -> Rule {
     let filter = Filter {
         method: text(fault, "method").map(str::to_owned),
@@ -97,6 +104,7 @@ fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering, status: Status) 
 
     let nth = number(fault, "nth").unwrap_or(1);
     let permille = number(fault, "share");
+    // By default a fault hits once. A fault that hits a share of the requests has no such limit.
     let times = number(fault, "times").unwrap_or(if permille.is_some() { u32::MAX } else { 1 });
     let seed = number(fault, "seed").unwrap_or(0);
     let share = (permille.unwrap_or(1000), seed);
@@ -158,6 +166,7 @@ fn status_name(grpc: Option<u8>, http: u16) -> String {
     }
 }
 
+/// Describes a hit for the history: its connection, its request, and what happened to it.
 fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
     let caller = node_at(scope, hit.caller.ip());
     let server = node_at(scope, hit.server.ip());

@@ -1,4 +1,8 @@
 //! Resource limits. A limit counts as installed when the kernel's statistics show that the node reached it.
+//!
+//! A node is limited through its cgroup, and has at most one limit: CPU time, memory, or a freeze. The
+//! statistics of the cgroup are read when the limit is set, and then polled until they show a throttled
+//! period, a failed allocation, or the frozen state. A limit is set again when its node restarts.
 
 use super::{Injector, PendingResult, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
@@ -26,7 +30,7 @@ pub struct ResourceLimits {
 #[derive(Debug, Clone, Copy)]
 struct NodeLimit {
     pressure: Pressure,
-    /// Whether it also applies after a restart. It does not if it was to be removed, but could not be.
+    /// Whether the limit is set again after a restart. It is false if the removal of the limit has failed.
     lasts: bool,
 }
 
@@ -152,7 +156,7 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
         let mut seen = notes(skipped);
         let mut unaffected = Vec::new();
         let deadline = Instant::now() + OBSERVATION_TIMEOUT;
-        let count = seen.len();
+        let note_count = seen.len();
         for (id, before) in limited {
             match observe_effect(&injector, id, pressure, before, deadline).await {
                 Ok(what) => seen.push(what),
@@ -160,7 +164,7 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
             }
         }
         // One node that reached its limit shows that the fault works; the others have not reached theirs yet.
-        if seen.len() == count {
+        if seen.len() == note_count {
             conclusion(seen, unaffected)
         } else {
             conclusion([seen, notes(unaffected)].concat(), Vec::new())

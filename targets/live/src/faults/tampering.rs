@@ -1,5 +1,10 @@
-//! What the faults of requests and of connections share: whose connections they concern, and how their
-//! segments are reached.
+//! What the faults of requests and of connections share: which connections a fault applies to ([`Scope`]),
+//! and how a rule for their TCP segments is installed.
+//!
+//! A *server* is a node that the fault names, and its *callers* are the nodes and clients that connect to it.
+//! An [`End`] is one node, or all clients together. A [`Rule`] says which requests or connections to tamper
+//! with, and how. The simulator applies it to simulated nodes; for real nodes it is installed in their
+//! network namespaces. Each request or connection that a rule selects is reported as a [`Hit`].
 
 use super::namespaces::{in_namespaces, new_number, view};
 use crate::cluster_state::ClusterState;
@@ -27,15 +32,16 @@ pub fn check_queue(is_on_this_kernel: bool) -> Result<(), String> {
     if is_on_this_kernel { OF_KERNEL.clone() } else { Ok(()) }
 }
 
-/// The connections that a fault concerns. Those with anything else, such as a database of the user, are not
-/// ours to touch.
+/// The connections to which a fault applies. Connections with anything but nodes and clients, such as a
+/// database of the user, are never affected.
 pub struct Scope {
     /// The callers of each server.
     pub callers: BTreeMap<NodeId, Vec<End>>,
+    /// The port of the servers that the fault names; `None` for all ports at which they listen.
     pub port: Option<u16>,
     /// Whether the fault names links or a port.
     pub is_narrowed: bool,
-    /// Whose address each is, as far as they are running.
+    /// The node or clients behind each IPv4 address. Nodes that are down are missing.
     pub ends: BTreeMap<Ipv4Addr, End>,
 }
 
@@ -68,7 +74,7 @@ impl Scope {
         self.ends.iter().filter(|(_, end)| of.contains(end)).map(|(address, _)| *address).collect()
     }
 
-    /// Returns each address of a caller with each of its server.
+    /// Returns all pairs of a caller's address and an address of its server.
     pub fn flows(&self) -> BTreeSet<(Ipv4Addr, Ipv4Addr)> {
         let mut flows = BTreeSet::new();
         for (server, callers) in &self.callers {
@@ -79,7 +85,8 @@ impl Scope {
         flows
     }
 
-    /// Returns the ports at which a server accepts the connections. No fault affects the one for its status.
+    /// Returns the ports of a server to which the fault applies. The control port, over which the harness
+    /// reads the server's status, is never among them.
     pub fn ports(&self, network: &NetworkView) -> BTreeSet<u16> {
         let mut ports = match self.port {
             Some(chosen) => BTreeSet::from([chosen]),
@@ -100,7 +107,7 @@ fn all_ends(cluster: &ClusterState) -> impl Iterator<Item = End> {
     cluster.nodes.keys().copied().map(End::Node).chain([End::Clients])
 }
 
-/// Returns whose address each is, as far as they are running.
+/// Returns the node or clients behind each IPv4 address. Real nodes that are down are missing.
 pub fn ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, String> {
     if let Some(simulation) = cluster.hosts.simulation() {
         return Ok(all_ends(cluster).map(|end| (simulation.address(end), end)).collect());
@@ -119,7 +126,7 @@ pub fn ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, String> {
     Ok(ends)
 }
 
-/// Puts a rule into force at the servers of a scope that are running. Returns its number.
+/// Installs a rule at the running servers of a scope. Returns the number that identifies the rule.
 pub fn install(cluster: &ClusterState, scope: &Scope, rule: Rule) -> Result<u64, String> {
     let number = new_number();
     if let Some(simulation) = cluster.hosts.simulation() {

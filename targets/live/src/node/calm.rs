@@ -1,11 +1,13 @@
-//! How long nothing has happened to a cluster. In the simulator, a request of a status costs as much as
-//! several operations, so a calm cluster gets fewer.
+//! Tracks the *calm period* of a cluster: the time since the last fault, repair, or change of leadership. In
+//! the simulator, a status request costs as much as several operations. So the longer a cluster is calm, the
+//! longer the pauses between these requests become.
 
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// Leaders change within seconds of a fault, so there is no pause during this time.
+/// The first part of a calm period, in which there is no extra pause, because leaders change within seconds
+/// of a fault.
 const UNREST: Duration = Duration::from_secs(3);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
@@ -23,7 +25,7 @@ impl Calm {
         Calm { began: watch::Sender::new(Instant::now()), is_watched_closely: watch::Sender::new(false) }
     }
 
-    /// Records a fault, a repair, or a change of a status.
+    /// Ends the current calm period and begins a new one, after a fault, a repair, or a change of a status.
     pub fn end(&self) {
         self.began.send_replace(Instant::now());
     }
@@ -43,7 +45,8 @@ impl Calm {
         let _watched_or_over = timeout(interval, watch_begins).await;
     }
 
-    /// Waits for a part of the time that it has lasted, or until it ends.
+    /// Waits for a third of the time by which the calm period exceeds [`UNREST`], but at most for
+    /// [`LONGEST_PAUSE`]. Returns early if the calm period ends.
     pub async fn pause(&self) {
         if *self.is_watched_closely.borrow() {
             return;

@@ -1,4 +1,11 @@
 //! The first process in a virtual machine: prepares Linux, runs the test, and hands over the run directory.
+//!
+//! It mounts the kernel's file systems, loads modules, and pauses the machine. The host saves the machine at
+//! that point, and continues it for each test. The process then reads the test from the host through QEMU's
+//! `fw_cfg`, seeds the kernel's random numbers, and runs the test as a child.
+//!
+//! When the test has ended, the run directory goes to the host as a cpio archive over a virtio serial port.
+//! If the test stops itself instead, all processes are stopped and a shell is served (`guest_shell.rs`).
 
 pub mod guest_shell;
 
@@ -137,6 +144,8 @@ fn run_test() -> Result<(), HarnessError> {
     Links::here()
         .and_then(|mut links| links.up("lo"))
         .map_err(|error| HarnessError::new("set up the loopback device", error))?;
+
+    // The machine is saved in `receive_task`. Everything after that runs once for each test.
     let port = release_port()?;
     let task = receive_task().map_err(|error| HarnessError::new("receive the test from the host", error))?;
     let mut command = Command::new("/proc/self/exe");
@@ -144,9 +153,10 @@ fn run_test() -> Result<(), HarnessError> {
     let child = command.spawn().map_err(|error| HarnessError::new("start the test", error))?;
     let test = Process::of(child.id());
     thread::spawn(move || interrupt_on_input(test));
+
     if is_stopped_before_exit(Pid::from_raw(child.id() as i32)) {
         const DOING: &str = "open a shell in the virtual machine";
-        // This stops the nodes. The calling process is exempt.
+        // PID -1 means all processes but this one, so this stops the nodes.
         kill(Pid::from_raw(-1), Signal::SIGSTOP)
             .map_err(|error| HarnessError::new(DOING, io::Error::from(error)))?;
         connect_port(&setup, port.as_deref())?;
@@ -226,7 +236,7 @@ fn mount_all() -> Result<(), HarnessError> {
     ] {
         mount_new(kind, place).map_err(|error| HarnessError::new(format!("mount {place}"), error))?;
     }
-    // Nothing is mounted there, since the machine may have files of the host in it.
+    // No tmpfs is mounted on `/tmp`, since it would hide files that were copied there from the host.
     fs::set_permissions("/tmp", Permissions::from_mode(0o1777))
         .map_err(|error| HarnessError::new("let all users write to /tmp", error))
 }
@@ -243,8 +253,8 @@ fn create_device_links() -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Takes the device of the ports from its driver, if that is built into the kernel, and returns its name.
-/// Some versions of QEMU cannot continue a saved machine in which the device is in use.
+/// Unbinds the virtio console device from its driver, if the driver is built into the kernel, and returns the
+/// device's name. Some versions of QEMU cannot continue a saved machine in which the device is in use.
 fn release_port() -> Result<Option<String>, HarnessError> {
     let entries = fs::read_dir(PORT_DRIVER).into_iter().flatten().flatten();
     let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
@@ -288,7 +298,8 @@ fn is_stopped_before_exit(test: Pid) -> bool {
     false
 }
 
-/// Returns the run directory. The link `latest` is missing if the cluster did not start.
+/// Returns the run directory, which is two levels below the store. It does not use the link `latest`, which
+/// is missing if the cluster did not start.
 fn only_run() -> io::Result<PathBuf> {
     let mut path = PathBuf::from(STORE);
     for _ in 0..2 {

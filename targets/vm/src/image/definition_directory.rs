@@ -1,4 +1,10 @@
 //! The directory of a system's definition: which of its files a virtual machine gets.
+//!
+//! This directory is called the *project*. It is copied as a whole, without Git's data, caches and recorded
+//! runs. These change between runs, and a test only repeats exactly if the machine gets the same files.
+//!
+//! If the definition lies in a shared directory, such as `/tmp` or the user's home directory, only the paths
+//! that its commands and environment variables name are copied.
 
 use crate::image::definition_texts::{commands, fill_in, words};
 use crate::image::initramfs::Initramfs;
@@ -22,7 +28,8 @@ pub struct ProjectFiles {
     /// Symbolic links, with what they point to.
     links: Vec<(PathBuf, PathBuf)>,
     empty_directories: Vec<PathBuf>,
-    /// Files and directories that may be elsewhere, with links that lead to them.
+    /// Paths that are added together with the targets of the symbolic links in them, which may lie outside
+    /// the project.
     linked_paths: Vec<PathBuf>,
     /// How many bytes of memory the files take.
     pub size: u64,
@@ -97,7 +104,8 @@ impl ProjectFiles {
         Ok(parts)
     }
 
-    /// Finds the files elsewhere to which links lead. Directories may be too large.
+    /// Includes the files outside the project to which its links lead. Links to directories are not followed,
+    /// because a directory may be too large.
     fn follow_links(&mut self) {
         let files: BTreeSet<&PathBuf> = self.files.iter().collect();
         let mut counted = BTreeSet::new();
@@ -116,6 +124,7 @@ impl ProjectFiles {
         }
     }
 
+    /// Lists a directory recursively. It stops early when the files exceed the size limit.
     fn read(&mut self, directory: &Path) -> io::Result<()> {
         let entries = fs::read_dir(directory).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
         let entries = entries

@@ -1,4 +1,10 @@
 //! The programs and files that the texts of a definition name: copies them into a virtual machine.
+//!
+//! A definition does not list its files, so they are inferred from the words of its commands, environment
+//! variables and file templates. Each program that is found is added with its Debian package (`packages.rs`)
+//! or its installation (`installations.rs`). For a script, the search continues with its interpreter and, for
+//! a shell script, with the programs that it starts. A missing program is an error only if it is the first
+//! word of a command.
 
 use crate::image::definition_directory::ProjectFiles;
 use crate::image::definition_texts::{commands, fill_in, words};
@@ -36,7 +42,7 @@ pub fn add_programs(
         add_named_files(image, &fill_in(text, definition), &packages, &mut installations)?;
     }
     installations.add_launchers(image);
-    // Scripts may start them.
+    // Scripts may start any binary of the project, so all of these binaries get their shared libraries.
     let others: Vec<PathBuf> =
         project.programs().filter(|file| !installations.contain(file)).cloned().collect();
     programs::add_libraries(image, &others)
@@ -52,6 +58,7 @@ fn add_command(
     installations: &mut Installations,
 ) -> Result<(), HarnessError> {
     let texts: Vec<String> = command.iter().map(|text| fill_in(text, definition)).collect();
+    // The candidates are paths, arguments that are a single word, and programs that a shell would start.
     let names = texts.iter().flat_map(|text| {
         let paths = words(text).filter(move |word| word.contains('/') || word == text);
         paths.chain(started_programs(text)).filter(|word| !word.contains('\0'))
@@ -62,7 +69,7 @@ fn add_command(
             _ => word.to_owned(),
         };
         let is_program = index == 0 && texts[0] == *word;
-        // The machine has other directories above that of the definition.
+        // A path with `..` may not work in the machine, where the definition's directory has other parents.
         let leads_up = Path::new(word).iter().any(|part| part == "..");
         match programs::find(&name) {
             Some(program) if is_program && (image.is_replaced(&program) || leads_up) => {
@@ -125,7 +132,8 @@ fn add_named_files(
     installations: &mut Installations,
 ) -> Result<(), HarnessError> {
     let paths = words(text).filter(|word| word.starts_with('/')).map(Path::new);
-    // The parents of a pattern such as `/usr/lib/postgresql/*/bin`.
+    // Top-level directories such as `/usr` are skipped. Of a pattern such as `/usr/lib/postgresql/*/bin`, the
+    // part before the wildcard is added.
     for path in paths.filter(|path| path.components().count() > 2 && path.exists()) {
         if programs::is_executable(path) {
             add_program(image, path, packages, installations)?;

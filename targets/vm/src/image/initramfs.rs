@@ -1,4 +1,11 @@
 //! The files of a virtual machine, which its kernel unpacks into memory at the start (initramfs).
+//!
+//! [`Initramfs`] is a list of entries by their paths in the machine, also called the *image*. The contents of
+//! host files are read only when the image is written as a cpio archive. The same files always give the same
+//! archive, so its hash identifies the image.
+//!
+//! A host file normally has the same path in the machine. The exception is one *moved directory*
+//! ([`Initramfs::move_directory`]), whose files get another prefix; [`Initramfs::location`] translates paths.
 
 use crate::image::python;
 use crate::image::size_limit;
@@ -25,7 +32,7 @@ pub struct Initramfs {
     complete: BTreeSet<PathBuf>,
     /// The names of packages whose files are in the image.
     packages: BTreeSet<String>,
-    /// A directory of the host, and where its files are in the machine.
+    /// The moved directory: its path on the host, and its path in the machine.
     moved: Option<(PathBuf, PathBuf)>,
 }
 
@@ -73,7 +80,7 @@ impl Initramfs {
     }
 
     /// Adds a copy of a module that Python has compiled on the host, at the same path. Python uses it in the
-    /// machine, although the time of its source is another one there.
+    /// machine, although the source file has another modification time there.
     pub fn add_bytecode(&mut self, file: &Path) {
         self.insert(file, Entry::Bytecode(file.to_owned()));
     }
@@ -95,13 +102,14 @@ impl Initramfs {
         }
     }
 
-    /// Returns the absolute target of a relative link that leads out of the moved directory, since other
-    /// directories are above it in the machine. `None` for other links. `link` must be the path of a link
-    /// without links before its name.
+    /// Returns the absolute target of a relative link that leads out of the moved directory; `None` for other
+    /// links. The relative target would be wrong in the machine, where the moved directory has other parents.
+    /// The directories in the path `link` must not be symbolic links.
     fn target_outside(&self, link: &Path, target: &Path) -> Option<PathBuf> {
         let (moved, _) = self.moved.as_ref()?;
         let directory = link.parent().filter(|parent| target.is_relative() && parent.starts_with(moved));
         let mut directory = directory?;
+        // Apply the leading `.` and `..` of the target to the directory of the link.
         let mut rest = target.components();
         while let Some(part @ (Component::CurDir | Component::ParentDir)) = rest.clone().next() {
             if part == Component::ParentDir {
@@ -119,7 +127,7 @@ impl Initramfs {
     pub fn location(&self, path: &Path) -> PathBuf {
         let moved = self.moved.as_ref().and_then(|(from, to)| Some((path.strip_prefix(from).ok()?, to)));
         match moved {
-            // `..` may lead out of the directory.
+            // A path with `..` is not translated, because it may lead out of the moved directory.
             Some((rest, to)) if !rest.components().any(|part| part == Component::ParentDir) => {
                 to.components().chain(rest.components()).collect()
             }
@@ -134,6 +142,8 @@ impl Initramfs {
     /// # Errors
     /// If it does not exist.
     pub fn add_path(&mut self, path: &Path) -> io::Result<PathBuf> {
+        // Resolve the path one component at a time, as the kernel does, and add each link on the way. `real`
+        // is the part that is resolved, and `rest` holds the remaining components.
         let mut real = PathBuf::from("/");
         let mut rest = names(path);
         let mut links = 0;
@@ -209,6 +219,8 @@ impl Initramfs {
         self.entries.retain(|path, _| !other.entries.contains_key(path));
     }
 
+    /// Inserts an entry with its missing parent directories. A file or link replaces an earlier entry at its
+    /// path, but a directory does not.
     fn insert(&mut self, path: &Path, entry: Entry) {
         let path = self.location(path);
         let path = path.as_path();
@@ -221,8 +233,8 @@ impl Initramfs {
         }
     }
 
-    /// Returns how many bytes of memory the files take, for each directory that is as far from the root as
-    /// `/usr/lib`.
+    /// Returns how many bytes of memory the files take, summed up by the directories two levels below the
+    /// root, such as `/usr/lib`.
     pub fn sizes(&self) -> BTreeMap<PathBuf, u64> {
         let mut sizes: BTreeMap<PathBuf, u64> = BTreeMap::new();
         for (path, entry) in &self.entries {
@@ -310,7 +322,7 @@ pub fn digest(path: &Path) -> io::Result<String> {
     }
 }
 
-/// Computes the digest of what is written.
+/// A writer that hashes all bytes that pass through it.
 struct Digesting<W> {
     to: W,
     digest: Xxh3,

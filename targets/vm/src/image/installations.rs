@@ -1,5 +1,15 @@
-//! Programs outside of packages, such as a Python of pyenv, conda or uv, node of nvm, or a JDK in `/opt`:
-//! copies the files of their installations into a virtual machine.
+//! Copies programs that no Debian package installed into the image of a virtual machine, with the files that
+//! they load at run time. Examples are a Python of pyenv, conda or uv, node of nvm, and a JDK in `/opt`.
+//!
+//! * An *installation* is the directory tree that belongs to one such program: `PREFIX` for
+//!   `PREFIX/bin/NAME`. It is copied without the parts that no running program needs. Python is asked for its
+//!   module directories.
+//! * A *shim* is a script of a version manager, such as `~/.pyenv/shims/python`, that chooses the real
+//!   program. The real program is looked up on the host and copied instead.
+//! * A *launcher* is a shell script in the image that starts the real program. It replaces a shim, or puts a
+//!   program on the machine's `PATH`.
+//! * The *project* is the directory with the definition of the system under test. It is copied elsewhere
+//!   (`definition_directory.rs`), but shares one size limit with the installations.
 
 use crate::image::contents::HOME;
 use crate::image::initramfs::Initramfs;
@@ -15,13 +25,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// One of these is beside `bin` in the directory of an installation.
-const LIBRARIES: [&str; 6] = ["lib", "lib64", "libs", "libexec", "jre", "conf"];
-/// Where directories belong to programs. Elsewhere they may have data of this host, such as that of a service
-/// or a user.
-const PROGRAMS: [&str; 2] = ["/opt", "/usr"];
-/// Parts of an installation that no program needs while it runs: for compilers, documentation, the modules
-/// and sources of a JDK, and conda's downloads and other environments.
+/// `PREFIX` counts as an installation only if it has one of these directories beside `bin`.
+const LIBRARY_DIRECTORIES: [&str; 6] = ["lib", "lib64", "libs", "libexec", "jre", "conf"];
+/// Directories below these roots belong to programs. Directories elsewhere may hold data of this host, such
+/// as the data of a service or a user.
+const PROGRAM_ROOTS: [&str; 2] = ["/opt", "/usr"];
+/// Parts of an installation that no program needs while it runs: C headers, documentation, the link-time
+/// modules and sources of a JDK, and conda's downloads and other environments.
 const UNUSED: [&str; 9] =
     ["include", "man", "share/doc", "share/info", "share/man", "jmods", "lib/src.zip", "pkgs", "envs"];
 
@@ -30,7 +40,7 @@ const UNUSED: [&str; 9] =
 pub struct Installations {
     /// The directory of the system's definition, in which its commands run.
     home: Option<PathBuf>,
-    /// The same directory, if the machine has all of its files.
+    /// The same directory as `home`, if it is copied as a whole; `None` if only some of its files are copied.
     project: Option<PathBuf>,
     /// The directory with recorded runs.
     store: PathBuf,
@@ -38,15 +48,15 @@ pub struct Installations {
     added: BTreeSet<PathBuf>,
     /// The directories that were added.
     directories: BTreeSet<PathBuf>,
-    /// The sizes of these directories in bytes, and of what was counted by [`Installations::count_project`].
+    /// The size in bytes of each added directory and of the project, for the size limit.
     sizes: BTreeMap<PathBuf, u64>,
-    /// Scripts to write into the machine, with the programs that they start.
+    /// The launchers to write: the path of each script, and the program that it starts.
     launchers: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl Installations {
     /// Creates an empty set. `home` is the directory of the system's definition, if it has one, and `store`
-    /// that with recorded runs. Neither is part of an installation.
+    /// is the directory with recorded runs. Both are skipped if they lie inside an installation.
     pub fn new(home: Option<&Path>, store: &Path) -> Installations {
         Installations {
             home: home.map(Path::to_owned),
@@ -59,21 +69,21 @@ impl Installations {
         }
     }
 
-    /// Counts the files of the definition's directory `home` that the machine has, with this size in bytes.
-    /// `is_complete` is true if it has all of them.
+    /// Counts the project against the size limit. `size` is the number of bytes that are copied from its
+    /// directory `home`, and `is_complete` is true if that directory is copied as a whole.
     pub fn count_project(&mut self, home: &Path, size: u64, is_complete: bool) {
         self.sizes.insert(home.to_owned(), size);
         self.project = if is_complete { Some(home.to_owned()) } else { None };
     }
 
-    /// Returns whether the machine has all files of a directory, because it is in that of the definition.
+    /// Returns whether a directory is already copied as a part of the project.
     fn is_in_project(&self, directory: &Path) -> bool {
         self.project.as_ref().is_some_and(|project| directory.starts_with(project))
     }
 
     /// Adds a program of the host to the image, with its libraries. If no package installed it, the other
-    /// files of its installation are added, too. Returns the program that runs: another one if `program` is a
-    /// shim, as those of pyenv. Returns `None` if it was added before.
+    /// files of its installation are added, too. Returns the program that really runs, which differs from
+    /// `program` if that is a shim. Returns `None` if `program` was added before.
     ///
     /// # Errors
     /// If a file cannot be read, or the installations are too large.
@@ -86,24 +96,29 @@ impl Installations {
         if !self.added.insert(program.to_owned()) {
             return Ok(None);
         }
-        let directory = self.home.as_deref().unwrap_or(Path::new("/"));
-        let python = Python::query(program, directory);
+
+        // Find the program that really runs. A version manager chooses it by the working directory.
+        let working_directory = self.home.as_deref().unwrap_or(Path::new("/"));
+        let python = Python::query(program, working_directory);
         let started = match &python {
             Some(python) => Some(python.executable.clone()),
-            None => shim_target(program, directory),
+            None => shim_target(program, working_directory),
         };
         let started = match started {
             Some(other) if other.canonicalize().ok() != program.canonicalize().ok() => other,
             _ => program.to_owned(),
         };
+
         if started != program {
             self.launchers.insert(program.to_owned(), started.clone());
         }
-        // A link would not do: Python finds its virtual environment, and many scripts their files, by the
-        // path that was started.
+        // A program outside the machine's `PATH` gets a launcher there. A symbolic link would not do: Python
+        // finds its virtual environment, and many scripts their files, by the path that was started.
         if let Some(path) = programs::path_for_name(program) {
             self.launchers.insert(path, started.clone());
         }
+
+        // Copy the program, and then the files that it loads at run time.
         programs::add(image, &started)?;
         if let Some(python) = &python {
             self.add_python(image, python)?;
@@ -138,13 +153,12 @@ impl Installations {
         self.add_directory(image, directory, |_, path| is_unused_anywhere(path))
     }
 
-    /// Returns whether an installation contains this file, so that its libraries were added.
+    /// Returns whether this file is in an added directory. If so, its shared libraries were added, too.
     pub fn contain(&self, file: &Path) -> bool {
         file.ancestors().any(|directory| self.directories.contains(directory))
     }
 
-    /// Writes the scripts that start programs which the machine would not find under the names that they have
-    /// on this host. They replace shims, so this must come last.
+    /// Writes the launchers into the image. They overwrite shims, so call this after all programs were added.
     pub fn add_launchers(&self, image: &mut Initramfs) {
         for (path, program) in &self.launchers {
             let program = history::typed::shell_word(&image.location(program).display().to_string());
@@ -152,18 +166,21 @@ impl Installations {
         }
     }
 
+    /// Adds the module directories and other files that a Python interpreter has reported.
     fn add_python(&mut self, image: &mut Initramfs, python: &Python) -> Result<(), HarnessError> {
         for path in python.files.iter().filter(|path| path.is_absolute() && path.exists()) {
-            // The scripts of a virtual environment contain its path.
+            // The scripts of a virtual environment contain its path on the host, so that path must also work
+            // if the image has the directory at another path.
             if image.location(path) != *path {
                 image.link_moved_directory();
             }
-            // The machine has what it needs of the definition's directory. `PYTHONPATH` may name the user's
-            // home directory.
+            // The project is copied elsewhere. Shared directories are never copied: `PYTHONPATH` may name the
+            // user's whole home directory.
             if self.home.as_ref() != Some(path) && !is_shared(path) {
                 self.add_directory(image, path, is_unused_by_python)?;
             }
         }
+        // In the machine, Python looks for the user's site-packages below the machine's `HOME`.
         if let Some((directory, name)) = &python.user {
             let path = Path::new(HOME).join(".local").join(name);
             if path != *directory {
@@ -173,8 +190,8 @@ impl Installations {
         Ok(())
     }
 
-    /// Adds a directory with all its files, except for those that are unused: `is_unused` gets the path of
-    /// the directory, and that of a file or directory in it. Instead of a directory, it may be a file.
+    /// Adds a directory tree or a single file, with the shared libraries of the binaries in it. An entry is
+    /// left out if `is_unused(root of the tree, path of the entry)` returns true.
     fn add_directory(
         &mut self,
         image: &mut Initramfs,
@@ -189,17 +206,20 @@ impl Installations {
         if !self.directories.insert(root.clone()) {
             return Ok(());
         }
+
+        // List the files first, so that the size limit is checked before they are added.
         let mut tree = Tree::default();
         let home = self.home.as_deref();
         let store = &self.store;
         tree.read(&root, &|path: &Path| is_unused(&root, path) || home == Some(path) || path == store);
-        // Those in the directory of the definition were counted with it.
+        // A directory inside the project was counted with the project.
         if !self.is_in_project(&root) {
             self.sizes.insert(root, tree.size);
             size_limit::check(&self.sizes)?;
         }
+
         for link in &tree.links {
-            // Some lead nowhere.
+            // A dangling link is no error.
             let _ = image.add_path(link);
         }
         for file in python::take_bytecode(&mut tree.files) {
@@ -207,7 +227,7 @@ impl Installations {
         }
         let mut binaries = Vec::new();
         for file in tree.files {
-            // What this user cannot read, the program does not need.
+            // The program cannot need a file that this user cannot read.
             let Ok(is_binary) = programs::is_binary(&file) else { continue };
             image.add_copy(&file, &file);
             if is_binary {
@@ -228,9 +248,9 @@ struct Tree {
 }
 
 impl Tree {
-    /// Adds what is in a directory, except for what is unused, and caches.
+    /// Lists a directory recursively. Skips unused entries, and cache directories (marked by `CACHEDIR.TAG`).
     fn read(&mut self, directory: &Path, is_unused: &dyn Fn(&Path) -> bool) {
-        // What this user cannot read, the program does not need.
+        // The program cannot need a file that this user cannot read.
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             let path = entry.path();
             let Ok(kind) = entry.file_type() else { continue };
@@ -249,9 +269,11 @@ impl Tree {
     }
 }
 
-/// Returns the directories with the files of a program that has an installation of its own: `PREFIX` for
-/// `PREFIX/bin/NAME`. Of `/usr/local`, which programs share, those with the program's name. None if it is in
-/// another directory that programs share.
+/// Returns the paths that make up the installation of the program `PREFIX/bin/NAME`:
+///
+/// * `PREFIX` itself, if it has a library directory and is not shared with other programs;
+/// * for `/usr/local`, the entries that are named after the program;
+/// * otherwise nothing.
 fn installation(program: &Path) -> Vec<PathBuf> {
     let prefix = program.parent().filter(|folder| folder.ends_with("bin")).and_then(Path::parent);
     let (Some(prefix), Some(name)) = (prefix, program.file_name().and_then(OsStr::to_str)) else {
@@ -260,7 +282,7 @@ fn installation(program: &Path) -> Vec<PathBuf> {
     if prefix == Path::new("/usr/local") {
         return shared_installation(prefix, name);
     }
-    let has_libraries = LIBRARIES.iter().any(|library| prefix.join(library).is_dir());
+    let has_libraries = LIBRARY_DIRECTORIES.iter().any(|library| prefix.join(library).is_dir());
     if has_libraries && !is_shared(prefix) { vec![prefix.to_owned()] } else { Vec::new() }
 }
 
@@ -285,9 +307,9 @@ fn shared_installation(prefix: &Path, name: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Returns whether a directory has files of one program only, as far as its path shows.
+/// Returns whether a directory belongs to a single program. Only its path decides.
 fn belongs_to_program(directory: &Path) -> bool {
-    PROGRAMS.iter().any(|place| directory.starts_with(place)) && !is_shared(directory)
+    PROGRAM_ROOTS.iter().any(|place| directory.starts_with(place)) && !is_shared(directory)
 }
 
 /// Returns whether no program of the installation `prefix` needs this file or directory while it runs.
@@ -300,8 +322,8 @@ fn is_unused(prefix: &Path, path: &Path) -> bool {
         || ((name.starts_with("python") || name.starts_with("pypy")) && path == prefix.join("lib").join(name))
 }
 
-/// Returns whether Python does not need this file or directory of the directory `modules`. Installed packages
-/// are in directories of their own, which Python reports if it uses them.
+/// Returns whether `path`, an entry below the module directory `modules`, can be left out. `site-packages` is
+/// left out here, because Python reports it as a separate module directory if it uses it.
 fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
     is_unused_anywhere(path)
         || path.ends_with("site-packages")
@@ -310,18 +332,19 @@ fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
         || (path == modules.join("test") && modules.join("os.py").exists())
 }
 
+/// Returns whether a path is a Git repository or a static library, which no running program needs.
 fn is_unused_anywhere(path: &Path) -> bool {
     path.ends_with(".git") || path.extension().is_some_and(|extension| extension == "a")
 }
 
-/// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts in this directory; `None` if it is
-/// no shim.
+/// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts when it runs in `directory`; `None`
+/// if `program` is no shim. It asks the version manager, as in `pyenv which python`.
 fn shim_target(program: &Path, directory: &Path) -> Option<PathBuf> {
     if !program.parent()?.ends_with("shims") {
         return None;
     }
     let text = fs::read_to_string(program).ok()?;
-    // `exec "PREFIX/libexec/pyenv" exec "$program" "$@"`
+    // A shim names its manager in a line such as `exec "PREFIX/libexec/pyenv" exec "$program" "$@"`.
     let line = text.lines().find_map(|line| line.trim().strip_prefix("exec "))?;
     let (manager, _) = line.split_once(" exec ")?;
     let mut command = Command::new(manager.trim_matches('"'));

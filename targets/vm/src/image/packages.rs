@@ -1,5 +1,11 @@
 //! Debian packages, which list the files that programs load while they run: modules, templates, class
 //! libraries.
+//!
+//! `ldd` does not find such files. So a program is copied into the image of a virtual machine together with
+//! its package and all packages that this package depends on, as `dpkg-query` lists them.
+//!
+//! *Basic* packages (of priority `required` or `important`) are not copied as a whole. Each of their programs
+//! is treated as a package with a single file, and is copied only if a command or shell script names it.
 
 use crate::image::definition_texts::words;
 use crate::image::initramfs::Initramfs;
@@ -17,7 +23,7 @@ pub struct Packages {
     /// The packages by name. Each program of a basic package also counts as a package, with its path without
     /// links as name.
     installed: BTreeMap<String, Package>,
-    /// The package that provides a virtual one.
+    /// For the name of each virtual package, the first installed package that provides it.
     provided: BTreeMap<String, String>,
 }
 
@@ -26,14 +32,19 @@ struct Package {
     /// Whether it belongs to every Debian system. Of such packages, a machine gets only the programs that
     /// scripts name.
     basic: bool,
+    /// The names of the packages in its `Pre-Depends` and `Depends`.
     needs: Vec<String>,
     /// The paths of its files and directories.
     files: Vec<String>,
 }
 
-/// A directory with more owners than this is no part of a particular program.
+/// A directory that more packages than this list among their files belongs to no particular program.
 const MOST_OWNERS: usize = 8;
-/// A line about each package, then a line for each of its files, and an empty one.
+/// The mode bits that let other users read a file (`S_IROTH`) and search a directory (`S_IXOTH`).
+const OTHERS_READ: u32 = 0o004;
+const OTHERS_SEARCH: u32 = 0o001;
+/// The output format for `dpkg-query`: a line about each package, a line for each of its files, and an empty
+/// line.
 const FORMAT: &str = "${binary:Package}\t${db:Status-Status}\t${Priority}\t${Pre-Depends}, ${Depends}\t${Provides}\n\
     ${db-fsys:Files}\n";
 /// Files that no program needs while it runs.
@@ -54,7 +65,7 @@ impl Packages {
     /// Reads the lists of installed packages and of their files.
     pub fn installed() -> Packages {
         let output = Command::new("dpkg-query").args(["-W", "-f", FORMAT]).env("LC_ALL", "C").output();
-        // Other distributions do not have it.
+        // Other distributions have no `dpkg-query`, so the list is empty there.
         let list = output.map(|output| output.stdout).unwrap_or_default();
         let mut packages = Packages::parse(&String::from_utf8_lossy(&list));
         let basic = packages.installed.values().filter(|package| package.basic);
@@ -87,16 +98,16 @@ impl Packages {
             let name = first_word(name);
             let mut basic = matches!(priority, "required" | "important");
             for virtual_one in provides.split(',').map(first_word).filter(|name| !name.is_empty()) {
-                // Every Debian system has one, but often from an optional package.
+                // Every Debian system has an `awk`, but often from an optional package.
                 basic |= virtual_one == "awk";
                 packages.provided.entry(virtual_one).or_insert_with(|| name.clone());
             }
-            // Scripts in Perl need the modules of its basic package.
+            // `perl-base` is copied as a whole, because Perl scripts need its modules.
             basic &= name != "perl-base";
-            // It may be installed for several processors.
+            // A package may be installed for several architectures. Their files are merged.
             let package = packages.installed.entry(name).or_default();
             package.basic = basic;
-            // Of alternatives, all that are installed.
+            // All alternatives (`a | b`) count as needed. `closure` skips those that are not installed.
             package.needs = needs.split([',', '|']).map(first_word).filter(|name| !name.is_empty()).collect();
             package.files.extend(files.lines().map(|file| file.trim_start().to_owned()));
         }
@@ -139,7 +150,7 @@ impl Packages {
         let names: BTreeSet<&str> = words(script).collect();
         let mut files: Vec<PathBuf> = Vec::new();
         for program in names.into_iter().filter_map(|name| self.find_basic_program(name)) {
-            // `awk` is a link.
+            // This adds the symbolic links that lead to the program, as for `awk`.
             image.add_path(&program).map_err(|error| programs::copy_error(&program, error))?;
             files.extend(self.files_with(image, &program));
         }
@@ -162,8 +173,8 @@ impl Packages {
         if owners.len() > MOST_OWNERS {
             return Vec::new();
         }
-        let special = owners.into_iter().filter(|name| !self.installed[*name].basic);
-        let packages = self.closure(special.cloned().collect());
+        let not_basic = owners.into_iter().filter(|name| !self.installed[*name].basic);
+        let packages = self.closure(not_basic.cloned().collect());
         let new = packages.iter().filter(|name| image.mark_package_added(name));
         let files = new.flat_map(|name| &self.installed[name].files).map(PathBuf::from);
         files.filter(|file| is_used(file)).collect()
@@ -187,7 +198,7 @@ impl Packages {
         owners.map(|(name, _)| name).collect()
     }
 
-    /// Returns these packages with all that they need, except for basic ones.
+    /// Returns the packages in `rest` with their transitive dependencies, except for basic packages.
     fn closure(&self, mut rest: Vec<String>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         while let Some(name) = rest.pop() {
@@ -215,11 +226,13 @@ fn is_used(file: &Path) -> bool {
 /// runs this program, so that all get the same machine.
 fn is_readable_by_all(path: &Path) -> bool {
     let Ok(real) = path.canonicalize() else { return false };
-    is_reachable_by_all(path) && is_reachable_by_all(&real) && (real.is_dir() || mode(&real) & 0o004 != 0)
+    is_reachable_by_all(path)
+        && is_reachable_by_all(&real)
+        && (real.is_dir() || mode(&real) & OTHERS_READ != 0)
 }
 
 fn is_reachable_by_all(path: &Path) -> bool {
-    path.ancestors().skip(1).all(|directory| mode(directory) & 0o001 != 0)
+    path.ancestors().skip(1).all(|directory| mode(directory) & OTHERS_SEARCH != 0)
 }
 
 fn mode(path: &Path) -> u32 {

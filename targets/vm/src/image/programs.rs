@@ -91,6 +91,7 @@ pub fn add_dependencies(image: &mut Initramfs, programs: &[PathBuf]) -> Result<(
         }
     }
     let text = dependencies(&binaries)?;
+    // A missing library is an error. The last heading in the output of `ldd` names the program that needs it.
     let mut program = "";
     for line in text.lines() {
         if line.contains("not found") {
@@ -150,9 +151,9 @@ fn first_bytes(file: &Path) -> io::Result<Vec<u8>> {
 /// libraries that the dynamic linker loads for it. A statically linked program has none.
 fn dependencies(files: &[PathBuf]) -> Result<String, HarnessError> {
     let mut text = String::new();
-    // As many as fit into a command line.
+    // The chunks keep the command line short enough.
     for files in files.chunks(200) {
-        // It does not name a single file.
+        // `ldd` prints no heading if it gets only one file.
         if let [file] = files {
             text += &format!("{}:\n", file.display());
         }

@@ -1,5 +1,9 @@
 //! The files of a Python interpreter. It reports where its modules are: in a package, an installation of its
 //! own, a virtual environment, or the user's home directory.
+//!
+//! Compiled modules (`.pyc`) save the virtual machine from compiling them. Their header (PEP 552) has four
+//! fields of four bytes: a magic number, flags, and the modification time and size of the source. All files
+//! in the machine have the time 0, so the header is rewritten to make Python skip that comparison.
 
 use serde::Deserialize;
 use std::ffi::OsStr;
@@ -26,13 +30,13 @@ user = site.getusersitepackages()
 name = os.path.relpath(user, site.getuserbase())
 print(json.dumps({"executable": sys.executable, "files": files, "user": [user, name] if user in sys.path else None}))
 "#;
-/// Directories with fewer modules are compiled in the machine.
+/// The bytecode of a directory with fewer modules than this is not copied. The machine compiles them.
 const FEWEST_MODULES: usize = 50;
 
 /// What a Python interpreter reports.
 #[derive(Debug, Deserialize)]
 pub struct Python {
-    /// The interpreter itself, if a script was started that starts it.
+    /// The real interpreter. It differs from the program that was started if that is a wrapper script.
     pub executable: PathBuf,
     /// The files and directories with its modules, the settings of its virtual environment, and the
     /// interpreter on which that is based. Some may not exist.
@@ -65,9 +69,10 @@ fn is_python(program: &Path) -> bool {
         .is_some_and(|version| version.trim_end_matches('t').chars().all(|c| c.is_ascii_digit() || c == '.'))
 }
 
-/// Removes the compiled modules from the files of a directory. Returns those that are valid, if nearly all
-/// modules have been compiled: then this happened during the installation. Otherwise Python compiles each
-/// module when it is first used, so that the files would change with every use.
+/// Removes the compiled modules from the list of a directory's files, and returns those that are to be
+/// copied. These are the valid ones, provided that at least 95% of the modules have one, which shows that
+/// they were compiled at installation. Otherwise none is copied: Python then compiles each module at its
+/// first use, so the image would change with every use on the host.
 pub fn take_bytecode(files: &mut Vec<PathBuf>) -> Vec<PathBuf> {
     let modules = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "py"));
     let modules = modules.count();
@@ -94,12 +99,13 @@ fn source(file: &Path) -> Option<PathBuf> {
     Some(directory.join(name.split('.').next()?).with_extension("py")).filter(|source| source.is_file())
 }
 
-/// Returns whether Python uses a compiled module without an option such as `-O`: it contains the time and
-/// size of its source.
+/// Returns whether Python would load a compiled module when it runs without `-O`: the module is not
+/// optimised, and its header has the modification time and size of its source.
 fn is_valid(bytecode: &Path, source: &Path) -> bool {
     let mut header = [0; 16];
     let read = File::open(bytecode).and_then(|mut file| file.read_exact(&mut header));
     let Ok(source) = read.and_then(|()| fs::metadata(source)) else { return false };
+    // The fields after the magic number: no flags, the time, and the size.
     let expected = [0, source.mtime() as u32, source.len() as u32].map(u32::to_le_bytes);
     let is_optimized = bytecode.to_str().is_some_and(|name| name.contains(".opt-"));
     !is_optimized && header[4..] == *expected.as_flattened()
@@ -108,6 +114,7 @@ fn is_valid(bytecode: &Path, source: &Path) -> bool {
 /// Returns the content of a compiled module without the time of its source. Python does not compare it with
 /// the source then (an "unchecked hash-based pyc").
 pub fn without_time(mut content: Vec<u8>) -> Vec<u8> {
+    // Set the flags to 1 (hash-based, unchecked), and the time to 0.
     if let Some(fields) = content.get_mut(4..12) {
         fields.copy_from_slice(&[1, 0, 0, 0, 0, 0, 0, 0]);
     }

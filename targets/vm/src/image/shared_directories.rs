@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-/// Those of every Linux system.
+/// The shared directories of every Linux system.
 const OF_SYSTEM: &[&str] = &[
     "/",
     "/bin",
@@ -38,7 +38,7 @@ const OF_SYSTEM: &[&str] = &[
     "/var/log",
     "/var/tmp",
 ];
-/// Those in the home directory of a user, and this directory itself.
+/// The shared directories relative to a user's home directory. The empty path is the home directory itself.
 const OF_USER: &[&str] = &["", ".config", ".local", ".local/bin", "Desktop", "Documents", "Downloads", "bin"];
 
 /// Returns whether several programs, projects or users have files in this directory, so that it must not be

@@ -1,4 +1,7 @@
 //! Shell scripts, whose text shows which programs they need.
+//!
+//! The search is a heuristic, not a parser: it splits each line at the shell's operators, and takes the first
+//! words of each part. It may return words that are no programs.
 
 use crate::image::programs;
 use std::collections::BTreeSet;
@@ -14,7 +17,7 @@ const QUOTES: [char; 2] = ['"', '\''];
 
 /// Returns the text of a shell script without its comments; `None` for other files.
 pub fn shell_script(path: &Path) -> Option<String> {
-    // Other files may block.
+    // Reading anything but a regular file, such as a FIFO, may block.
     if !path.is_file() {
         return None;
     }
@@ -70,7 +73,7 @@ fn add_started<'a>(command: &'a str, found: &mut BTreeSet<&'a str>) {
             continue;
         }
         let value = word.split_once('=').map(|(_, value)| value);
-        // `MESSAGE="starting java"`
+        // An unclosed quote, as in `MESSAGE="starting java"`, means that the following words are text.
         if value.is_some_and(|value| value.matches(QUOTES).count() == 1) {
             break;
         }

@@ -17,13 +17,15 @@ pub struct KernelImage {
 /// Reads the release from the header of a kernel for x86-64, as Documentation/x86/boot.rst of Linux describes
 /// it.
 pub fn read_x86_64(mut kernel: File) -> io::Result<Option<KernelImage>> {
+    // The setup header has the magic number `HdrS` at 0x202. Its field `kernel_version` at 0x20e holds the
+    // offset of the version text, less 0x200. That text begins with the release.
     let mut header = Vec::new();
     (&kernel).take(0x210).read_to_end(&mut header)?;
     if header.get(0x202..0x206) != Some(b"HdrS") || header.len() < 0x210 {
         return Ok(None);
     }
-    let place = u16::from_le_bytes([header[0x20e], header[0x20f]]);
-    kernel.seek(SeekFrom::Start(u64::from(place) + 0x200))?;
+    let version_offset = u16::from_le_bytes([header[0x20e], header[0x20f]]);
+    kernel.seek(SeekFrom::Start(u64::from(version_offset) + 0x200))?;
     let mut text = Vec::new();
     kernel.take(100).read_to_end(&mut text)?;
     let text = String::from_utf8_lossy(&text).into_owned();
@@ -38,6 +40,7 @@ pub fn read_x86_64(mut kernel: File) -> io::Result<Option<KernelImage>> {
 pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
     let mut contents = Vec::new();
     file.read_to_end(&mut contents)?;
+    // A gzip file begins with 1f 8b, and an EFI program with `MZ`.
     let unpacked = if contents.starts_with(&[0x1f, 0x8b]) {
         file.rewind()?;
         Some(unpack("gzip", file)?)
@@ -47,6 +50,7 @@ pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
         None
     };
     let kernel = unpacked.as_ref().unwrap_or(&contents);
+    // The header of an uncompressed kernel has this magic number.
     if kernel.get(0x38..0x3c) != Some(b"ARM\x64") {
         return Ok(None);
     }
@@ -55,7 +59,8 @@ pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
     Ok(release.map(|release| KernelImage { release, unpacked }))
 }
 
-/// Returns the compressed data in a program for EFI, whose header has the place and the size of that data.
+/// Returns the compressed kernel in a program for EFI. The header has its offset at byte 8 and its size at
+/// byte 12.
 fn packed_kernel(program: &[u8]) -> Option<&[u8]> {
     let begin = u32::from_le_bytes(*program.get(8..)?.first_chunk()?);
     let size = u32::from_le_bytes(*program.get(12..)?.first_chunk()?);

@@ -1,5 +1,10 @@
 //! Directories that are expensive to create, for use by all runs of a user. Several processes can use them at
 //! the same time.
+//!
+//! Each *entry* is a directory with a lock file. A process holds the lock exclusively while it creates or
+//! removes the entry, and shared while it uses it. A marker file shows that the entry is complete; an
+//! unlocked entry without it was left by a process that failed, and is created again. The entries that were
+//! used least recently are removed.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -55,11 +60,13 @@ pub fn find(cache: &Path, name: &str, stop: &AtomicBool) -> io::Result<Found> {
             Err(error) => return Err(error),
         };
         let entry = Entry { path: path.clone(), lock };
+        // Use the entry if it is complete.
         if is_locked(entry.lock.try_lock_shared())? && entry.exists()? && entry.path.join(COMPLETE).exists() {
             entry.lock.set_modified(SystemTime::now())?;
             return Ok(Found::Complete(entry));
         }
         entry.lock.unlock()?;
+        // Otherwise create it, unless another process holds the lock.
         if is_locked(entry.lock.try_lock())? && entry.exists()? && !entry.path.join(COMPLETE).exists() {
             entry.clear()?;
             return Ok(Found::New(entry));
@@ -72,6 +79,7 @@ pub fn find(cache: &Path, name: &str, stop: &AtomicBool) -> io::Result<Found> {
     }
 }
 
+/// Returns whether an attempt to take a lock has succeeded.
 fn is_locked(result: Result<(), TryLockError>) -> io::Result<bool> {
     match result {
         Ok(()) => Ok(true),
@@ -81,7 +89,8 @@ fn is_locked(result: Result<(), TryLockError>) -> io::Result<bool> {
 }
 
 impl Entry {
-    /// Returns whether the entry was not removed before it was locked.
+    /// Returns whether the lock file still exists. Another process may have removed the entry between the
+    /// opening and the locking of that file.
     fn exists(&self) -> io::Result<bool> {
         Ok(self.lock.metadata()?.nlink() > 0)
     }
@@ -116,7 +125,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        // A process that is just being started would otherwise hold the lock a little longer.
+        // A child process that is just being started has a copy of the descriptor, and would keep the lock.
         let _unlocked = self.lock.unlock();
     }
 }

@@ -1,5 +1,11 @@
 //! Saved machines in which everything is ready for a test. Every test starts from one of them, so that only
 //! the first has to boot the kernel.
+//!
+//! A snapshot is a directory with the machine's memory, QEMU's saved state of its CPU and devices, and a
+//! digest of both. QEMU runs until the guest pauses itself, and then saves the state on a command over QMP.
+//!
+//! That state contains values that depend on the timing of the host. They are overwritten in place
+//! ([`remove_host_times`]), so that machines which boot from the same files give the same snapshot.
 
 use crate::guest::TASK;
 use crate::image::contents::PROGRAM;
@@ -47,10 +53,11 @@ const BOOTING: &str = "boot the virtual machine";
 const ADVANCING: &str = "run the test up to the time of the branch";
 /// How many nanoseconds an instruction takes.
 const NS_PER_INSTRUCTION: u64 = 4;
-/// The subsection of QEMU's saved state that has the time of the machine, after the length of its name.
+/// The start of the subsection in QEMU's saved state that holds the machine's time: the length of its name,
+/// and the name.
 const CLOCK: &[u8] = b"\x0ctimer/icount";
-/// The section of QEMU's saved state about what it has recorded, up to its version: one byte, after the
-/// length of its name, the name, and seven zeros.
+/// The start of the record/replay section in QEMU's saved state: the length of its name, the name, and seven
+/// zeros. The next byte is the version of the section.
 const RECORDING: &[u8] = b"\x06replay\0\0\0\0\0\0\0";
 
 /// The state of a machine that is ready for a test.
@@ -224,10 +231,10 @@ struct Monitor<'s> {
 
 impl Monitor<'_> {
     /// Waits until the machine pauses itself, and saves the state of its processor and devices in the file
-    /// `to`. Starts it if it `waits`.
-    fn save_paused_machine(&mut self, waits: bool, to: &Path) -> io::Result<()> {
+    /// `to`. If `needs_start` is true, the machine is started first.
+    fn save_paused_machine(&mut self, needs_start: bool, to: &Path) -> io::Result<()> {
         self.execute(&json!({ "execute": "qmp_capabilities" }))?;
-        if waits {
+        if needs_start {
             self.execute(&json!({ "execute": "cont" }))?;
         }
         loop {
@@ -237,6 +244,7 @@ impl Monitor<'_> {
                 _ => {}
             }
         }
+        // Despite its name, this command needs no Xen. It saves everything except the memory.
         self.execute(&json!({ "execute": "xen-save-devices-state", "arguments": { "filename": to } }))
     }
 
@@ -296,22 +304,25 @@ fn find(state: &[u8], text: &[u8]) -> Option<usize> {
     state.windows(text.len()).position(|window| window == text)
 }
 
+/// Reads the big-endian 64-bit number at an offset.
 fn number(state: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_be_bytes(*state.get(at..)?.first_chunk()?))
 }
 
-/// Sets the clock of a saved machine to the time at which it was paused. Before QEMU pauses, it may skip idle
-/// time, and it saves times of the host. Returns `None` if there is no such clock.
+/// Sets the clock of a saved machine to the time at which the guest paused it, and clears the host's times in
+/// the state. QEMU may skip idle time before it pauses, so the saved clock may be later. Returns `None` if
+/// the state has no clock in the known format.
 fn remove_host_times(state: &mut [u8]) -> Option<()> {
     let clock = find(state, CLOCK)?;
     let paused = number(state, find(state, &PAUSE_MARK.to_be_bytes())? + 8)? + PAUSE_NS;
-    // The subsection has a version, the skipped time, and the number of executed instructions.
+    // After its name, the subsection has a version (4 bytes), the skipped idle time (8 bytes), and the number
+    // of executed instructions (8 bytes).
     let skipped = clock + CLOCK.len() + 4;
     let executed = number(state, skipped + 8)?;
     // The difference is negative if the machine was never idle, since its processor's clock is less precise.
     let idle = paused.wrapping_sub(executed.checked_mul(NS_PER_INSTRUCTION)?);
     state[skipped..skipped + 8].copy_from_slice(&idle.to_be_bytes());
-    // Before it are three numbers with times of the host, and the mark of a subsection.
+    // The subsection follows three 8-byte numbers with times of the host, and a 1-byte subsection marker.
     state.get_mut(clock.checked_sub(25)?..clock - 1)?.fill(0);
     remove_recorded_events(state, executed);
     Some(())
@@ -323,7 +334,8 @@ fn remove_host_times(state: &mut [u8]) -> Option<()> {
 fn remove_recorded_events(state: &mut [u8], executed: u64) {
     let Some(place) = find(state, RECORDING) else { return };
     let version = place + RECORDING.len();
-    // Two clocks, the instructions up to the last event, two numbers, a flag, and the position in the file.
+    // The version is followed by two clocks (16 bytes), the instructions up to the last event (8), two
+    // numbers (4 each), a flag (4 in version 2, else 1), and the position in the recording's file (8).
     let instructions = version + 1 + 16;
     let position = instructions + 8 + 4 + 4 + if state.get(version) == Some(&2) { 4 } else { 1 };
     if matches!(state.get(version), Some(2 | 3)) && state.len() >= position + 8 {

@@ -9,17 +9,18 @@ use std::time::Duration;
 /// How long a machine may print nothing. It shows the progress of a test, but not that of booting, or of
 /// starting a cluster.
 const SILENCE: Duration = Duration::from_secs(30 * 60);
-/// The same after QEMU has reported an error. It goes on running after one in a device, for which the machine
-/// then waits forever.
+/// How long a machine may print nothing after QEMU has reported an error. QEMU keeps running after an error
+/// in a device, and the machine then waits for that device forever.
 const SILENCE_AFTER_ERROR: Duration = Duration::from_secs(30);
 
 /// Watches the console of a machine, and the errors of QEMU.
 #[derive(Debug)]
 pub struct Watchdog {
     console: PathBuf,
+    /// The length of the console file at the last check.
     length: u64,
-    /// The waits since the console grew. Unlike the time of a clock, they do not include a suspension of this
-    /// process.
+    /// The sum of the waits since the console file last grew. Unlike elapsed time, it does not include the
+    /// time for which this process was suspended.
     silence: Duration,
 }
 

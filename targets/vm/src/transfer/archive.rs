@@ -1,5 +1,9 @@
 //! Archives in the format "newc" of cpio. The kernel of a virtual machine fills its root directory from one,
 //! and the files of the run come back in another.
+//!
+//! Each entry is a header, the name with a final NUL, and the content. The header is a magic number and 13
+//! fields of eight hexadecimal digits. The name and the content are each padded with zeros to a multiple of
+//! four bytes from the start of the archive. An entry named `TRAILER!!!` ends the archive.
 
 use crate::transfer::zero_compression::SparseWriter;
 use std::fs::{self, File};
@@ -8,13 +12,14 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 const MAGIC: &[u8; 6] = b"070701";
+/// The length of a header in bytes.
 const HEADER: usize = 110;
 const END: &str = "TRAILER!!!";
 /// The numbers of the fields in a header that are read.
 const MODE_FIELD: usize = 1;
 const SIZE_FIELD: usize = 6;
 const NAME_LENGTH_FIELD: usize = 11;
-/// The kind of file in a mode.
+/// The bits of a mode that hold the file type (`S_IFMT`), and their values.
 const KIND: u32 = 0o170_000;
 const DIRECTORY: u32 = 0o040_000;
 const REGULAR: u32 = 0o100_000;
@@ -127,6 +132,7 @@ pub fn unpack(mut from: impl Read, directory: &Path) -> io::Result<()> {
         let [Some(mode), Some(size), Some(length)] = fields else {
             return Err(damaged("an entry is malformed"));
         };
+        // The length includes the final NUL. 4096 is `PATH_MAX`.
         if !header.starts_with(MAGIC) || !(2..=4096).contains(&length) {
             return Err(damaged("an entry is malformed"));
         }
@@ -187,6 +193,7 @@ fn unpack_entry(path: &Path, mode: u32, content: &mut impl Read) -> io::Result<(
         }
         _ => {
             SparseWriter::copy(content, &File::create_new(path)?)?;
+            // The owner can always read and write the file. The setuid, setgid and sticky bits are dropped.
             fs::set_permissions(path, fs::Permissions::from_mode(mode & 0o777 | 0o600))
         }
     }

@@ -1,4 +1,8 @@
 //! Leaves out long runs of zeros, of which the data directories of many databases mostly consist.
+//!
+//! The stream is cut into blocks of at most 64 KiB. Each block is sent as its length (32 bits,
+//! little-endian), followed by its bytes. A block of zeros is sent as its length alone, with the highest bit
+//! set. [`SparseWriter`] turns blocks of zeros into holes of a file.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};

@@ -1,4 +1,8 @@
 //! Finds the TCP sockets of the programs in a container.
+//!
+//! It reads `/proc/PID/net/tcp` and `tcp6` of the container's init process, which list the sockets of its
+//! network namespace. A line begins with an index, the local address, the remote address and the state, all
+//! but the index in hexadecimal.
 
 use super::process::ContainerProcess;
 use std::fs;

@@ -1,4 +1,5 @@
-//! The duty of a run to remove its footprint, on every way out.
+//! A guard that removes the *footprint* of a run, what it has created in the Kubernetes cluster, however the
+//! run ends.
 
 use super::footprint::Footprint;
 use super::lock::locked;
@@ -13,7 +14,7 @@ use std::sync::{Arc, Mutex};
 /// Removes the footprint when it is released or dropped. Its warden does that if this process is killed.
 pub struct Claim {
     pub footprint: Footprint,
-    /// The directory with those of the nodes.
+    /// The directory that contains the directories of the nodes.
     pub logs: PathBuf,
     watch: Option<Arc<Watch>>,
     /// `None` after the release.

@@ -1,4 +1,8 @@
 //! Keeps the logs of pods and the events of Kubernetes in the run directory.
+//!
+//! One `kubectl logs --follow` for each container appends to the log of its node, and is started again if it
+//! ends while the container still runs. The events, and the logs of pods that are no nodes, are fetched once
+//! at the end of the run.
 
 use super::footprint::Footprint;
 use super::kubectl::Kubectl;
@@ -15,8 +19,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// The name of the file with the events of a node's pods, beside its log, and of that with the other events,
-/// above it.
+/// The name of the files with events. Each node's directory has one for the node's pods, and the directory
+/// above has one for the other events.
 const EVENTS: &str = "events.log";
 /// A container that still seems to run this long after the end of its log has lost only the connection, as by
 /// a proxy's timeout.
@@ -26,11 +30,11 @@ const REPORT_DELAY: Duration = Duration::from_secs(5);
 /// that has started them.
 pub struct Logs {
     kubectl: Kubectl,
-    /// The directory with those of the nodes.
+    /// The directory that contains the directories of the nodes.
     directory: PathBuf,
-    /// The containers that ran before the run. Their earlier output is none of its business.
+    /// The ids of the containers that ran before the run. Their earlier output is not copied.
     earlier: BTreeSet<String>,
-    /// By the ids of their containers.
+    /// The `kubectl logs` command of each container, by the container's id.
     followed: BTreeMap<String, Follower>,
 }
 
@@ -50,7 +54,8 @@ impl Logs {
         Logs { kubectl: footprint.kubectl.clone(), directory, earlier, followed: BTreeMap::new() }
     }
 
-    /// Follows those containers of a node's pod that are new, and those whose command has ended before them.
+    /// Follows the new containers of a node's pod, and those that still run although their `kubectl logs` has
+    /// ended.
     pub fn follow(&mut self, node: NodeId, pod: &Pod) {
         for follower in self.followed.values_mut() {
             if let Follower::Running(command) = follower
@@ -60,7 +65,7 @@ impl Logs {
             }
         }
 
-        for (place, container) in
+        for (index, container) in
             pod.containers.iter().enumerate().filter(|(_, container)| !container.id.is_empty())
         {
             let start = match self.followed.get(&container.id) {
@@ -74,7 +79,7 @@ impl Logs {
 
             // The lines of the first container stay as they are, for patterns that begin with `^`.
             let options =
-                [start, format!("--container={}", container.name), format!("--prefix={}", place > 0)];
+                [start, format!("--container={}", container.name), format!("--prefix={}", index > 0)];
             let follower = match self.start(node, &pod.name, &options) {
                 Ok(command) => Follower::Running(command),
                 Err(why) => {
@@ -89,7 +94,7 @@ impl Logs {
     fn start(&self, node: NodeId, pod: &str, options: &[String]) -> io::Result<Child> {
         let log = append(&self.directory.join(node.to_string()).join(LOG))?;
         let mut command = self.kubectl.command(&["logs", "--follow", pod]);
-        // Its own errors, as for a pod that has just gone, are no lines of the node.
+        // The errors of `kubectl`, as for a pod that has just gone, do not belong in the node's log.
         command.args(options).process_group(0).stdin(Stdio::null()).stdout(log).stderr(Stdio::null());
         linux::process::kill_on_parent_exit(&mut command);
         command.spawn()

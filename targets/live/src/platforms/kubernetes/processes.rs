@@ -1,4 +1,9 @@
-//! The containers of a node's pod as its process. The kubelet starts them, and the run only takes them over.
+//! Presents the containers of a node's pod as the node's process. The kubelet starts them, and the run only
+//! *takes them over*: it records the pod's first container as the current process of the node, and gets its
+//! PID from the helper pod on its machine.
+//!
+//! Signals go through that helper to all running containers of the pod. The exit of the first container is
+//! observed through the watch of the pods (`watch.rs`).
 
 use super::lock::locked;
 use super::machines::Machines;
@@ -29,14 +34,16 @@ const MOST_STOPS: u64 = 3;
 pub struct Processes {
     pub watch: Arc<Watch>,
     pub machines: Machines,
+    /// The container that was taken over last for each node.
     latest: Mutex<BTreeMap<NodeId, Taken>>,
-    /// Without a helper, numbers stand for the PIDs.
+    /// The next made-up PID, for containers on a machine without a helper pod.
     numbers: AtomicU32,
 }
 
 /// A container that was taken over.
 #[derive(Clone)]
 struct Taken {
+    /// The UID of the pod.
     pod: String,
     container: String,
     /// How many containers of the pod have exited in a row before it.
@@ -164,7 +171,8 @@ impl ChildProcess for PodProcess {
 
     fn wait(&mut self) -> io::Result<ExitStatus> {
         let killed = Signal::SIGKILL as i32;
-        // Kubernetes reports a signal as a shell does.
+        // Kubernetes reports a signal as a shell does, as 128 + its number. A wait status has a signal in its
+        // low bits, or an exit code in its second byte. An unknown exit counts as a kill.
         let code = self.end.get().and_then(|end| end.code).filter(|code| *code != 128 + killed);
         Ok(ExitStatus::from_raw(code.map_or(killed, |code| (code & 0xff) << 8)))
     }

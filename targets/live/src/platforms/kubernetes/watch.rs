@@ -1,5 +1,10 @@
 //! Follows the pods of a namespace with a watch of the API. Each watch goes on from the last version that was
 //! seen, so no change is lost.
+//!
+//! A thread lists the pods once, and then runs `kubectl` with one watch request after another. It applies the
+//! events to the [`Roster`], the known state of the pods, and wakes up the threads that wait for a change. If
+//! the server no longer knows the last `resourceVersion`, the pods are listed again. Failures are retried
+//! with exponential backoff, until the API server has been absent for too long.
 
 use super::kubectl::{self, Kubectl, RawPods};
 use super::lock::locked;
@@ -29,8 +34,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 pub struct Watch {
     roster: Mutex<Roster>,
     changed: Condvar,
+    /// The `kubectl` process of the latest watch request.
     command: Mutex<Option<Process>>,
     is_over: AtomicBool,
+    /// Why the watch was given up, if it was.
     loss: OnceLock<String>,
 }
 
@@ -143,7 +150,8 @@ impl Watch {
                     });
                     return;
                 }
-                // A single failure is routine. This holds once in each absence, at its third failure.
+                // A single failure is routine. The pause has doubled twice at the third failure in a row, so
+                // this warns once in each absence.
                 if pause == SHORTEST_PAUSE * 4 {
                     tracing::warn!("changes of pods are noticed late, because their watch fails: {why}");
                 }
@@ -175,7 +183,8 @@ impl Watch {
             format!("?watch=true&allowWatchBookmarks=true&timeoutSeconds=60&resourceVersion={version}");
         let mut command = source.kubectl.command(&[]);
         command.args(source.pods.arguments("get", &query));
-        // Ctrl-C must not end it before the faults are repaired.
+        // `kubectl` gets its own process group, so that Ctrl-C does not end it before the faults are
+        // repaired.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         linux::process::kill_on_parent_exit(&mut command);
         let mut child = command.spawn()?;

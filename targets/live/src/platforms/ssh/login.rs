@@ -1,4 +1,8 @@
 //! Logs in with the keys of the ssh-agent, key files or a password, in the order of ssh(1).
+//!
+//! An *identity* is one such credential. A server closes the connection after a few failed attempts, so a
+//! [`Login`] remembers which identities it has tried, and the caller continues it on a new connection. The
+//! identity that an account accepted last is tried first.
 
 use super::SshOptions;
 use super::keys::key_file::{IN_HARDWARE, KeyFile, KeyStatus, in_hardware};
@@ -172,8 +176,8 @@ impl<'a> Login<'a> {
                     return AttemptResult::LoggedIn;
                 }
                 Err(Failure::Disconnected) => {
-                    // Some servers respond before they close the connection. Then this identity was not
-                    // checked.
+                    // A server may reject the previous identity and then close the connection. Then this
+                    // identity was not checked, and is tried again on the next connection.
                     if index > 0 {
                         self.tried.remove(&identity);
                     } else {

@@ -1,4 +1,11 @@
 //! Finds images in an archive of `docker save`, or in an OCI layout, which may be a directory or an archive.
+//!
+//! An archive of `docker save` has a `manifest.json` that lists the tags, configuration and layers of each
+//! image. An OCI layout has an `index.json` with *descriptors*, which refer to files in `blobs/` by their
+//! digests. A descriptor leads to a manifest, or to another index with one entry for each platform.
+//!
+//! A *member* is a file of the archive or directory. A tar file is not unpacked: its members are read in
+//! place, by their offsets.
 
 use super::layer::{self, below, decompressed};
 use serde_json::Value;
@@ -17,11 +24,12 @@ const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.
 
 /// The size of a header of tar.
 const TAR_HEADER_SIZE: usize = 512;
-/// Where such a header has the word `ustar`.
+/// The offset of the word `ustar` in a tar header.
 const TAR_MAGIC_OFFSET: u64 = 257;
 /// The error for a file that cannot be read as tar.
 const DAMAGED: &str = "it is cut off, or is no archive of images; save it again";
 
+/// A source of images: a directory, or a tar file with the position of each member.
 pub enum Archive {
     Directory(PathBuf),
     Tar(File, BTreeMap<PathBuf, Extent>),
@@ -34,7 +42,7 @@ pub struct Extent {
     length: u64,
 }
 
-/// Writes all that is read into a file.
+/// A reader that also writes all bytes that it reads into a file.
 struct Copying<'f, R> {
     source: R,
     copy: &'f File,
@@ -212,6 +220,7 @@ impl Archive {
         });
         let Some(named) = named else { return Ok(None) };
 
+        // Follow nested indexes down to the manifest for this processor.
         let mut image = self.json(&blob(named))?;
         for _ in 0..MAX_DEPTH {
             let Some(all) = image.get("manifests") else { break };
@@ -236,7 +245,7 @@ impl Archive {
             digests.push(digest);
         }
 
-        // The cache knows an image only by these.
+        // The cache identifies an image only by the digests of its layers, so they must be right.
         if items(&image.config["rootfs"]["diff_ids"]) != digests {
             return Err(io::Error::other(
                 "its layers do not have their digests, so it is damaged; save it again",

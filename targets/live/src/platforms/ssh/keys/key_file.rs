@@ -58,6 +58,7 @@ pub fn in_hardware(public: &[u8]) -> bool {
     key_type(public).is_some_and(|kind| kind.starts_with("sk-"))
 }
 
+/// Classifies a file that is not in OpenSSH's private key format, by the markers in its text.
 fn form(text: &str) -> KeyStatus {
     if text.contains("-----BEGIN ENCRYPTED PRIVATE KEY-----") || text.contains("Proc-Type: 4,ENCRYPTED") {
         KeyStatus::Encrypted
@@ -93,9 +94,9 @@ fn openssh(text: &str) -> Option<(String, Vec<u8>)> {
     let mut rest = body.strip_prefix(b"openssh-key-v1\0")?;
 
     let cipher = String::from_utf8_lossy(take_field(&mut rest)?).into_owned();
-    let _function = take_field(&mut rest)?;
-    let _salt = take_field(&mut rest)?;
-    // The number of keys, which is 1.
+    let _kdf_name = take_field(&mut rest)?;
+    let _kdf_options = take_field(&mut rest)?;
+    // Skip the number of keys (four bytes), which is always 1.
     rest = rest.get(4..)?;
     Some((cipher, take_field(&mut rest)?.to_vec()))
 }

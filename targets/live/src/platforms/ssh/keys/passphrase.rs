@@ -19,8 +19,8 @@ const BACKSPACE: u8 = 8;
 const CTRL_U: u8 = 21;
 const DELETE: u8 = 127;
 
-/// The passphrases that decrypted a key; `None` if the user gave none. While one thread prompts, the others
-/// wait.
+/// For each key file, the passphrase that decrypted it; `None` if the user was prompted in vain. The lock is
+/// held during a prompt, so that other threads wait for its result.
 static ACCEPTED_PHRASES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
 
 /// The error of an attempt to use a key ([`with_passphrase`]) with a passphrase that does not decrypt it.
@@ -122,6 +122,7 @@ fn prompt_on_terminal(mut terminal: File, prompt: &str) -> Option<String> {
 
     let _shown = terminal.write_all(b"\n");
     let _restored = tcsetattr(&terminal, SetArg::TCSAFLUSH, &before);
+    // The terminal did not turn Ctrl-C into a signal, so raise it now that the terminal is restored.
     if byte[0] == CTRL_C {
         let _ends = raise(Signal::SIGINT);
     }
