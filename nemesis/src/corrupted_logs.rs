@@ -4,9 +4,9 @@ use crate::selector::minority;
 use history::{Fault, FileCorruption, NodeId};
 use std::collections::BTreeMap;
 
-/// The nodes with corrupted logs. A node that detects a corrupted log stays down for the rest of the run, so
-/// these nodes count for the whole run: once other faults are repaired, a quorum is left. Each has the number
-/// of faults that corrupted its log, or may still do so.
+/// The nodes with corrupted logs, each with the number of faults that have corrupted its log or may still do
+/// so. A node that detects a corrupted log stays down, so it counts for the rest of the run. The limit
+/// ensures that a quorum is left once the other faults are repaired.
 #[derive(Debug, Default)]
 pub(crate) struct CorruptedLogs(BTreeMap<NodeId, u32>);
 

@@ -1,4 +1,15 @@
 //! Follows a plan while the cluster runs.
+//!
+//! The executor does no I/O. The harness calls `Executor::due_actions` with the current state of the cluster,
+//! and gets the faults to inject or repair. When a step of the plan is due, one of three things happens:
+//!
+//! - Without a trigger, its nodes are chosen and its fault is returned at once.
+//! - With a trigger such as a new leader or a message, it waits until a later view shows that event.
+//! - With a *place*, a point in the code of a node, it becomes a *strike* (`strike.rs`). The harness calls
+//!   `Executor::strike` when a thread has reached the place.
+//!
+//! A step can expand to a *series* of timed faults, such as a crash loop. A repair cancels the waiting steps
+//! and the rest of the series of its kind.
 
 use crate::corrupted_logs::CorruptedLogs;
 use crate::description::{Effect, Series};
@@ -23,7 +34,8 @@ pub struct Executor {
     steps: VecDeque<Step>,
     /// Steps that are due and wait for an event, with the nodes for which the event's condition already held.
     waiting: Vec<(Step, Vec<NodeId>)>,
-    /// Remaining faults of series (crash loops, clock strobes) that have begun, ascending by time.
+    /// The remaining faults of series (crash loops, clock strobes) that have begun, and the repairs of
+    /// strikes, ascending by time.
     series: Vec<(Time, Fault)>,
     /// The steps that are due and wait for a place.
     at_places: Vec<Strike>,
@@ -87,9 +99,9 @@ impl ClusterView {
         }
     }
 
-    /// Refuses to stop nodes while others still recover their state, if all together were more than a
-    /// minority: nothing would be left from which they can recover. A fault that stops so many nodes alone is
-    /// what the user requested.
+    /// Refuses to stop nodes if they and the nodes that are still recovering would be more than a minority:
+    /// no copy of the state might be left to recover from. A fault that stops more than a minority by itself
+    /// is allowed, because the user has requested that.
     fn spare_last_copies(&self, fault: &history::Fault) -> Result<(), String> {
         use history::Fault::{Crash, Kill, Terminate};
         let (Kill { nodes } | Terminate { nodes } | Crash { nodes, .. }) = fault else { return Ok(()) };
@@ -209,12 +221,13 @@ impl Executor {
         &self.at_places
     }
 
-    /// Takes a strike that has just hit at a node: one of [`Executor::awaited_places`], or one from
-    /// elsewhere.
+    /// Records that a thread of `node` has reached the place of a strike, and schedules the fault. The strike
+    /// need not be one of [`Executor::awaited_places`].
     pub fn strike(&mut self, strike: &Strike, node: NodeId, now: Time) {
         self.at_places.retain(|waiting| waiting.to_string() != strike.to_string());
         if strike.at.of_role().is_none() {
-            // A hold ends by itself, but a history needs a repair to show when the last one has.
+            // A hold ends by itself, but the history needs a repair that shows when the last hold has ended.
+            // So one repair at the latest end replaces the pending ones.
             let repair = Fault::Repair(Kind::built_in(HOLD));
             let others = self.series.extract_if(.., |(_, fault)| *fault == repair).map(|(end, _)| end);
             let end = others.fold(now + strike.at.held.unwrap_or_default(), Time::max);
@@ -235,8 +248,8 @@ impl Executor {
         view: &ClusterView,
         actions: &mut Vec<Due>,
     ) {
-        // A system that tolerates the fault only on few nodes must have all others, now and until it has
-        // recovered.
+        // These selectors mean that the system tolerates the fault only on a few nodes. All other nodes must
+        // then be healthy now, and later steps are postponed until this node has recovered.
         let is_alone =
             matches!(fault.intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
         let has_conflict =
@@ -246,6 +259,7 @@ impl Executor {
         let lacks_others = view.nodes.iter().any(|other| *other != node && !view.serving.contains(other));
         let is_refused = is_alone && (lacks_others || has_conflict);
 
+        // Aim the fault at the node that has reached the place.
         if matches!(fault.intent.of, None | Some(Selector::One | Selector::These(_))) {
             fault.intent = fault.intent.of(Selector::Subject);
         }
@@ -274,7 +288,8 @@ impl Executor {
             .find(|step| step.action == repair)
             .map_or(UNTIL_THE_END, |step| step.at.since(now));
 
-        // The plan keeps its faults apart by itself.
+        // `Selector::One` would make `inject_struck` check for other faults and postpone the plan. That is
+        // not needed here, because the plan already keeps its faults apart.
         let intent = if fault.intent.of == Some(Selector::One) {
             fault.intent.of(Selector::Subject)
         } else {
@@ -428,6 +443,7 @@ impl Executor {
     }
 }
 
+/// Converts a waiting strike back to a step, so that it can be recorded as skipped.
 fn step_of(Strike { from, fault, at }: Strike) -> Step {
     Step { when: Some(Trigger::Place(at)), ..Step::inject(Time::ZERO + from, fault.intent) }
 }

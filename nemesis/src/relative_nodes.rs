@@ -10,7 +10,9 @@ use history::NodeId;
 use history::internal::End;
 use std::fmt;
 
+/// The id of the leader. Follower number `n` has the id `LEADER + n`.
 const LEADER: u16 = 60_000;
+/// The id `FOLLOWERS_FROM + n` stands for follower `n` and all later followers.
 const FOLLOWERS_FROM: u16 = 61_000;
 const LEADER_MINORITY: u16 = 62_000;
 

@@ -143,6 +143,7 @@ impl Request {
     }
 }
 
+/// Draws the nodes of a fault that names none. The leader is the most frequent choice, at 40%.
 fn draw_selector(rng: &mut Rng) -> Selector {
     match rng.below(10) {
         0..=1 => Selector::One,

@@ -1,4 +1,9 @@
 //! Strikes: faults that wait for a place in a program, come once, and end by themselves.
+//!
+//! A *place* is a point in the code of a node, such as a function, a line or a sync. A strike *hits* when a
+//! thread reaches its place. The thread can be stopped there for a while (`held`), and the fault follows
+//! after a delay (`after`). A *hold* is a strike that only stops the thread, so that other threads overtake
+//! it.
 
 use crate::notation::Registry;
 use crate::request::Request;
@@ -7,7 +12,7 @@ use history::internal::{ANY_PLACE, HOLD, PlaceTrigger, Trigger};
 use history::{NodeId, Rng};
 use std::time::Duration;
 
-/// From a preemption to several periods of a timer, in milliseconds.
+/// The times for which a thread is held, in milliseconds: from one preemption to several periods of a timer.
 const HOLDS: [u64; 4] = [20, 150, 150, 400];
 /// How long a fault lasts if its strike does not say.
 const USUAL_DURATION: Duration = Duration::from_secs(1);
@@ -15,21 +20,22 @@ const USUAL_DURATION: Duration = Duration::from_secs(1);
 /// A fault that waits for a place from some time on. It is written as `2.5s:kill:held=150ms@function:flush`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Strike {
-    /// That time, since the beginning of the main phase.
+    /// The time from which the fault waits, since the beginning of the main phase.
     pub from: Duration,
     /// The fault. Its own trigger is ignored.
     pub fault: Request,
-    /// The place.
+    /// The place in the program, with the times `held` and `after`.
     pub at: PlaceTrigger,
 }
 
 impl Strike {
-    /// Creates a strike. A hold, and a fault at any place, get the times that they leave open from `rng`.
+    /// Creates a strike. For a hold, and for a fault that waits for any place, `rng` draws the times that
+    /// `at` does not specify.
     pub fn new(from: Duration, fault: Request, mut at: PlaceTrigger, rng: &mut Rng) -> Strike {
         let is_hold = fault.intent.description.name == HOLD;
         if at.held.is_none() && (is_hold || at.place == ANY_PLACE) {
             let held = rng.pick(&HOLDS).copied().unwrap_or_default();
-            // Some races need the fault while the thread stands, and others after it has done its harm.
+            // Some races need the fault while the thread is still held, and others after it has continued.
             let after = if rng.coin(0.5) { held * 9 / 10 } else { held + rng.between(1, 350) };
             at.held = Some(Duration::from_millis(held));
             if !is_hold && at.after.is_none() {
@@ -47,7 +53,7 @@ impl Strike {
         let (time, fault) = text.split_once(':').ok_or_else(|| no_strike(text))?;
         let from = crate::duration(time.trim()).map_err(|_| no_strike(text))?;
 
-        // The text alone decides what it leaves open, so that other strikes do not change that.
+        // The seed depends only on the text, so other strikes do not change the random choices of this one.
         let mut rng = Rng::new(0).split(text);
         let choices = registry.parse(fault).map_err(|error| error.to_string())?;
         match rng.pick(&choices) {
@@ -58,17 +64,17 @@ impl Strike {
         }
     }
 
-    /// Returns whether it only holds a thread.
+    /// Returns whether the strike only holds a thread, and injects no other fault.
     pub fn is_hold(&self) -> bool {
         self.fault.intent.description.name == HOLD
     }
 
-    /// Returns the nodes at which it waits; none for all.
+    /// Returns the nodes at which the strike waits. An empty list stands for all nodes.
     pub fn nodes(&self) -> &[NodeId] {
         if let Some(Selector::These(nodes)) = &self.fault.intent.of { nodes } else { &[] }
     }
 
-    /// Returns the same strike, of which the fault lasts for this time.
+    /// Sets the duration of the fault, in whole milliseconds and at least one. A hold gets no duration.
     #[must_use]
     pub fn lasting(mut self, time: Duration) -> Strike {
         let time = Duration::from_millis(time.as_millis().max(1) as u64);
@@ -86,7 +92,7 @@ fn no_strike(text: &str) -> String {
     format!("{text}: expected TIME:FAULT@PLACE, such as 2s:kill@function:flush")
 }
 
-/// As [`Strike::parse`] reads it. Nodes have their numbers.
+/// Writes the notation that [`Strike::parse`] reads. Nodes are written by number.
 impl std::fmt::Display for Strike {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(

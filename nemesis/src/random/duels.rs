@@ -3,6 +3,11 @@
 //! When all faults end together, the newer leader reaches the other nodes as soon as the older one does, and
 //! wins. What a node has forgotten in a restart, or a leader has not made durable, shows only if the older
 //! one gets a second turn.
+//!
+//! A *duel* gives it that turn: the old leader loses its packets, a successor is elected and is hit by a
+//! fault at an event (its election, or the arrival of a message), the old leader returns, and only then the
+//! successor. `Duel` holds these times. A plan is a sequence of duels, which take turns among the events that
+//! the requested faults wait for.
 
 use crate::Selector;
 use crate::description::Effect;
@@ -22,13 +27,14 @@ use std::time::Duration;
 /// The rates of the clock of a leader that is to miss its timeouts, in parts per million.
 const SLOW_RATES: [i64; 2] = [50_000, 200_000];
 
-/// The number of kinds of messages at which the faults of one swarm strike.
+/// The number of message kinds that trigger faults in one swarm.
 const MESSAGES_IN_SWARMS: usize = 4;
 
 /// The moments of one duel, ascending.
 struct Duel {
     start: Time,
-    /// The messages of the old leader have arrived, so that an event concerns its successor.
+    /// Faults begin to wait for their event. The messages of the old leader have arrived by now, so an event
+    /// concerns its successor.
     armed: Time,
     /// The successor has probably been elected.
     elected: Time,
@@ -36,11 +42,13 @@ struct Duel {
     returned: Time,
     /// Its successor returns.
     healed: Time,
+    /// The remaining faults, such as slow clocks, are repaired.
     over: Time,
 }
 
 impl Duel {
-    /// A successor that no fault waits for stays connected, so there is no time between the two returns.
+    /// Draws the times of a duel, in sixths of `interval`. If no fault waits for an event (`has_event`), the
+    /// successor stays connected, so `healed` equals `returned`.
     fn draw(start: Time, interval: Duration, has_event: bool, rng: &mut Rng) -> Duel {
         let sixth = interval / 6;
         let elected = start + rng.span(sixth * 5, sixth * 8);
@@ -84,6 +92,7 @@ pub(super) fn draw_duels(
     mut rng: Rng,
     most: usize,
 ) -> Plan {
+    // Collect the distinct triggers of the faults. `None` stands for a duel without an event.
     let mut events = vec![None];
     for request in &schedule.faults {
         if !events.contains(&request.when) {
@@ -101,6 +110,7 @@ pub(super) fn draw_duels(
 
         let duel = Duel::draw(start, interval, event.is_some(), &mut rng);
         let mut steps = Vec::new();
+        // The first duel of each event has all faults that fit, so that each is tried.
         let is_first = number < events.len();
         for request in choose(&schedule.faults, *event, is_first, &mut rng) {
             if request.intent.effect() == Effect::Members && request.when.is_none() {
@@ -129,8 +139,9 @@ pub(super) fn draw_duels(
     plan
 }
 
-/// Chooses the faults of a duel among those that wait for its event or for none. No two of them conflict in
-/// one of these groups.
+/// Chooses the faults of a duel among those that wait for `event` or for no event. Of two conflicting faults
+/// with the same trigger, only one is chosen. Unless `takes_all` is set, some optional faults are left out at
+/// random.
 fn choose<'s>(
     all: &'s [Request],
     event: Option<Trigger>,
@@ -156,8 +167,8 @@ fn choose<'s>(
 }
 
 impl Schedule {
-    /// Draws the faults of duels for a swarm, of the kinds that are requested without limits; `None` if these
-    /// do not suffice.
+    /// Draws a schedule of duels for `--swarm`. It has only kinds of faults that the user has requested.
+    /// Returns `None` unless both packet faults and partitions are requested without restrictions.
     pub(super) fn swarm_of_duels(&self, messages: &[MessageKind], rng: &mut Rng) -> Option<Schedule> {
         let isolation = Request::from(Intent::new(&PARTITION).variant("isolate"));
         let slow_clock = Intent::new(&CLOCK).variant("drift").with(&RATE, *rng.pick(&SLOW_RATES)?);

@@ -1,4 +1,12 @@
 //! Draws a plan at random from a schedule.
+//!
+//! The planner works like drawing from a bag: it shuffles all requested faults, takes them out one by one,
+//! and refills the bag when it is empty. So every fault occurs before any is repeated. Each fault gets a
+//! start time, a duration and a repair. A fault that conflicts with an active one waits for that repair. The
+//! orders `rounds` and `duels` have their own planners.
+//!
+//! The main phase has up to three parts: the repeated faults, a tour in which each node leads once (a quarter
+//! of the time), and the faults of `Schedule::last` (a sixth of the time).
 
 use super::duels::draw_duels;
 use super::rounds::draw_rounds;
@@ -21,8 +29,8 @@ pub const MAX_STEPS: usize = 200_000;
 /// The shortest interval: faults in quicker succession would end before they take effect.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How many of the faults are followed by another at once, if faults may coincide.
-const JOINED: f64 = 0.4;
+/// With the order `together`, the probability that the next fault begins at the same instant as this one.
+const JOINED_SHARE: f64 = 0.4;
 
 /// The largest number of times that a fault is repeated in a streak.
 const LONGEST_STREAK: u64 = 5;
@@ -50,10 +58,11 @@ impl Schedule {
         let tour = if self.order.tour { time_limit / 4 } else { Duration::ZERO };
         let end = Time::ZERO + (time_limit - reserved);
 
-        // The last repairs may be dropped because they are due after the end.
+        // The limit has some slack, because the last repairs may be dropped as due after the end.
         let repeated = time_limit - reserved - tour;
         let mut plan = self.draw_repeated(repeated, rng, MAX_STEPS + 2 * self.faults.len());
 
+        // Repair all repeated faults, and then add the tour and the last faults.
         if repeated < time_limit {
             let mut kinds: Vec<&Kind> = self.faults.iter().map(|request| &request.intent.kind).collect();
             kinds.dedup();
@@ -74,9 +83,8 @@ impl Schedule {
     pub fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
         let stop = self.timing.stop.unwrap_or(time_limit).min(time_limit);
 
-        // There is at most one and a half intervals from one fault to the next, whether the planner waits for
-        // the next fault or for the end of the last one; and less than one before the first and after the
-        // last.
+        // Shorten the interval until every fault fits into the time once. At most 1.5 intervals pass from one
+        // fault to the next, and less than one interval in total before the first and after the last.
         let window = stop.saturating_sub(self.timing.start);
         let fitting = window.div_f64(1.5 * self.faults.len() as f64 + 1.0);
         let interval = self.interval.clamp(SHORTEST_INTERVAL, fitting.max(SHORTEST_INTERVAL));
@@ -109,7 +117,7 @@ impl Schedule {
     }
 }
 
-/// Aims a fault at the leader, if its nodes are open.
+/// Aims a fault at the leader, unless it has a selector or a trigger, or changes the membership.
 fn aimed_at_leaders(request: &Request) -> Request {
     let intent = request.intent.clone();
     let is_open = intent.of.is_none() && request.when.is_none() && intent.effect() != Effect::Members;
@@ -119,10 +127,10 @@ fn aimed_at_leaders(request: &Request) -> Request {
 /// What decides, apart from their kinds, whether faults may overlap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin {
-    /// The user has defined it. It may restart nodes.
+    /// A custom fault, which the user has defined. It may restart nodes.
     Custom,
-    /// It waits for a message or a line of a log, which a fault of the user may cause. So these two may
-    /// overlap.
+    /// A fault that waits for a message, a log line or a place in the program. A custom fault may cause that
+    /// event, so the two may overlap.
     Triggered,
     Other,
 }
@@ -137,6 +145,7 @@ impl Origin {
     }
 }
 
+/// The state of the planner that draws faults one by one.
 struct Planner<'s> {
     schedule: &'s Schedule,
     interval: Duration,
@@ -154,6 +163,7 @@ struct Planner<'s> {
 }
 
 impl<'s> Planner<'s> {
+    /// Draws the time before the first fault: about half of the usual time between faults.
     fn first_delay(&mut self) -> Duration {
         let span = match self.schedule.timing.between {
             Some(between) => DurationRange { low: between.low / 2, high: between.high / 2 },
@@ -200,8 +210,9 @@ impl<'s> Planner<'s> {
     fn add(&mut self, request: &'s Request, start: Time, steps: &mut Vec<Step>) -> Duration {
         let order = self.schedule.order;
         let is_first = self.rounds == 1;
+        // With the order `together`, faults may form pairs that begin at once and aim at the leader.
         let is_second = std::mem::take(&mut self.is_joined);
-        self.is_joined = order.together && !is_first && !is_second && self.rng.coin(JOINED);
+        self.is_joined = order.together && !is_first && !is_second && self.rng.coin(JOINED_SHARE);
         let aimed = if self.is_joined || is_second { Some(aimed_at_leaders(request)) } else { None };
 
         // The first fault of each request lasts long enough to be observed, and so do series and faults that
@@ -229,6 +240,7 @@ impl<'s> Planner<'s> {
         }
         steps.push(Step::repair(start + lasting, kind));
 
+        // A custom fault that may cause the awaited event follows at once.
         let is_cause_next =
             origin == Origin::Triggered && self.bag.iter().any(|other| Origin::of(other) == Origin::Custom);
         if self.is_joined || is_cause_next {
@@ -252,8 +264,8 @@ impl<'s> Planner<'s> {
         intent
     }
 
-    /// Draws a duration from the given span; or else half an interval to one and a half, or, if `quick`, a
-    /// twentieth to a quarter.
+    /// Draws a duration from the range `given`. Without a range, it is 1/2 to 3/2 of the interval, or 1/20 to
+    /// 1/4 of the interval if `quick` is set.
     fn draw_duration(&mut self, quick: bool, given: Option<DurationRange>) -> Duration {
         let span = match (given, quick) {
             (Some(span), _) => span,

@@ -11,8 +11,8 @@ use crate::schedule::Schedule;
 use history::{Rng, Time};
 use std::time::Duration;
 
-/// The mean pauses between rounds, in thousandths of the interval. After the shortest, logs are not repaired
-/// yet.
+/// The mean pauses between rounds, in thousandths of the interval. Each plan draws one of them. The shortest
+/// leaves the nodes no time to repair their logs.
 const PAUSES: [u32; 4] = [20, 20, 150, 600];
 
 /// The largest number of changes of members in a round.
@@ -66,6 +66,7 @@ impl<'s> Rounds<'s> {
     /// Chooses the faults of a round, of which none conflict. Partitions, clocks and members take part in
     /// every round. Other kinds stop or slow down nodes, so they take part in half of the rounds.
     fn choose(&mut self) -> Vec<&'s Request> {
+        // Faults that were in no round yet come first, so they win conflicts.
         let mut order: Vec<&Request> = self.requests.iter().collect();
         self.rng.shuffle(&mut order);
         order.sort_by_key(|request| !self.unused.contains(request));
@@ -115,6 +116,8 @@ impl<'s> Rounds<'s> {
         // Faults of the leader come before those that may depose it.
         let of_clocks =
             chosen.iter().map(|request| &request.intent).find(|intent| intent.effect() == Effect::Clocks);
+        // Among steps at the same time, clock faults come first: they must reach the leader before another
+        // fault deposes it.
         steps.sort_by_key(|step| (step.at, of_clocks.is_none_or(|clocks| clocks.kind != step.action.kind())));
         for step in steps {
             self.plan.push_after_others(step);
@@ -131,6 +134,7 @@ impl<'s> Rounds<'s> {
         let times = if effect == Effect::Members { self.rng.between(1, MOST_CHANGES) } else { 1 };
         let mut end = start;
         for _ in 0..times {
+            // Membership changes, and most faults that stop nodes, come at a random time within the round.
             let is_later = request.when.is_none()
                 && (effect == Effect::Members || effect.stops_nodes() && self.rng.coin(0.7));
             let delay = if is_later { self.rng.span(Duration::ZERO, length) } else { Duration::ZERO };

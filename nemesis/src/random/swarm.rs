@@ -27,6 +27,7 @@ pub fn swarm_size(rng: &Rng) -> u16 {
 /// Draws the approximate duration of faults for a run with `--swarm`: between 1/16 and twice `usual`, the
 /// duration in runs without this option.
 pub fn swarm_interval(usual: Duration, rng: &Rng) -> Duration {
+    // The factor is one of 2, 1, 1/2, 1/4, 1/8 and 1/16.
     let interval = usual * 2 / (1 << rng.split("swarm interval").below(6));
     // The command that repeats the run has whole milliseconds.
     Duration::from_millis(interval.as_millis() as u64)
@@ -73,6 +74,7 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
     rng.shuffle(&mut requests);
     requests.sort_by_key(damages_data);
 
+    // The fallback if no request is drawn. The sort makes it one that damages no data, if possible.
     let first = requests.first().cloned();
     requests.retain(|request| rng.coin(request.intent.description.swarm_share));
     if requests.is_empty()
@@ -92,9 +94,9 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
     requests
 }
 
-/// Returns the same faults for nodes that have just become leader, or just started. These have yet to take
-/// over or recover the state, and rarely fail at that moment by chance. As many again wait for a message, if
-/// the cluster distinguishes `messages`.
+/// Returns copies of the faults that wait until a node has just become leader, or has just started. Such a
+/// node has yet to take over or recover its state, and random timing rarely hits that moment. If the cluster
+/// distinguishes `messages`, each copy gets a second one that waits for a random kind of message.
 fn at_critical_moments(requests: &[Request], messages: &[MessageKind], rng: &mut Rng) -> Vec<Request> {
     let mut at_events = Vec::new();
     for request in requests {
@@ -115,7 +117,8 @@ fn at_critical_moments(requests: &[Request], messages: &[MessageKind], rng: &mut
     [at_events, at_messages].concat()
 }
 
-/// Gives half of the faults one of their variants. A fault with given parameters keeps its variants open.
+/// With a probability of one half, restricts a fault to one random variant. A fault for which the user has
+/// given a variant or parameters is not changed.
 fn limit_to_variant(request: &mut Request, rng: &mut Rng) {
     let intent = &mut request.intent;
     if intent.variant.is_none() && intent.parameters.is_empty() && rng.coin(0.5) {

@@ -11,8 +11,8 @@ use crate::plan::{Plan, Step};
 use history::{NodeId, Time};
 use std::time::Duration;
 
-/// Adds a turn for each node. In its turn, the previous leader is isolated, and no other node can reach a
-/// majority.
+/// Adds a turn for each node, the hub. In its turn, the previous leader is isolated, and all links between
+/// the other nodes are cut. The network is then a star, in which only the hub can reach a majority.
 pub(super) fn add_tour(plan: &mut Plan, nodes: u16, start: Time, duration: Duration) {
     let all = NodeId::all(nodes);
     let turn = duration / u32::from(nodes.max(1));
@@ -23,7 +23,7 @@ pub(super) fn add_tour(plan: &mut Plan, nodes: u16, start: Time, duration: Durat
         let links = one_way(&others, &others).into_iter().map(|link| (link.from.into(), link.to.into()));
         let star = Intent::new(&PARTITION).variant("grudge").with(&DROP, Setting::Links(links.collect()));
 
-        // Before the next turn, its node has time to catch up.
+        // The first fifth of a turn has no faults, so that the hub can catch up.
         let at = start + turn * number;
         plan.push_after_others(Step::inject(at + turn / 5, isolation.clone()));
         plan.push_after_others(Step::inject(at + turn / 5, star));

@@ -15,7 +15,8 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// A limit consists of the role, the PID (at most 2^22, see proc(5)) and the start time of the owner.
+/// The limit encodes three fields, from the highest bits down: the role, the owner's PID (below 2^22, see
+/// proc(5)), and the owner's start time.
 const PID_BITS: u32 = 22;
 const BIRTH_BITS: u32 = 36;
 /// How long processes may take to exit after SIGTERM, and again after SIGKILL.
@@ -59,6 +60,7 @@ impl Lineage {
         owners.into_iter().filter(|owner| owner.is_gone()).map(|owner| Lineage { owner, role }).collect()
     }
 
+    /// Returns the value of `RLIMIT_LOCKS` that marks the members of this lineage.
     fn limit(self) -> u64 {
         ((self.role as u64) << PID_BITS | u64::from(self.owner.pid)) << BIRTH_BITS | self.owner.birth
     }

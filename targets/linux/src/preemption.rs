@@ -1,5 +1,9 @@
 //! Interrupts single threads of other processes in the middle of their code, so that other threads overtake
 //! them.
+//!
+//! There are two parts. An `ExecutionTimer` is a perf event that counts the CPU time of one thread, and
+//! signals when that time has run out while the thread is in user space. `hold` stops one thread with
+//! ptrace(2) for a given time, while the other threads of its process continue.
 #![expect(unsafe_code, reason = "perf_event_open(2), mmap(2), ptrace(2)")]
 
 use crate::process::Process;
@@ -96,6 +100,7 @@ impl ExecutionTimer {
     /// # Errors
     /// If the kernel refuses.
     pub fn start(&self, time: Duration) -> io::Result<()> {
+        // `PERF_EVENT_IOC_REFRESH` and `PERF_EVENT_IOC_PERIOD` of `linux/perf_event.h`.
         const REFRESH: libc::c_ulong = 0x2402;
         const PERIOD: libc::c_ulong = 0x4008_2404;
         let nanoseconds = time.max(SHORTEST).as_nanos() as u64;

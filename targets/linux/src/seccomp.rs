@@ -1,7 +1,10 @@
 //! Intercepts system calls of a process and all its descendants, and lets handlers answer them
 //! (seccomp_unotify(2)).
 //!
-//! A process can have only one filter with a listener, so all handlers share one.
+//! Each handler lists the calls that it wants as rules. The rules are compiled to a classic BPF filter, which
+//! makes the kernel suspend a matching call and report it on a descriptor, the *listener*. A thread reads the
+//! listener and passes each call to its handler, which lets the call succeed, fail or proceed. A process can
+//! have only one filter with a listener, so all handlers share one.
 
 #![expect(unsafe_code, reason = "seccomp(2), ioctl(2), prctl(2), fcntl(2)")]
 
@@ -11,7 +14,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::Arc;
 use std::thread;
 
-/// The architecture of this program in `seccomp_data`; `None` if its number is not known here.
+/// The `AUDIT_ARCH_…` value that `seccomp_data` has for this program; `None` on other architectures.
 const ARCHITECTURE: Option<u32> = match () {
     () if cfg!(target_arch = "x86_64") => Some(0xC000_003E),
     () if cfg!(target_arch = "aarch64") => Some(0xC000_00B7),
@@ -30,8 +33,8 @@ pub trait Handler: Send {
     /// Returns whether a call may wait for long. Signals and the freezer must then be able to interrupt it.
     fn holds_calls(&self) -> bool;
 
-    /// Returns whether it is worth that programs such as `sudo` can no longer gain privileges. The kernel
-    /// requires that of a process without `CAP_SYS_ADMIN`.
+    /// Returns whether the handler justifies `PR_SET_NO_NEW_PRIVS`, after which programs such as `sudo`
+    /// cannot gain privileges. Without `CAP_SYS_ADMIN`, the kernel accepts a filter only with that setting.
     fn is_essential(&self) -> bool;
 
     /// Answers a call, now or later. The calls of all handlers wait until this returns.
@@ -229,6 +232,7 @@ fn install_with(program: &libc::sock_fprog, flag: libc::c_ulong) -> io::Result<l
     checked(unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, program) })
 }
 
+/// Returns a BPF instruction. `k` is its operand. A jump skips `jt` instructions if true, and `jf` if false.
 fn step(code: u32, k: u32, jt: u8, jf: u8) -> libc::sock_filter {
     libc::sock_filter { code: code as u16, jt, jf, k }
 }
@@ -256,6 +260,7 @@ fn compile(rules: &[Rule], architecture: u32) -> Vec<libc::sock_filter> {
     /// Stands for the distance to the next rule until that is known.
     const NEXT_RULE: u8 = u8::MAX;
 
+    // Calls of another architecture have other numbers, so they are all allowed.
     let mut program = vec![
         load(offset_of!(libc::seccomp_data, arch)),
         compare(architecture, 1, 0),
@@ -278,6 +283,7 @@ fn compile(rules: &[Rule], architecture: u32) -> Vec<libc::sock_filter> {
         }
         steps.push(finish(libc::SECCOMP_RET_USER_NOTIF));
 
+        // Resolve the placeholders: a jump to the next rule skips the remaining steps of this rule.
         for (following, step) in (0..).zip(steps.iter_mut().rev()) {
             for jump in [&mut step.jt, &mut step.jf].into_iter().filter(|jump| **jump == NEXT_RULE) {
                 *jump = following;

@@ -50,6 +50,7 @@ impl SyncCounter {
 fn tracepoints() -> io::Result<Vec<u64>> {
     const FSCONFIG_CMD_CREATE: libc::c_int = 6;
     let none = std::ptr::null::<libc::c_char>();
+    // The flag 1 is `FSOPEN_CLOEXEC` here, and `FSMOUNT_CLOEXEC` below.
     // SAFETY: the name is a C string that outlives the call.
     let context = opened(unsafe { libc::syscall(libc::SYS_fsopen, c"tracefs".as_ptr(), 1) })?;
     // SAFETY: this command has no arguments in memory.

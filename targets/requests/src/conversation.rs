@@ -1,4 +1,8 @@
 //! Follows the requests and replies of one connection, in whichever protocol it turns out to have.
+//!
+//! A connection begins with the `Opaque` reader, which understands nothing. As soon as data looks like a
+//! known protocol, the reader of that protocol takes over. If a reader meets data that it cannot parse, the
+//! open requests get no certain outcome, and `Opaque` takes over again.
 
 use super::protocols::{self, Asked, Event, Id, Log, Opaque, Reader, Switch};
 use super::request::{Doubt, Outcome, Request};
@@ -13,14 +17,15 @@ pub(super) struct Conversation {
     log: Log,
     /// The requests without an outcome.
     open: BTreeMap<Id, Asked>,
-    /// Whether the reader may have missed requests, and whether the caller has sent some without waiting for
-    /// the open ones.
+    /// Whether the reader has joined the connection midway, and so may have missed requests.
     pub is_joined: bool,
+    /// Whether the caller has sent a request without waiting for the open ones (pipelining).
     has_overlap: bool,
+    /// Whether any data has been read.
     has_begun: bool,
 }
 
-/// An event, and the bytes of the data that have led to it.
+/// An event, and the range `start..end` of the data that has caused it.
 pub(super) struct Found {
     pub event: Event,
     pub start: usize,
@@ -45,7 +50,8 @@ impl Conversation {
         self.open.values().next_back()
     }
 
-    /// Returns whether it is worth following before any fault, or may yet turn out to be.
+    /// Returns whether the connection should be followed before any fault begins: its protocol has state that
+    /// later requests depend on, or is not known yet.
     pub fn needs_past(&self) -> bool {
         self.reader.needs_past() || self.reader.is_guess()
     }
@@ -88,8 +94,8 @@ impl Conversation {
             self.collect(&mut found, start, data.len() - rest.len(), earlier);
 
             let Err(switch) = read else { continue };
-            // Data of the server that is not understood may be a reply. That of the caller is a request of
-            // another kind.
+            // The reader gives up, so the open requests end here. Unknown data of the server may be their
+            // reply. Unknown data of the caller is a request of another kind.
             let outcome =
                 if is_of_caller { Outcome::Untracked } else { Outcome::Unknown(Doubt::UnknownProtocol) };
             for id in self.open.keys() {
@@ -119,6 +125,7 @@ impl Conversation {
                     self.open.insert(asked.id, asked.clone());
                 }
                 Event::Answered(answered) => {
+                    // With pipelining, the reply may belong to a request that was never seen.
                     if self.is_joined && self.has_overlap && answered.outcome == Outcome::Executed {
                         answered.outcome = Outcome::Unknown(Doubt::Overlap);
                     }

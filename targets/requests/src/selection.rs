@@ -1,4 +1,8 @@
 //! Chooses which of the requests that fit a rule are hit.
+//!
+//! Requests are counted from 1. From the rule's `nth` request on, each is chosen with the probability of the
+//! rule's `share`, until `times` requests are chosen. The probability is weighted by the *kind* of a request:
+//! its port, its verb, and the first parts of its path or its table.
 
 use super::request::Request;
 use super::rule::Rule;
@@ -31,7 +35,8 @@ impl Selection {
         is_chosen
     }
 
-    /// Leaves the turns of so many chosen requests, which could not be hit, to the next ones.
+    /// Undoes the choice of `count` requests that could not be hit, so that later requests are chosen
+    /// instead.
     pub fn give_back(&mut self, count: usize) {
         self.chosen = self.chosen.saturating_sub(count as u32);
     }
@@ -41,8 +46,8 @@ impl Selection {
         self.counted < rule.nth
     }
 
-    /// Returns how likely a request is among the share. Each kind gets about as many hits, since the rare
-    /// ones often matter most.
+    /// Returns the probability with which a request is chosen. It is the share, scaled so that each kind of
+    /// request gets about as many hits, since the rare kinds often matter most.
     fn probability(&mut self, permille: u16, request: &Request, port: u16) -> f64 {
         // A part with a digit is probably an id.
         let subject =

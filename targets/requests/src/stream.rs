@@ -34,6 +34,7 @@ impl Stream {
     /// first.
     pub fn take<'d>(&mut self, position: u32, data: &'d [u8]) -> (u32, Cow<'d, [u8]>) {
         let start = *self.next.get_or_insert(position);
+        // `known` is the number of bytes that were returned before. It is negative if the segment is early.
         let Ok(known) = usize::try_from(distance(position, start)) else {
             if !data.is_empty() && self.early.len() < MAX_EARLY {
                 self.early.push((position, data.to_vec()));
@@ -41,6 +42,7 @@ impl Stream {
             return (start, Cow::Borrowed(&[]));
         };
 
+        // Take the new bytes, and append the early segments that now follow without a gap.
         let mut new = Cow::Borrowed(data.get(known..).unwrap_or_default());
         let mut end = start.wrapping_add(new.len() as u32);
         while let Some(index) = self.early.iter().position(|(at, _)| distance(*at, end) >= 0) {

@@ -1,4 +1,15 @@
 //! Decides what becomes of each TCP segment under a fault. It does no I/O and reads no clock.
+//!
+//! `Tamperer::decide` handles a segment in these steps:
+//!
+//! 1. `decide_by_connection` applies faults of whole connections, and handles those that a fault has ended.
+//! 2. Otherwise the data goes to the protocol reader, which reports requests and replies.
+//! 3. A request that fits the rule is counted, and may be *chosen*. Some faults act on it at once.
+//! 4. Faults of replies wait until a reply shows the outcome of a chosen request (`decide_replies`).
+//!
+//! A *hit* is the record of an affected request or connection. A chosen request that cannot be hit, for
+//! example because the server has refused it, is *spared*: it does not count against the rule's `times`, so a
+//! later request is chosen instead. The *caller* is the end that has opened the connection.
 
 use super::conversation::Found;
 use super::protocols::{Answered, Asked, Event, Id};
@@ -17,9 +28,9 @@ use std::time::Duration;
 /// The delays of replies unless one is given: just below and just beyond timeouts of half a second, and of
 /// one, two and three.
 const USUAL_DELAYS_MS: [u64; 8] = [450, 600, 900, 1_200, 1_800, 2_200, 2_800, 3_300];
-/// How long a request is withheld whose reply could be mistaken. TCP sends it again after 200 ms. In TLS 1.3,
-/// a session ticket looks like a reply, so the first request of a connection waits until the tickets have
-/// passed.
+/// How long a request is kept from the server if other data of the server could be mistaken for its reply.
+/// TCP retransmits the request after 200 ms. In TLS 1.3, a session ticket looks like a reply, so the first
+/// request of a connection waits until the tickets have passed.
 const WITHHOLDING: Duration = Duration::from_millis(150);
 /// How many connections are followed at a time. Beyond that, those without a fault are forgotten.
 const MAX_CONNECTIONS: usize = 50_000;
@@ -121,6 +132,7 @@ pub struct Tamperer {
     hits: Vec<Hit>,
 }
 
+/// The state of the fault on one TCP connection.
 #[derive(Debug)]
 struct Connection {
     followed: Followed,
@@ -151,15 +163,17 @@ struct Candidate {
     from: u32,
 }
 
+/// What the fault has done to a connection so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Untouched,
     /// The server's data is held until this time.
     Delayed(Duration),
+    /// All data is dropped, and the hit has been recorded.
     Stalled,
-    /// The caller has got an end that the server did not send.
+    /// The caller has got a reset or an end of stream that the server did not send.
     Ended,
-    /// The same after an answer that the server did not send. A reset must not overtake that.
+    /// The caller has got a forged reply and an end of stream. A reset must not overtake that reply.
     Answered,
 }
 
@@ -175,7 +189,8 @@ impl Connection {
         }
     }
 
-    /// Returns what becomes of a segment of the caller, as far as its data may be withheld.
+    /// Returns the verdict on a segment of the caller: while a request is withheld, only the bytes before
+    /// that request pass.
     fn withholding(&mut self, segment: Segment<'_>, now: Duration) -> Verdict {
         let Some(Withheld { from, until }) = self.withheld else { return Verdict::Pass };
         if until <= now {
@@ -208,8 +223,8 @@ impl Tamperer {
         }
     }
 
-    /// Lets it begin with what is known of the open connections. If it lists requests, these `failures`
-    /// happen to them.
+    /// Sets the initial state: `witness` has what is known of the open connections. If the rule lists
+    /// requests, `failures` says which of them fail, and how.
     #[must_use]
     pub fn knowing(self, witness: Option<&Witness>, failures: Failures) -> Tamperer {
         let mut connections = BTreeMap::new();
@@ -226,6 +241,7 @@ impl Tamperer {
         matches!(self.rule.tampering, Tampering::DelayReply(_))
     }
 
+    /// Returns a hit for the connection of a segment, with the number of the request that was counted last.
     fn hit(&self, Segment { caller, server, .. }: Segment<'_>, request: Option<Request>) -> Hit {
         let tampering = self.rule.tampering;
         let number = self.selection.counted;
@@ -269,9 +285,9 @@ impl Tamperer {
             self.selection.give_back(connection.chosen.len());
             connection = Connection::new(Followed::new(false));
         }
-        let verdict = match self.of_connection(&mut connection, segment) {
+        let verdict = match self.decide_by_connection(&mut connection, segment) {
             Some(verdict) => verdict,
-            None => self.of_data(&mut connection, segment, now),
+            None => self.decide_by_data(&mut connection, segment, now),
         };
 
         let has_ended = segment.kind == SegmentKind::Reset
@@ -286,7 +302,7 @@ impl Tamperer {
     }
 
     /// Returns the verdict if it does not depend on requests.
-    fn of_connection(&mut self, connection: &mut Connection, segment: Segment<'_>) -> Option<Verdict> {
+    fn decide_by_connection(&mut self, connection: &mut Connection, segment: Segment<'_>) -> Option<Verdict> {
         let has_content = !segment.data.is_empty() || segment.kind == SegmentKind::End;
         Some(match (self.rule.tampering, connection.stage, segment.kind) {
             (Tampering::Refuse, _, SegmentKind::Connect) if segment.is_for_server => {
@@ -321,17 +337,24 @@ impl Tamperer {
         })
     }
 
-    fn of_data(&mut self, connection: &mut Connection, segment: Segment<'_>, now: Duration) -> Verdict {
+    /// Passes the data of a segment to the protocol reader, and decides by the requests or replies in it.
+    fn decide_by_data(
+        &mut self,
+        connection: &mut Connection,
+        segment: Segment<'_>,
+        now: Duration,
+    ) -> Verdict {
         let News { position, length, mut found, is_restarted } = connection.followed.read(segment);
         if is_restarted {
             connection.withheld = None;
             self.selection.give_back(std::mem::take(&mut connection.chosen).len());
         }
         if !segment.is_for_server {
-            return self.of_replies(connection, segment, position, found, now);
+            return self.decide_replies(connection, segment, position, found, now);
         }
 
-        // A limit of bytes can be reached in the middle of a request.
+        // The threshold `after_bytes` can be crossed in the middle of a request. That request is then treated
+        // as if it began in this segment.
         let limit = self.rule.filter.after_bytes;
         let before = connection.sent;
         connection.sent += length as u64;
@@ -356,7 +379,7 @@ impl Tamperer {
                 (Event::Asked(asked), form) if self.rule.accepts(&asked.request, connection.sent) => {
                     let from = position.wrapping_add(start as u32);
                     if let Some(verdict) =
-                        self.of_request(connection, segment, Candidate { asked, form, from }, now)
+                        self.decide_request(connection, segment, Candidate { asked, form, from }, now)
                     {
                         return verdict;
                     }
@@ -372,7 +395,7 @@ impl Tamperer {
     }
 
     /// Handles a request that fits the rule. Returns the verdict if the request is not to arrive.
-    fn of_request(
+    fn decide_request(
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,
@@ -407,8 +430,8 @@ impl Tamperer {
             None => {}
         }
 
-        // Other data that is taken for the reply would be hit in its place, or would make the request count
-        // twice.
+        // Withhold the request if other data of the server could be mistaken for its reply. That data would
+        // be hit in place of the reply, or would make the request count twice.
         if races && (is_counting || is_listing || connection.chosen.contains_key(&id)) {
             connection.withheld = Some(Withheld { from, until: now + WITHHOLDING });
             connection.followed.conversation.withhold(true);
@@ -445,7 +468,8 @@ impl Tamperer {
         failure
     }
 
-    /// Returns the status for a chosen request. Without a form, that leaves its turn to the next.
+    /// Records the hit, and returns the bytes of the forged status reply. If no status can be sent at this
+    /// point (`form` is `None`), the request is spared, and a later one is chosen instead.
     fn answer(
         &mut self,
         connection: &mut Connection,
@@ -481,7 +505,8 @@ impl Tamperer {
         Some(Hit { doubt, ..self.hit(segment, Some(request)) })
     }
 
-    /// Lists or copies the unfinished request. One that is too long for a copy leaves its turn to the next.
+    /// Lists or copies the request that was waiting to be complete. If it is too long for a copy (`bytes` is
+    /// `None`), a later request is copied instead.
     fn finish(
         &mut self,
         connection: &mut Connection,
@@ -525,8 +550,8 @@ impl Tamperer {
         Some(*self.contents.entry(digest).or_insert(number))
     }
 
-    /// Returns the hit if the reply with this outcome is to be hit. A chosen request that was not executed
-    /// leaves its turn to the next.
+    /// Handles the outcome of a request. Returns the hit if the request was chosen and its reply is to be
+    /// tampered with. If a chosen request was not executed, a later one is chosen instead.
     fn settle(&mut self, connection: &mut Connection, answered: Answered) -> Option<Hit> {
         let hit = connection.chosen.remove(&answered.id)?;
         // A delay holds back all that follows, and keeps nothing from being executed.
@@ -544,7 +569,7 @@ impl Tamperer {
 
     /// Decides about a segment of the server. `found` are the events in its new bytes, which begin at the
     /// sequence number `position`.
-    fn of_replies(
+    fn decide_replies(
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,

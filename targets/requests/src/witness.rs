@@ -1,5 +1,5 @@
-//! Follows connections from their beginning, for the faults that come later. Those then know the prepared
-//! statements, the compressed headers and the handshakes of open connections.
+//! Follows connections from their beginning, before any fault is active. A later fault then knows the
+//! prepared statements, the header compression tables and the handshakes of the open connections.
 
 use super::conversation::{Conversation, Found};
 use super::stream::Stream;
@@ -17,8 +17,9 @@ pub(super) struct Followed {
 
 /// What a segment has added.
 pub(super) struct News {
-    /// The sequence number of the first new byte, and the number of these.
+    /// The sequence number of the first new byte.
     pub position: u32,
+    /// The number of new bytes.
     pub length: usize,
     pub found: Vec<Found>,
     /// Whether all that was known before is void.
@@ -40,7 +41,8 @@ impl Followed {
             if segment.is_for_server { (of_caller, of_server) } else { (of_server, of_caller) };
         let (position, data) = sending.take(segment.position, segment.data);
 
-        // This may answer data that has passed unseen, so nothing is known about the connection any more.
+        // If the other direction has a gap, this data may respond to bytes that were never seen. Requests and
+        // replies can then no longer be matched, so the conversation starts again.
         let is_restarted = other.has_gap() && !data.is_empty() && !conversation.is_multiplexed();
         if is_restarted {
             *other = Stream::default();

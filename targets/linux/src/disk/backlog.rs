@@ -1,4 +1,8 @@
-//! What has happened on a disk since a sync began that has not ended.
+//! Holds back the changes that reach a simulated disk while a slow sync is in progress.
+//!
+//! A sync raises a *barrier* when it begins. The *effects* of later requests (writes, truncations and so on)
+//! wait in a queue until the barrier is dropped, and are then *released*. "The rules" are those of
+//! `durability.rs`, which decide what survives a power cut.
 //!
 //! Programs see these changes at once, but the rules of durability get them only afterwards. So a sync ends
 //! on the disk as it was at its beginning, and covers nothing later. Releasing changes early is always
@@ -86,8 +90,9 @@ impl Backlog {
         None
     }
 
-    /// Returns the first request that must still be held back. A slow sync does not postpone the timers of
-    /// the rules.
+    /// Returns the number of the first request that must still be held back; `u64::MAX` if there is none.
+    /// Entries older than `COMMIT_INTERVAL` are released even behind a barrier, so that a slow sync does not
+    /// postpone the timers of the rules. So are the oldest entries beyond `CAPACITY`.
     pub fn first_held(&mut self, now: Duration) -> u64 {
         self.barriers.retain(|barrier| barrier.strong_count() > 0);
         let Some(barrier) = self.barriers.iter().find_map(Weak::upgrade) else { return u64::MAX };

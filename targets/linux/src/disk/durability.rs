@@ -1,5 +1,13 @@
 //! The rules of what becomes durable when. They do no I/O and read no clock, so any implementation of a disk
 //! can follow them.
+//!
+//! The disk reports each `Event` on a file, each sync and the passing of time. It gets back `Step`s, which
+//! name what it has to make durable now.
+//!
+//! The ext4 model imitates the journal. Changes of names and lengths collect in one running transaction,
+//! which commits after 5 s or when a sync needs it. File data is written back after 30 s, by a sync, or
+//! before a commit if the file is *ordered* in that transaction. In the POSIX model only syncs make anything
+//! durable.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -158,9 +166,11 @@ impl Durability {
 
     /// Records what has happened to a file. The steps of [`Durability::due`] must have been taken before.
     pub fn record(&mut self, file: u64, event: Event, now: Duration) {
+        // Decide whether the file's data must reach the disk before the next commit.
         let is_dirty = self.dirty.contains_key(&file);
         let is_ordered = match event {
-            // These two are `auto_da_alloc`.
+            // With `auto_da_alloc` (ext4(5)), ext4 recognises a file that is replaced by a rename, or by
+            // truncating and rewriting it.
             Event::Replaced => is_dirty,
             Event::Closed | Event::Released => is_dirty && self.emptied.contains(&file),
             Event::Truncated(length) => is_dirty && length > 0,
@@ -178,6 +188,7 @@ impl Durability {
             }
             _ => {}
         }
+        // A file is dirty since its oldest unsynced change.
         let age = match event {
             Event::Written(age) => Some(age),
             Event::WrittenDirectly | Event::Truncated(_) | Event::Allocated => Some(Duration::ZERO),
@@ -187,6 +198,7 @@ impl Durability {
             self.dirty.entry(file).or_insert(now.saturating_sub(age));
         }
 
+        // Add the file to the running transaction of the journal, or begin one.
         let changes_nothing = matches!(event, Event::Closed | Event::Released) && !is_ordered;
         if self.model == DiskModel::Posix || changes_nothing {
             return;
@@ -238,6 +250,7 @@ impl Durability {
 
     /// Returns what a sync makes durable.
     pub fn sync(&mut self, scope: SyncScope) -> Vec<Step> {
+        // Decide whether the sync also commits the running transaction.
         let (file, commits) = match (scope, &self.running) {
             (SyncScope::Everything, _) => {
                 self.running = None;

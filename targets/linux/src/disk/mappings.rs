@@ -1,5 +1,8 @@
-//! Collects what programs have written through mappings of files. It is only in the kernel's page cache until
-//! that is emptied.
+//! Collects the data that programs have written through mmap(2).
+//!
+//! Such data stays in the kernel's page cache, where the FUSE server of a lossy disk does not see it.
+//! Invalidating the cache of an inode makes the kernel write the dirty pages, so a thread does that
+//! regularly.
 
 use super::volume::Volume;
 use fuser::{INodeNo, Notifier};

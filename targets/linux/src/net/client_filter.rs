@@ -30,6 +30,8 @@ struct Direction {
     port: u32,
 }
 
+/// The sets hold IPv4 addresses (type 7 in nft(8)). An IPv4 header has the source address at offset 12 and
+/// the destination at 16. A TCP header has the source port at offset 0 and the destination port at 2.
 const REQUESTS: Direction =
     Direction { set: Set { name: "requests", id: 1, kind: 7, length: 4 }, address: 12, port: 2 };
 const REPLIES: Direction =
@@ -73,7 +75,8 @@ impl ClientFilter {
                 spared.extend(spare_empty_segments());
             }
             let cards = Links::here()?.all()?.into_keys().filter(|name| name != "lo").collect();
-            // Linux has the first hook since 5.16. At the second, the sender of a datagram gets an error.
+            // The egress hook needs Linux 5.16. The output hook is only the fallback, because there the
+            // sender of a dropped datagram gets an error.
             let table = REPLIES
                 .cut(Hook::Egress(cards), spared.clone(), clients)
                 .or_else(|_| REPLIES.cut(Hook::Output, spared, clients))?;
@@ -131,6 +134,8 @@ impl Direction {
 /// Accepts TCP segments without data. Rules cannot subtract, so there is one for each length that a TCP
 /// header can have.
 fn spare_empty_segments() -> impl Iterator<Item = Rule> {
+    // The high half of byte 12 of a TCP header is its length in 32-bit words. A segment is empty if the IP
+    // total length, at offset 2, equals the length of the two headers.
     (5..=15u8).map(|words| {
         let header = Rule::new("for segments without data").only_tcp().load_bytes(Header::Transport, 12, 1);
         let header = header

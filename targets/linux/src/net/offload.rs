@@ -9,7 +9,8 @@ use std::ptr::from_mut;
 
 /// `linux/sockios.h`
 const SIOCETHTOOL: libc::Ioctl = 0x8946;
-/// `linux/ethtool.h`: checksum offload, and the segmentation and aggregation of frames of up to 64 KiB.
+/// The commands `ETHTOOL_STXCSUM`, `ETHTOOL_STSO`, `ETHTOOL_SGSO` and `ETHTOOL_SGRO` of `linux/ethtool.h`,
+/// each with the offload that it sets.
 const SETTINGS: [(u32, &str); 4] = [
     (0x17, "checksum offload"),
     (0x1f, "TCP segmentation offload"),
@@ -17,6 +18,7 @@ const SETTINGS: [(u32, &str); 4] = [
     (0x2c, "generic receive offload"),
 ];
 
+/// `struct ethtool_value`
 #[repr(C)]
 struct Setting {
     command: u32,

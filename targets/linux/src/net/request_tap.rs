@@ -1,4 +1,10 @@
-//! Passes the TCP segments of a server through a [`Tamperer`], in the server's network namespace.
+//! Applies request faults, such as a lost reply or a forged HTTP status, to the TCP traffic of a real server.
+//!
+//! A *tap* (`tap.rs`) is a set of nftables rules that divert packets to this process through nfnetlink_queue.
+//! This tap takes the segments to and from the server's ports, in the server's network namespace. A
+//! [`Tamperer`] follows the protocol and returns a verdict for each segment. This file carries out the
+//! verdict: it delivers, drops, delays or rewrites the segment, and may forge a response to its sender. The
+//! *caller* is the end that has opened the connection. The rules are:
 //!
 //! ```text
 //! table inet tribunal-tap-QUEUE {
@@ -22,7 +28,7 @@ use std::time::Instant;
 const SOURCE_PORT: u32 = 0;
 const DESTINATION_PORT: u32 = 2;
 
-/// A fault of requests at one server. It ends when this is dropped.
+/// An active request fault at one server. The fault ends when this is dropped.
 #[derive(Debug)]
 pub struct RequestTap {
     _tap: Tap,
@@ -32,17 +38,19 @@ pub struct RequestTap {
 type Server = (BTreeSet<Ipv4Addr>, BTreeSet<u16>);
 
 impl RequestTap {
-    /// Checks that the kernel has what a tap needs. A process that may not create a network namespace to try
-    /// it learns nothing.
+    /// Checks that the kernel supports taps, by installing one in a new network namespace. If this process
+    /// may not create a namespace, nothing is checked and the result is `Ok`.
     ///
     /// # Errors
-    /// If it lacks something.
+    /// If the kernel refuses the packet queue or the nftables rules.
     pub fn check_support() -> Result<(), NetError> {
         let Ok(network) = Namespace::create() else { return Ok(()) };
+        // The namespace has no traffic, so the port does not matter.
         Tap::install(&network, &|| chains(&BTreeSet::from([1])), |_| Handled::Drop).map(drop)
     }
 
     /// Begins the fault at the server with these addresses and ports. Several servers may share the tamperer.
+    /// The times that the tamperer gets count from `begun`.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -60,6 +68,7 @@ impl RequestTap {
     }
 }
 
+/// Returns the chains that divert the segments to these ports, and the segments from them.
 fn chains(ports: &BTreeSet<u16>) -> Vec<TapChain> {
     vec![
         TapChain { name: "requests", hook: Hook::Input, rules: port_rules(ports, DESTINATION_PORT) },
@@ -67,7 +76,7 @@ fn chains(ports: &BTreeSet<u16>) -> Vec<TapChain> {
     ]
 }
 
-/// Returns a rule for each port, which matches the segments that have it at this offset of their header.
+/// Returns one rule for each port. A rule matches the segments with that port at `offset` of the TCP header.
 fn port_rules(ports: &BTreeSet<u16>, offset: u32) -> Vec<Rule> {
     let mut rules = Vec::new();
     for port in ports {
@@ -78,6 +87,7 @@ fn port_rules(ports: &BTreeSet<u16>, offset: u32) -> Vec<Rule> {
     rules
 }
 
+/// Passes one packet to the tamperer, and carries out its verdict. Anything but TCP over IPv4 is delivered.
 fn handle(
     packet: &mut Packet,
     (addresses, ports): &Server,
@@ -88,23 +98,30 @@ fn handle(
     let is_for_server = addresses.contains(tcp.to.ip()) && ports.contains(&tcp.to.port());
     let (caller, server) = if is_for_server { (tcp.from, tcp.to) } else { (tcp.to, tcp.from) };
 
+    // If several of these flags are set, the first in the list decides.
     let kinds = [(RST, SegmentKind::Reset), (SYN, SegmentKind::Connect), (FIN, SegmentKind::End)];
     let kind = kinds
         .into_iter()
         .find(|(flag, _)| tcp.flags & flag != 0)
         .map_or(SegmentKind::Other, |(_, kind)| kind);
+    // A SYN takes up one sequence number, so the data begins one later.
     let position = tcp.sequence.wrapping_add(u32::from(kind == SegmentKind::Connect));
     let segment = Segment { caller, server, is_for_server, kind, position, data: tcp.data };
     let verdict = tamperer.lock().unwrap_or_else(PoisonError::into_inner).decide(segment, begun.elapsed());
 
+    // The receiver gets `changed` in place of the segment. The sender gets `response`, if there is one, which
+    // is forged to come from the receiver.
     let reset = TcpPacket { flags: RST | ACK, data: &[], ..tcp };
     let (changed, response) = match &verdict {
         Verdict::Pass => return Handled::Deliver(None),
         Verdict::Drop => return Handled::Drop,
         Verdict::Hold(time) => return Handled::Hold(*time),
         Verdict::Reset => (reset, Some(tcp.response(RST | ACK, &[]))),
+        // Both keep only the beginning of the data. With FIN the stream ends there. Without FIN the sender
+        // retransmits the rest.
         Verdict::Cut(length) => (TcpPacket { flags: FIN | ACK, data: &tcp.data[..*length], ..tcp }, None),
         Verdict::Shorten(length) => (TcpPacket { flags: ACK, data: &tcp.data[..*length], ..tcp }, None),
+        // The server gets a reset, while the caller gets an acknowledgement or a forged reply.
         Verdict::Absorb => (reset, Some(tcp.response(ACK, &[]))),
         Verdict::Answer(position, bytes) => (
             reset,
@@ -113,6 +130,7 @@ fn handle(
                 ..tcp.response(FIN | ACK, bytes)
             }),
         ),
+        // The caller gets other data in place of the server's reply, and the server gets a reset.
         Verdict::Replace(data) => {
             (TcpPacket { flags: FIN | ACK, data, ..tcp }, Some(tcp.response(RST | ACK, &[])))
         }

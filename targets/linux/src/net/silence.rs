@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 
+/// The nftables sets. `kind` is the type number in nft(8): 13 is a port, 7 an IPv4 and 8 an IPv6 address.
 const PORTS: Set = Set { name: "ports", id: 1, kind: 13, length: 2 };
 const PEERS: [Peers; 2] = [
     Peers { set: Set { name: "peers4", id: 2, kind: 7, length: 4 }, protocol: 2, source: 12 },
@@ -30,7 +31,7 @@ const PEERS: [Peers; 2] = [
 /// The addresses of the peers in IPv4 or in IPv6.
 struct Peers {
     set: Set,
-    /// `NFPROTO_…`
+    /// `NFPROTO_IPV4` (2) or `NFPROTO_IPV6` (10).
     protocol: u8,
     /// The offset of the source address in a packet. The destination address follows it.
     source: u32,
@@ -57,7 +58,7 @@ pub struct Silence {
 #[derive(Debug)]
 struct OwnSockets {
     sockets: Vec<TcpSocket>,
-    /// The ports on which no other process listens.
+    /// The ports on which these processes listen, and no other process does.
     ports: BTreeSet<u16>,
 }
 
@@ -76,6 +77,7 @@ impl Silence {
     /// # Errors
     /// If the kernel refuses; then nothing is silenced.
     pub fn of_process(network: &Namespace, pid: u32, peers: &[IpAddr]) -> Result<Silence, NetError> {
+        // A TCP header has the source port at offset 0 and the destination port at offset 2, two bytes each.
         let mut input = vec![tcp().load_bytes(Header::Transport, 2, 2).only_in(PORTS)];
         let mut output = vec![tcp().load_bytes(Header::Transport, 0, 2).only_in(PORTS)];
         for version in PEERS {

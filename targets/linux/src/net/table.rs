@@ -2,6 +2,11 @@
 //!
 //! It belongs to the socket that created it. When the socket is closed, for example because its process ends,
 //! the kernel removes the table with everything in it.
+//!
+//! The requests are netlink messages, so the program `nft` is not needed. A rule is a list of expressions for
+//! the kernel's virtual machine: one loads a part of the packet into a register, the next compares the
+//! register, and the last gives a verdict. Messages consist of numbered attributes from
+//! `linux/netfilter/nf_tables.h`.
 
 use super::message::{Message, attribute, attributes};
 use super::netlink::{NetError, Socket};
@@ -122,6 +127,7 @@ mod element {
     pub const PACKETS: u16 = 2;
 }
 
+/// The netlink flags of requests. `DO` requests an acknowledgement, and `NEW` fails if the object exists.
 const DO: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
 const CREATE: u16 = DO | libc::NLM_F_CREATE as u16;
 const NEW: u16 = CREATE | libc::NLM_F_EXCL as u16;
@@ -188,6 +194,7 @@ impl Table {
         let mut message = self.request(request::GET_ELEMENT, DUMP, &operation);
         message.text(element::SET, set.name);
         let lists = self.socket.list(message)?;
+        // Each message begins with a `struct nfgenmsg` of four bytes, which the attributes follow.
         let elements = lists.iter().filter_map(|list| attribute(list.get(4..)?, element::LIST));
         Ok(elements.flat_map(attributes).filter_map(|(_, element)| count(element)).collect())
     }
@@ -202,10 +209,12 @@ impl Table {
         let socket = Socket::open(libc::NETLINK_NETFILTER).map_err(|error| NetError::new(operation, error));
         let kind = request::SUBSYSTEM << 8 | request::GET_TABLE;
         let tables = socket?.list(Message::new(kind, DUMP, &[family as u8, 0, 0, 0], operation))?;
+        // Attribute 1 is `NFTA_TABLE_NAME`. The attributes follow a `struct nfgenmsg` of four bytes.
         let names = tables.iter().filter_map(|table| attribute(table.get(4..)?, 1));
         Ok(names.map(|name| String::from_utf8_lossy(name).trim_end_matches('\0').to_owned()).collect())
     }
 
+    /// Adds keys to sets or removes them, in one batch. `kind` is the type of the netlink messages.
     fn elements(
         &mut self,
         kind: u16,
@@ -397,9 +406,10 @@ pub(super) enum Verdict {
     Accept = 1,
 }
 
-/// The register for verdicts, and the first of those with four bytes.
-const VERDICT: u32 = 0;
-const FIRST: u32 = 8;
+/// `NFT_REG_VERDICT`: the register for the verdict.
+const VERDICT_REGISTER: u32 = 0;
+/// `NFT_REG32_00`: the first of the data registers, which have four bytes each.
+const FIRST_REGISTER: u32 = 8;
 
 impl Rule {
     /// Returns a rule without conditions and without effect. `operation` describes it in error messages.
@@ -407,6 +417,7 @@ impl Rule {
         Rule { operation: operation.into(), expressions: Vec::new() }
     }
 
+    /// Appends an expression of the type `name`. `data` writes its attributes.
     fn expression(mut self, name: &str, data: impl FnOnce(&mut Message)) -> Rule {
         let mut message = Message::new(0, 0, &[], "");
         message.nest(expression::ITEM, |message| {
@@ -420,16 +431,18 @@ impl Rule {
     /// [`Rule::only_if`] compares register 0, and [`Rule::only_in`] that and as many of the following ones as
     /// a key of the set needs.
     pub fn load(self, place: u32, what: Property) -> Rule {
+        // The attributes are `NFTA_META_DREG` (1) and `NFTA_META_KEY` (2).
         self.expression("meta", |message| {
-            message.big_endian(1, FIRST + place).big_endian(2, what as u32);
+            message.big_endian(1, FIRST_REGISTER + place).big_endian(2, what as u32);
         })
     }
 
     /// Adds a step that loads `length` bytes of the packet, from this offset in the header on, into the first
     /// registers, to be compared.
     pub fn load_bytes(self, header: Header, offset: u32, length: u32) -> Rule {
+        // The attributes are `NFTA_PAYLOAD_DREG` (1), `_BASE` (2), `_OFFSET` (3) and `_LEN` (4).
         self.expression("payload", |message| {
-            message.big_endian(1, FIRST).big_endian(2, header as u32);
+            message.big_endian(1, FIRST_REGISTER).big_endian(2, header as u32);
             message.big_endian(3, offset).big_endian(4, length);
         })
     }
@@ -437,8 +450,9 @@ impl Rule {
     /// Adds a condition: the comparison `how` must hold between the value in the first register and the
     /// constant `with`.
     pub fn only_if(self, how: Comparison, with: &[u8]) -> Rule {
+        // The attributes are `NFTA_CMP_SREG` (1), `_OP` (2) and `_DATA` (3), which has `NFTA_DATA_VALUE` (1).
         self.expression("cmp", |message| {
-            message.big_endian(1, FIRST).big_endian(2, how as u32).nest(3, |message| {
+            message.big_endian(1, FIRST_REGISTER).big_endian(2, how as u32).nest(3, |message| {
                 message.put(1, with);
             });
         })
@@ -452,8 +466,9 @@ impl Rule {
     /// Adds a condition: the first registers must contain a key of this set. The key's element counts the
     /// packet.
     pub fn only_in(self, set: Set) -> Rule {
+        // The attributes are `NFTA_LOOKUP_SET` (1), `_SREG` (2) and `_SET_ID` (4).
         self.expression("lookup", |message| {
-            message.text(1, set.name).big_endian(2, FIRST).big_endian(4, set.id);
+            message.text(1, set.name).big_endian(2, FIRST_REGISTER).big_endian(4, set.id);
         })
     }
 
@@ -464,8 +479,10 @@ impl Rule {
 
     /// Ends the rule with a verdict.
     pub fn decide(self, verdict: Verdict) -> Rule {
+        // The attributes are `NFTA_IMMEDIATE_DREG` (1) and `_DATA` (2). The data has `NFTA_DATA_VERDICT` (2),
+        // which has `NFTA_VERDICT_CODE` (1).
         self.expression("immediate", |message| {
-            message.big_endian(1, VERDICT).nest(2, |message| {
+            message.big_endian(1, VERDICT_REGISTER).nest(2, |message| {
                 message.nest(2, |message| {
                     message.big_endian(1, verdict as u32);
                 });
@@ -476,6 +493,7 @@ impl Rule {
     /// Ends the rule: the packet waits in the nfnetlink_queue with this number, until a program accepts or
     /// drops it.
     pub fn queue(self, number: u16) -> Rule {
+        // The attributes are `NFTA_QUEUE_NUM` (1) and `NFTA_QUEUE_TOTAL` (2), the number of queues.
         self.expression("queue", |message| {
             message.put(1, &number.to_be_bytes()).put(2, &1u16.to_be_bytes());
         })
@@ -484,6 +502,7 @@ impl Rule {
     /// Ends the rule like [`Rule::queue`], but by the extension of `iptables` for this purpose
     /// (`xt_NFQUEUE`). Some kernels support only that.
     pub fn queue_as_iptables(self, number: u16) -> Rule {
+        // The attributes are `NFTA_TARGET_NAME` (1), `_REV` (2) and `_INFO` (3).
         self.expression("target", |message| {
             // `struct xt_NFQ_info`: one number, padded to the length that the kernel expects.
             let info = [number.to_ne_bytes().as_slice(), &[0; 6]].concat();

@@ -1,5 +1,9 @@
 //! Passes some packets of a network namespace through a function of this process.
 //!
+//! A *tap* consists of nftables rules that put matching packets into an nfnetlink_queue, and a thread that
+//! reads the queue. Each packet waits in the kernel until the function has decided to deliver, delay or drop
+//! it.
+//!
 //! The kernel removes the table and the queue of a tap when this process ends, however it does.
 
 use super::impaired::packet::wait;
@@ -14,13 +18,13 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// After the chains of other faults, so that a tap sees no packet which they drop.
+/// The nftables priority. It is after the chains of other faults, so a tap sees no packet that they drop.
 const PRIORITY: i32 = 300;
 
 /// A tap. It ends when this is dropped, and delivers the packets that it holds.
 #[derive(Debug)]
 pub(super) struct Tap {
-    /// The thread ends when this is closed.
+    /// One end of a socket pair. Closing it makes the thread exit.
     alive: Option<UnixStream>,
     thread: Option<JoinHandle<()>>,
 }
@@ -34,13 +38,14 @@ pub(super) struct TapChain {
 
 /// What becomes of a packet.
 pub(super) enum Handled {
-    /// It is delivered, and perhaps followed by another one.
+    /// The packet is delivered. If there are bytes, they are then sent as a further IP packet.
     Deliver(Option<Vec<u8>>),
+    /// The packet is delivered after this delay.
     Hold(Duration),
     Drop,
 }
 
-/// What the thread works with. The table comes first, so that no rule outlasts the queue.
+/// The state of the tap's thread. Fields are dropped in order, so the rules are removed before the queue.
 struct Worker<H> {
     _table: Table,
     queue: Arc<Queue>,
@@ -81,17 +86,18 @@ impl Drop for Tap {
     }
 }
 
+/// Creates the nftables table of a tap. `send_to_queue` ends a rule with the expression that queues a packet.
 fn table(
     network: &Namespace,
     chains: Vec<TapChain>,
     queue: u16,
-    lead: fn(Rule, u16) -> Rule,
+    send_to_queue: fn(Rule, u16) -> Rule,
 ) -> Result<Table, NetError> {
     let chains = chains.into_iter().map(|TapChain { name, hook, rules }| Chain {
         name,
         hook,
         priority: PRIORITY,
-        rules: rules.into_iter().map(|rule| lead(rule, queue)).collect(),
+        rules: rules.into_iter().map(|rule| send_to_queue(rule, queue)).collect(),
     });
 
     let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
@@ -102,14 +108,14 @@ fn table(
 }
 
 impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
-    /// Handles packets until `ended` is closed at its other end. Whatever an error loses here is a lost
-    /// packet to the programs.
+    /// Handles packets until the other end of `ended` is closed. Errors are ignored: to the programs, they
+    /// look like packet loss.
     fn run(mut self, ended: &UnixStream) {
         let mut buffer = vec![0; LONGEST];
         loop {
             let limit = self.held.iter().map(|(due, _)| due.saturating_duration_since(Instant::now())).min();
             let is_over = wait(&[ended.as_fd(), self.queue.as_fd()], limit).is_ok_and(|ready| ready[0]);
-            // A busy server must not keep its fault from ending.
+            // The batch is limited, so that a busy server cannot keep the tap from ending.
             for _ in 0..1_000 {
                 let Ok(Some(packet)) = self.queue.next(&mut buffer) else { break };
                 let _lost = self.pass(packet);

@@ -7,8 +7,9 @@ pub const SYN: u8 = 0x02;
 pub const RST: u8 = 0x04;
 pub const ACK: u8 = 0x10;
 
-/// The length of each of the two headers without options.
+/// The length of an IPv4 header, and also of a TCP header, without options.
 const HEADER: usize = 20;
+/// The IP protocol number of TCP.
 const TCP: u8 = 6;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,8 +23,10 @@ pub struct TcpPacket<'p> {
 }
 
 impl<'p> TcpPacket<'p> {
-    /// Returns `None` for any other packet.
+    /// Parses an IP packet. Returns `None` unless it is a complete TCP segment in IPv4.
     pub fn parse(packet: &'p [u8]) -> Option<TcpPacket<'p>> {
+        // Byte 0 has the IP version and the header length in 32-bit words, bytes 2 and 3 the total length,
+        // and byte 9 the protocol.
         let ip: &[u8; HEADER] =
             packet.first_chunk().filter(|ip: &&[u8; HEADER]| ip[0] >> 4 == 4 && ip[9] == TCP)?;
         let segment =
@@ -36,12 +39,14 @@ impl<'p> TcpPacket<'p> {
             sequence: word(tcp, 4),
             acknowledged: word(tcp, 8),
             flags: tcp[13],
+            // The high half of byte 12 is the length of the TCP header in 32-bit words.
             data: segment.get(4 * usize::from(tcp[12] >> 4)..)?,
         })
     }
 
     /// Returns a packet that its receiver could have sent in response.
     pub fn response<'d>(&self, flags: u8, data: &'d [u8]) -> TcpPacket<'d> {
+        // A SYN or FIN takes up one sequence number.
         let length = self.data.len() as u32 + u32::from(self.flags & (SYN | FIN) != 0);
         let sequence = self.acknowledged;
         let acknowledged = self.sequence.wrapping_add(length);
@@ -52,6 +57,8 @@ impl<'p> TcpPacket<'p> {
     pub fn to_bytes(self) -> Vec<u8> {
         let length = HEADER + self.data.len();
         let addresses = [self.from.ip().octets(), self.to.ip().octets()].concat();
+        // The IPv4 header: version 4 with five words, the total length, id 0, "don't fragment", a TTL of 64,
+        // the protocol, a checksum that is filled in below, and the addresses.
         let mut ip = [
             &[0x45, 0][..],
             &((HEADER + length) as u16).to_be_bytes(),
@@ -62,6 +69,8 @@ impl<'p> TcpPacket<'p> {
         let sum = checksum(&ip);
         ip[10..12].copy_from_slice(&sum);
 
+        // The TCP header: ports, sequence numbers, a length of five words, flags, window, checksum and urgent
+        // pointer. The checksum also covers a pseudo-header with the addresses, protocol and length.
         let ports = [self.from.port().to_be_bytes(), self.to.port().to_be_bytes()].concat();
         let numbers = [self.sequence.to_be_bytes(), self.acknowledged.to_be_bytes()].concat();
         let mut tcp =
@@ -84,6 +93,7 @@ pub fn checksum(bytes: &[u8]) -> [u8; 2] {
     for pair in bytes.chunks(2) {
         sum += u32::from(u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or(0)]));
     }
+    // In one's complement addition, the carries are added back to the low 16 bits.
     let folded = (sum & 0xffff) + (sum >> 16);
     (!((folded + (folded >> 16)) as u16)).to_be_bytes()
 }

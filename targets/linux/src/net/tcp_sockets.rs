@@ -79,6 +79,7 @@ impl TcpSocket {
     /// Reads a `struct inet_diag_msg`.
     fn parse(message: &[u8]) -> Option<TcpSocket> {
         let ([family, state, ..], rest) = message.split_first_chunk::<4>()?;
+        // The field `idiag_inode` is at offset 68.
         let inode = u32::from_ne_bytes(*message.get(68..)?.first_chunk()?);
         Some(TcpSocket { family: *family, state: *state, id: *rest.first_chunk()?, inode })
     }
@@ -88,12 +89,13 @@ impl TcpSocket {
         u16::from_be_bytes([self.id[0], self.id[1]])
     }
 
-    /// Returns the address of the other end, if the connection is established. That of IPv4 is the same on
-    /// sockets of both families.
+    /// Returns the address of the other end, if the connection is established. An IPv4-mapped address of an
+    /// IPv6 socket is returned as an IPv4 address.
     pub fn peer(&self) -> Option<IpAddr> {
         if self.state != ESTABLISHED {
             return None;
         }
+        // The remote address follows the two ports (4 bytes) and the local address (16 bytes).
         let address = &self.id[20..];
         Some(match i32::from(self.family) {
             libc::AF_INET => IpAddr::from(*address.first_chunk::<4>()?),

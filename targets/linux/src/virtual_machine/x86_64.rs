@@ -15,6 +15,7 @@ const SELECTOR: u16 = 0x510;
 /// The port from which the selected item is read byte by byte.
 const DATA: u16 = 0x511;
 
+/// Lets the calling thread access all I/O ports, by raising its I/O privilege level to 3.
 fn permit() -> io::Result<()> {
     // SAFETY: the call has no memory arguments. The instructions that it permits are those below.
     match unsafe { libc::syscall(libc::SYS_iopl, 3) } {
@@ -23,6 +24,7 @@ fn permit() -> io::Result<()> {
     }
 }
 
+/// Writes to the port of `pvpanic`, with `PAUSE_MARK` in `r8` and the time stamp counter in `r9`.
 pub fn pause() -> io::Result<()> {
     permit()?;
     // The time stamp counter counts nanoseconds.

@@ -32,8 +32,8 @@ enum Reply {
     Never,
     /// With the method of this number.
     Always(u16),
-    /// The same, unless the bit `no-wait` is set. That has this place in the byte after so many short
-    /// strings.
+    /// The server answers with `method`, unless the request has the flag `no-wait`. The flag is bit number
+    /// `bit` of the byte that follows two reserved bytes and `strings` short strings.
     Optional {
         method: u16,
         strings: usize,
@@ -62,7 +62,8 @@ const REQUESTS: [(Method, &str, Reply); 18] = [
     ((90, 30), "tx.rollback", Reply::Always(31)),
 ];
 
-/// The length includes the byte that ends a frame.
+/// A frame header has the type (method, content header, body or heartbeat), the channel (2 bytes) and the
+/// size (4 bytes). The returned length includes the byte that ends a frame.
 const FRAMES: Framing = Framing {
     header: 7,
     length: |header| match *header {
@@ -91,6 +92,7 @@ struct Channel {
     count: u64,
 }
 
+/// Whether a channel uses publisher confirms.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Confirms {
     /// The channel was opened before the fault began.
@@ -148,6 +150,8 @@ impl Channel {
         }
     }
 
+    /// Handles `basic.ack` or `basic.nack` of the server. The arguments are a delivery tag and the flag
+    /// `multiple`, which extends the outcome to all earlier messages.
     fn confirm(&mut self, arguments: &[u8], outcome: Outcome, log: &mut Log) {
         if self.confirms != Confirms::On {
             // The numbers of the messages are unknown, so only a single one is certainly the one that is

@@ -20,6 +20,7 @@ pub(super) struct Frame {
     pub body: Vec<u8>,
     /// The length of all that follows the header.
     pub length: usize,
+    /// How many bytes of the body have not arrived yet.
     missing: usize,
     hasher: DefaultHasher,
 }
@@ -67,7 +68,7 @@ impl Frame {
     }
 }
 
-/// Removes so many bytes from the front of `data`, or else all.
+/// Removes `count` bytes from the front of `data` and returns them, or all bytes if there are fewer.
 pub(super) fn take<'d>(data: &mut &'d [u8], count: usize) -> &'d [u8] {
     data.split_off(..count.min(data.len())).unwrap_or_default()
 }

@@ -11,6 +11,7 @@ use crate::status::Form;
 use std::collections::BTreeMap;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The types of frames (section 6).
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -18,12 +19,15 @@ const PUSH_PROMISE: u8 = 5;
 const PING: u8 = 6;
 const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
+/// The flags of frames.
 const END_STREAM: u8 = 0x01;
 const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 const LONGEST_BLOCK: usize = 64 << 10;
 
+/// A frame header has the length (3 bytes), the type, the flags and the stream id (4 bytes). The highest bit
+/// of the stream id is reserved, and must be zero.
 const FRAMES: Framing = Framing {
     header: 9,
     length: |header| {
@@ -46,13 +50,17 @@ struct Http2 {
     last_stream: u32,
 }
 
+/// A request that has no outcome yet.
 #[derive(Debug, Clone, Copy)]
 struct Open {
     id: Id,
     /// `None` if the headers that would show it cannot be read.
     is_grpc: Option<bool>,
+    /// Whether the response may have a body, which is false for `HEAD`.
     has_body: bool,
+    /// Whether the server has sent the headers of the final response.
     has_head: bool,
+    /// Whether the server has sent a DATA frame.
     has_data: bool,
 }
 
@@ -75,6 +83,7 @@ struct Message {
     length: usize,
 }
 
+/// Returns a reader if the data begins with the preface, or with a typical frame of an open connection.
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let is_open = match data {
         // The headers of a request, a ping, and more room for the connection.

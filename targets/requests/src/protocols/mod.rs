@@ -23,7 +23,8 @@ use super::status::Form;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A segment with fewer bytes does not end inside a message, because the sender would have filled it.
+/// A segment shorter than this is assumed to end with a whole message, because the sender would otherwise
+/// have filled it.
 const FULL_SEGMENT: usize = 500;
 
 /// The number of a request on its connection.
@@ -55,6 +56,7 @@ pub(super) trait Reader: Debug + Send + Duplicate {
     }
 }
 
+/// Lets a boxed reader be cloned.
 pub(super) trait Duplicate {
     fn duplicate(&self) -> Box<dyn Reader>;
 }
@@ -83,12 +85,12 @@ pub(super) enum Switch {
 /// What a reader has found.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    /// The request of the next event can get a status in this form, in place of so many of the last bytes of
-    /// the server.
+    /// The request of the next event can get a forged status reply in this form. The number says how many of
+    /// the server's last bytes that reply would replace.
     Replaceable(Form, usize),
     Asked(Asked),
-    /// The last request of HTTP is complete: the digest of its content, and its bytes unless they are too
-    /// many.
+    /// The last HTTP request is complete. The fields are the digest of its content, and its bytes unless it
+    /// is too long to copy.
     Whole(u64, Option<Vec<u8>>),
     Answered(Answered),
 }
@@ -100,8 +102,8 @@ pub(super) struct Asked {
     pub request: Request,
     /// Equal for requests with the same content; `None` if that is not known, or not yet.
     pub digest: Option<u64>,
-    /// Whether the server may be about to send something else that looks like the reply. Only what it sends
-    /// before it gets the request can be told apart.
+    /// Whether the server may be about to send something else that looks like the reply. Such data can be
+    /// told from the reply only while the request is withheld from the server.
     pub races: bool,
 }
 

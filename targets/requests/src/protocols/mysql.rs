@@ -35,6 +35,7 @@ const LONGEST_PACKET: usize = 0xff_ffff;
 /// How many prepared statements of a connection are remembered.
 const MAX_STATEMENTS: usize = 1_000;
 
+/// A packet header has the length (3 bytes, little-endian) and a sequence number, which is 0 for a command.
 const PACKETS: Framing = Framing {
     header: 4,
     length: |header| Some(u32::from_le_bytes([header[0], header[1], header[2], 0]) as usize),
@@ -67,16 +68,20 @@ struct Command {
 
 #[derive(Debug, Default, Clone)]
 struct Reply {
-    /// The number of results that have ended, and whether one of them had no rows.
+    /// The number of results that have ended.
     results: usize,
+    /// Whether one of the results was an OK packet without rows.
     has_status: bool,
-    /// Whether a result with rows has begun, and whether the EOF after its columns was seen.
+    /// Whether a result set has begun.
     has_rows: bool,
+    /// Whether the EOF packet after the column definitions was seen.
     has_columns: bool,
+    /// Whether the next packet continues the previous one.
     is_continued: bool,
 }
 
-/// Many protocols begin their messages with a length as this one does, so the rest must fit closely.
+/// Returns a reader if the data looks like a command or a login. Many protocols begin their messages with a
+/// length, as MySQL does, so the rest must fit closely.
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let is_known = match data {
         [_, _, _, 0, QUERY, 0, 1, text @ ..] | [_, _, _, 0, QUERY | PREPARE, text @ ..] => is_text(text),
@@ -95,6 +100,7 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     }
 }
 
+/// Returns a reader if the data is a server's handshake: protocol version 10, and then the server's version.
 pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
     let is_greeting = matches!(data, [_, _, 0, 0, 10, b'0'..=b'9', ..]) && PACKETS.fits(data);
     if !is_greeting {
@@ -113,7 +119,8 @@ fn number(bytes: &[u8]) -> u16 {
     bytes.first_chunk().map_or(0, |two| u16::from_le_bytes(*two))
 }
 
-/// Returns where a number of variable length ends that begins at `start`.
+/// Returns the end of the length-encoded integer at `start`. Its first byte can announce 2, 3 or 8 more
+/// bytes.
 fn end_of_number(body: &[u8], start: usize) -> usize {
     match body.get(start) {
         Some(0xfc) => start + 3,
@@ -177,6 +184,8 @@ impl MySql {
             return None;
         }
 
+        // The first byte gives the type of a packet: 0x00 is OK, 0xff an error, 0xfe EOF (or OK after rows),
+        // and 0xfb the request for a local file. Anything else begins or continues a result set.
         let status = match (&packet.body[..], reply.has_rows) {
             // MariaDB reports progress as an error with this number.
             ([0xff, 0xff, 0xff, ..], _) => return None,
@@ -228,6 +237,7 @@ impl Reader for MySql {
         if std::mem::take(&mut self.is_greeted) {
             let capabilities = number(&packet.body);
             self.is_compressed = capabilities & COMPRESS != 0;
+            // An SSLRequest packet has exactly 32 bytes.
             if capabilities & SSL != 0 && packet.length == 32 {
                 return Err(Switch::To(Box::new(Tls::new(Inner::MySql))));
             }

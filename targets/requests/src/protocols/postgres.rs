@@ -19,6 +19,8 @@ const GSS_REQUEST: u32 = 80_877_104;
 /// The first words of the tags with which the server completes a read.
 const READ_TAGS: &str = "SELECT SHOW FETCH MOVE BEGIN START SET ROLLBACK SAVEPOINT RELEASE DECLARE CLOSE";
 
+/// A startup message has a length, and then the version 3.x or the code of a CancelRequest, SSLRequest or
+/// GSSENCRequest (1234 and 5678 to 5680).
 const STARTUP: Framing = Framing {
     header: 8,
     length: |header| match *header {
@@ -28,6 +30,7 @@ const STARTUP: Framing = Framing {
         _ => None,
     },
 };
+/// All other messages have a type byte and a length. The strings list the valid types of each direction.
 const OF_CALLER: Framing = Framing { header: 5, length: |header| length(header, b"BCDEFHPQSXcdfp") };
 const OF_SERVER: Framing =
     Framing { header: 5, length: |header| length(header, b"123ACDEGHIKNRSTVWZcdnstv") };
@@ -86,6 +89,8 @@ enum Waiting {
     Execute(Option<(Id, Request)>),
 }
 
+/// Returns the length of the body after a header; `None` if the type is not in `kinds` or the length is
+/// invalid.
 fn length(header: &[u8], kinds: &[u8]) -> Option<usize> {
     let (kind, length) = header.split_first()?;
     let length = u32::from_be_bytes(length.try_into().ok()?);
@@ -272,15 +277,18 @@ impl Reader for Postgres {
 
         let Some(message) = self.of_server.read(data, OF_SERVER, 32)? else { return Ok(()) };
         match message.header[0] {
+            // CommandComplete
             b'C' => {
                 let tag = message.body.split(|byte| b" \0".contains(byte)).next().unwrap_or_default();
                 self.complete(&String::from_utf8_lossy(tag));
             }
-            // An empty statement, and one that has reached its limit of rows.
+            // EmptyQueryResponse, and PortalSuspended: the statement has reached its limit of rows.
             b'I' | b's' => self.complete(""),
+            // ErrorResponse
             b'E' => self.has_failed = true,
-            // During a COPY, the server ignores the Sync that has followed its Execute.
+            // CopyInResponse. During a COPY, the server ignores the Sync that has followed its Execute.
             b'G' if matches!(self.waiting.front(), Some(Waiting::Execute(_))) => self.waiting.truncate(1),
+            // ReadyForQuery. The status `I` means that no transaction is open.
             b'Z' => {
                 self.is_in_transaction = message.body != b"I";
                 self.conclude(log);

@@ -1,4 +1,9 @@
 //! Names the statements in a text of SQL, with nothing from their values or comments.
+//!
+//! The text is only tokenized, not parsed. It is split at semicolons, and each statement is reduced to its
+//! first word, its first table, and its purpose: a read, a write, or the setup of a session. Where a string
+//! ends can depend on the server's settings for backslashes. No table name is taken from the tokens after
+//! such a string, because they may be user data.
 
 use super::is_among;
 use crate::request::{Protocol, Purpose, Request};

@@ -2,6 +2,10 @@
 //!
 //! After the handshake, a request is what the caller sends after the server has sent something. That is
 //! certain only for HTTP/1.1.
+//!
+//! Encrypted records that are neither requests nor replies are recognised by their lengths: alerts, key
+//! updates, the end of the handshake, session tickets and `100 Continue`. For PostgreSQL and MySQL, the first
+//! round trips are skipped as the login. Where a length leaves doubt, the outcome is reported as unknown.
 
 use super::frames::{Frame, Framing, take_short};
 use super::{Id, Log, Reader, Switch};
@@ -11,11 +15,12 @@ const HANDSHAKE: u8 = 22;
 const APPLICATION_DATA: u8 = 23;
 const CLIENT_HELLO: u8 = 1;
 const SERVER_HELLO: u8 = 2;
-/// The extensions that name the protocol inside, and the version 1.3.
+/// The extension that names the protocol inside TLS.
 const ALPN: u16 = 16;
+/// The extension by which a ServerHello selects TLS 1.3.
 const SUPPORTED_VERSIONS: u16 = 43;
 
-/// TLS 1.3 disguises all records as application data, and makes them so much longer.
+/// The bytes that TLS 1.3 adds to an encrypted record: the real content type (1) and the AEAD tag (16).
 const OVERHEAD: usize = 17;
 /// The lengths of an alert, of a KeyUpdate, and of Finished with SHA-256 and SHA-384, in TLS 1.3.
 const ALERT: usize = 2 + OVERHEAD;
@@ -24,11 +29,13 @@ const FINISHED: [usize; 2] = [36 + OVERHEAD, 52 + OVERHEAD];
 /// The session tickets of a connection differ in length by at most one block of their cipher.
 const TICKET_TOLERANCE: usize = 16;
 const CONTINUE: &str = "HTTP/1.1 100 Continue\r\n\r\n";
-/// PostgreSQL ends a login with its settings, which are longer than any challenge. It takes at most so many
-/// round trips.
+/// PostgreSQL ends a login by sending its settings, which are longer than this limit for a challenge.
 const LONGEST_CHALLENGE: usize = 200;
+/// The largest number of round trips in a login to PostgreSQL.
 const LONGEST_LOGIN: u8 = 3;
 
+/// A record header has the content type (20 to 23), the version (3.0 to 3.4) and the length (about 18 KiB at
+/// most).
 const RECORDS: Framing = Framing {
     header: 5,
     length: |header| match *header {
@@ -54,15 +61,17 @@ pub(super) struct Tls {
     inner: Inner,
     /// By how much a record is longer than its content; `None` if that is unknown or varies.
     overhead: Option<usize>,
-    /// How many encrypted records of its handshake the caller has sent, until it has ended. Only TLS 1.3 has
-    /// such.
+    /// How many encrypted handshake records the caller has sent. It is `None` after the handshake, and before
+    /// TLS 1.3, which is the only version that disguises them as application data.
     handshake: Option<u8>,
     /// The lengths of the session tickets, until the first reply. Only TLS 1.3 disguises them.
     tickets: Option<Vec<usize>>,
     is_withheld: bool,
-    /// How many more round trips may belong to a login, and whether the caller has begun one of them.
+    /// How many more round trips may belong to the login.
     logins: u8,
+    /// Whether the caller has begun one of these round trips.
     is_logging_in: bool,
+    /// The request that has no reply yet.
     asking: Option<Id>,
 }
 
@@ -74,6 +83,7 @@ fn take_number(data: &mut &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes(data.split_off(..2)?.try_into().ok()?))
 }
 
+/// Removes a field with a two-byte length prefix from the front of `data`, and returns its content.
 fn take_long<'d>(data: &mut &'d [u8]) -> Option<&'d [u8]> {
     let length = take_number(data)?;
     data.split_off(..usize::from(length))
@@ -186,7 +196,7 @@ impl Tls {
         is_handshake
     }
 
-    /// Returns whether a record has so little that it is neither a request nor a reply.
+    /// Returns whether the length of a record shows that it is neither a request nor a reply.
     fn is_trivial(&self, length: usize, is_of_server: bool) -> bool {
         let is_continue =
             is_of_server && self.overhead.is_some_and(|overhead| length == CONTINUE.len() + overhead);

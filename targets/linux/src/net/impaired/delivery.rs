@@ -33,6 +33,7 @@ pub trait Traffic: Send + 'static {
 #[derive(Debug)]
 pub struct DeliveryThread<T: Traffic> {
     shared: Arc<Shared<T>>,
+    /// A byte written here makes the thread compute its next deadline again. A shutdown makes it exit.
     wake: UnixStream,
     thread: Option<JoinHandle<()>>,
 }
@@ -97,6 +98,7 @@ impl<T: Traffic> Shared<T> {
                 thread::sleep(Duration::from_millis(1));
                 continue;
             };
+            // Index 0 is the wake-up socket. Its end of file means that the thread has to exit.
             if ready[0] && woken.read(&mut [0; 64]).is_ok_and(|length| length == 0) {
                 return;
             }

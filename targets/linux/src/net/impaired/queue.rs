@@ -1,4 +1,8 @@
 //! A packet queue (nfnetlink_queue): packets wait in the kernel until this process accepts or drops them.
+//!
+//! An nftables rule puts packets into the queue. The kernel sends a copy of each packet with an id over a
+//! netlink socket, and keeps the packet until it gets a verdict for that id. A verdict can carry new bytes
+//! for the packet. The kernel cannot duplicate a queued packet, so this process sends duplicates itself.
 
 use super::impaired_link::Frame;
 use super::packet::Injector;
@@ -26,26 +30,31 @@ pub struct Queue {
 pub struct Packet {
     queue: Arc<Queue>,
     /// The kernel's id of the waiting packet; `None` for a duplicate, which this process sends itself.
-    waits: Option<u32>,
+    kernel_id: Option<u32>,
     bytes: Vec<u8>,
     is_changed: bool,
 }
 
-/// `linux/netfilter/nfnetlink_queue.h`
+/// `NFNL_SUBSYS_QUEUE`, followed by its message types in `linux/netfilter/nfnetlink_queue.h`.
 const SUBSYSTEM: u16 = 3;
 const PACKET: u16 = 0;
 const VERDICT: u16 = 1;
 const CONFIGURE: u16 = 2;
 /// The length of the fixed part of its messages (`struct nfgenmsg`).
 const FIXED: usize = 4;
+/// `NFQA_CFG_CMD`, and its value `NFQNL_CFG_CMD_BIND`.
 const COMMAND: u16 = 1;
 const BIND: u8 = 1;
+/// `NFQA_CFG_PARAMS`, and its copy mode `NFQNL_COPY_PACKET`.
 const PARAMETERS: u16 = 2;
 const WHOLE_PACKETS: u8 = 2;
+/// `NFQA_CFG_QUEUE_MAXLEN`
 const LONGEST_QUEUE: u16 = 3;
+/// The attributes `NFQA_PACKET_HDR`, `NFQA_VERDICT_HDR` and `NFQA_PAYLOAD`.
 const PACKET_HEADER: u16 = 1;
 const VERDICT_HEADER: u16 = 2;
 const PAYLOAD: u16 = 10;
+/// The verdicts `NF_DROP` and `NF_ACCEPT`.
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
 
@@ -53,7 +62,7 @@ const ACCEPT: u32 = 1;
 const NUMBERS: std::ops::Range<u16> = 7077..7087;
 /// How many packets may wait; more are lost, as in a switch with a full buffer. The
 /// [`ImpairedLink`](super::impaired_link::ImpairedLink) is full before.
-const ROOM: u32 = 100_000;
+const MAX_WAITING_PACKETS: u32 = 100_000;
 /// The size of the socket's receive buffer in bytes.
 const BUFFER: i32 = 16 << 20;
 
@@ -96,9 +105,9 @@ impl Queue {
         // Other messages of the kernel are ignored.
         let packet = answers(&buffer[..length]).find(|answer| answer.kind == kind).and_then(|answer| {
             let attributes = answer.body.get(FIXED..)?;
-            let waits = u32::from_be_bytes(*attribute(attributes, PACKET_HEADER)?.first_chunk()?);
+            let kernel_id = u32::from_be_bytes(*attribute(attributes, PACKET_HEADER)?.first_chunk()?);
             let bytes = attribute(attributes, PAYLOAD).unwrap_or_default().to_vec();
-            Some(Packet { queue: Arc::clone(self), waits: Some(waits), bytes, is_changed: false })
+            Some(Packet { queue: Arc::clone(self), kernel_id: Some(kernel_id), bytes, is_changed: false })
         });
         match packet {
             Some(packet) => Ok(Some(packet)),
@@ -115,9 +124,9 @@ impl Queue {
     }
 
     /// Sends the verdict on a packet, and its new content if that has changed.
-    fn decide(&self, waits: u32, verdict: u32, payload: Option<&[u8]>) -> io::Result<()> {
+    fn decide(&self, kernel_id: u32, verdict: u32, payload: Option<&[u8]>) -> io::Result<()> {
         let mut message = request(VERDICT, libc::NLM_F_REQUEST as u16, self.number, "");
-        message.put(VERDICT_HEADER, &[verdict.to_be_bytes(), waits.to_be_bytes()].concat());
+        message.put(VERDICT_HEADER, &[verdict.to_be_bytes(), kernel_id.to_be_bytes()].concat());
         if let Some(payload) = payload {
             message.put(PAYLOAD, payload);
         }
@@ -139,18 +148,20 @@ fn request(kind: u16, flags: u16, number: u16, operation: &str) -> Message {
     Message::new(SUBSYSTEM << 8 | kind, flags, &[0, 0, high, low], operation)
 }
 
+/// Returns the request that binds a socket to the queue `number`, with copies of up to 65,535 bytes a packet.
 fn configuration(number: u16, operation: &str) -> Message {
     let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
     let mut message = request(CONFIGURE, flags, number, operation);
     message.put(COMMAND, &[BIND, 0, 0, 0]);
     let [a, b, c, d] = 0xffff_u32.to_be_bytes();
-    message.put(PARAMETERS, &[a, b, c, d, WHOLE_PACKETS]).big_endian(LONGEST_QUEUE, ROOM);
+    message.put(PARAMETERS, &[a, b, c, d, WHOLE_PACKETS]).big_endian(LONGEST_QUEUE, MAX_WAITING_PACKETS);
     message
 }
 
 impl Packet {
     /// Returns the IP address from which the packet was sent; `None` if it is not an IP packet.
     pub fn source(&self) -> Option<IpAddr> {
+        // The first four bits are the IP version. The source address is at offset 12 in IPv4, and 8 in IPv6.
         match self.bytes.first()? >> 4 {
             4 => Some(Ipv4Addr::from(*self.bytes.get(12..)?.first_chunk::<4>()?).into()),
             6 => Some(Ipv6Addr::from(*self.bytes.get(8..)?.first_chunk::<16>()?).into()),
@@ -173,10 +184,10 @@ impl Packet {
     /// # Errors
     /// If that fails; then the packet is lost.
     pub fn deliver(mut self) -> io::Result<()> {
-        match self.waits.take() {
-            Some(waits) => {
+        match self.kernel_id.take() {
+            Some(kernel_id) => {
                 let changed = if self.is_changed { Some(&self.bytes[..]) } else { None };
-                self.queue.decide(waits, ACCEPT, changed)
+                self.queue.decide(kernel_id, ACCEPT, changed)
             }
             None => self.queue.injector.inject(&self.bytes),
         }
@@ -185,9 +196,9 @@ impl Packet {
 
 impl Drop for Packet {
     fn drop(&mut self) {
-        if let Some(waits) = self.waits.take() {
+        if let Some(kernel_id) = self.kernel_id.take() {
             // If the queue is closed, the kernel has dropped the packet.
-            let _gone = self.queue.decide(waits, DROP, None);
+            let _gone = self.queue.decide(kernel_id, DROP, None);
         }
     }
 }
@@ -199,6 +210,7 @@ impl Frame for Packet {
 
     /// The network header is never corrupted: without it the packet would not arrive here.
     fn header_length(&self) -> usize {
+        // An IPv4 header gives its length in 32-bit words. An IPv6 header always has 40 bytes.
         match self.bytes.first() {
             Some(first) if first >> 4 == 4 => usize::from(first & 0xf) * 4,
             _ => 40,
@@ -215,6 +227,6 @@ impl Frame for Packet {
     fn copy(&self) -> Packet {
         let queue = Arc::clone(&self.queue);
         let bytes = self.bytes.clone();
-        Packet { queue, waits: None, bytes, is_changed: self.is_changed }
+        Packet { queue, kernel_id: None, bytes, is_changed: self.is_changed }
     }
 }

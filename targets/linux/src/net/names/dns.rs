@@ -3,6 +3,7 @@
 use super::NameFault;
 use std::net::Ipv4Addr;
 
+/// The length of the header: an id, flags, and four counts of two bytes each.
 const HEADER: usize = 12;
 /// The type and the class of a question for IPv4 addresses.
 const ADDRESS: [u8; 4] = [0, 1, 0, 1];
@@ -34,6 +35,7 @@ impl<'m> Query<'m> {
             return None;
         }
 
+        // A name is a sequence of labels, each after a byte with its length. A length of zero ends it.
         let mut labels = Vec::new();
         let mut at = HEADER;
         while let length @ 1..=LONGEST_LABEL = usize::from(*message.get(at)?) {
@@ -57,13 +59,15 @@ impl<'m> Query<'m> {
         };
         let answers = if code == NO_ERROR && self.bytes.ends_with(&ADDRESS) { addresses } else { &[] };
 
-        // A response of a server that offers recursion, with one question.
+        // The flags are QR (a response), RD as in the query, RA (recursion available) and the response code.
+        // The last two bytes are the number of questions.
         let flags = [0x80 | self.bytes[2] & 1, 0x80 | code, 0, 1];
         let counts = [(answers.len() as u16).to_be_bytes(), [0, 0], [0, 0]].concat();
         let mut response = [&self.bytes[..2], &flags, &counts, &self.bytes[HEADER..]].concat();
 
         for address in answers {
-            // A pointer to the name of the question, and no time to live.
+            // A record has a pointer to the name in the question (0xc0 and its offset), the type and class, a
+            // TTL of zero, the data length 4, and the address.
             response.extend(
                 [&[0xc0, HEADER as u8][..], &ADDRESS, &[0, 0, 0, 0, 0, 4], &address.octets()].concat(),
             );

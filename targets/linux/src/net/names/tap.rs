@@ -58,15 +58,16 @@ fn response_chains() -> Vec<TapChain> {
     vec![TapChain { name: "responses", hook: Hook::Input, rules: vec![rule] }]
 }
 
-/// Returns the name that an IPv4 packet with a response is about, and the packet with the response of a fault
-/// instead.
+/// Rewrites an IPv4 packet with a DNS response as the fault requires. Returns the queried name and the new
+/// packet, or `None` if the packet cannot be parsed.
 fn under_fault(packet: &[u8], fault: NameFault) -> Option<(String, Vec<u8>)> {
     let ip_header = 4 * usize::from(packet.first().filter(|first| **first >> 4 == 4)? & 0xf);
     let (headers, message) = packet.split_at_checked(ip_header + UDP_HEADER)?;
     let query = Query::parse(message)?;
     let mut changed = [headers, &query.response(fault, &[])].concat();
 
-    // UDP needs no checksum.
+    // Set the IP total length, clear the IP checksum, set the UDP length, and clear the UDP checksum. The UDP
+    // checksum is optional in IPv4, so only the IP checksum is computed again.
     let length = changed.len();
     for (at, value) in [(2, length), (10, 0), (ip_header + 4, length - ip_header), (ip_header + 6, 0)] {
         changed[at..at + 2].copy_from_slice(&(value as u16).to_be_bytes());
