@@ -68,7 +68,7 @@ impl Rng {
     /// If `high` is less than `low`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         assert!(low <= high, "there is no number from {low} to {high}");
-        // Only the whole range of numbers has more than a number can count.
+        // The count overflows only for the whole range of `u64`.
         match (high - low).checked_add(1) {
             Some(count) => low + self.below(count),
             None => self.bits(),
@@ -87,6 +87,7 @@ impl Rng {
 
     /// Returns a random number from 0 to 1, without 1 itself.
     pub fn fraction(&mut self) -> f64 {
+        // An `f64` has 53 bits of precision, so the top 53 bits give evenly spaced fractions.
         (self.bits() >> 11) as f64 / (1u64 << 53) as f64
     }
 

@@ -64,6 +64,7 @@ fn describe_binary(head: &[u8]) -> Option<&'static str> {
     // A text may contain some damaged bytes, or use a legacy code page.
     let strange =
         sample.iter().filter(|byte| matches!(byte, 0..8 | 14..26 | 28..32 | 0xc0 | 0xc1 | 0xf5..)).count();
+    // It is a text if at most one byte in 16 is an unusual control character or impossible in UTF-8.
     if strange * 16 <= sample.len() {
         return None;
     }

@@ -1,4 +1,11 @@
 //! Maps keys and values that are not small integers to numbers, and back to their names.
+//!
+//! Keys and values each have a `Table` that interns names. The name with index `i` gets the number `i` if the
+//! file has had no integer yet, and `NAMES_FROM + i` otherwise. An integer keeps its own number, unless a
+//! name has or may get that number. Then the integer is interned like a name.
+//!
+//! A file with both `1` and `"1"` is ambiguous: a program may have lost the type of a value. That is an
+//! error, unless the mapping allows it or the system under test returned the value.
 
 use super::processes::Processes;
 use crate::{IdInfo, Key, ProcessId, Value};
@@ -158,6 +165,7 @@ impl Names {
 
 impl Table {
     fn name(&self, number: u64) -> Option<&str> {
+        // `low` is the number of names before the first integer. Only these names have small numbers.
         let low = self.integer.map_or(u64::MAX, |(_, low)| low);
         let place = if number < low.min(NAMES_FROM) { number } else { number.checked_sub(NAMES_FROM)? };
         self.names.get(usize::try_from(place).ok()?).map(Box::as_ref)

@@ -1,4 +1,8 @@
 //! Assigns numbers to the processes of a file.
+//!
+//! A history identifies processes by `u32`, and never reuses one after a call of unknown outcome. A file may
+//! name processes by strings, and may reuse them. Such processes get the next free number, and their names
+//! are kept for messages. The highest numbers are reserved for operations that the reader adds itself.
 
 use crate::{ClientProcesses, ProcessId};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -7,9 +11,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 /// another process has this number already.
 #[derive(Debug, Default)]
 pub(super) struct Processes {
+    /// The current number of each process that the file names by a string or by an integer out of range.
     named: FxHashMap<Box<str>, u32>,
-    /// The new numbers of processes with a number that belongs to another process or cannot be reused.
+    /// The number in the history for each integer of the file that was taken already, or could not be reused.
     moved: FxHashMap<u32, u32>,
+    /// The name in the file for each number that was assigned here.
     names: FxHashMap<u32, Box<str>>,
     /// Processes with a last call of unknown outcome: it stays open, so their number cannot be reused.
     crashed: FxHashSet<u32>,

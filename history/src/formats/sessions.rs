@@ -1,4 +1,7 @@
 //! Builds histories from formats that only have sessions of transactions on registers, without times.
+//!
+//! A session is the sequence of transactions of one client, and becomes one process. Each transaction becomes
+//! an invocation that is followed at once by its completion. The times of these events only count them.
 
 pub(crate) mod awdit;
 pub(crate) mod dbcop;

@@ -18,9 +18,12 @@ enum ProcessState {
     #[default]
     Idle,
     Busy {
+        /// The index of the invocation among all events.
         since: usize,
+        /// The index of the call among all calls.
         call: usize,
     },
+    /// The last call had an unknown outcome, so the process must make no further call.
     Ended,
 }
 

@@ -1,4 +1,13 @@
 //! Parses one operation of the compact notation.
+//!
+//! This is a recursive descent parser. An operation is a process, a colon, a call with its result, optionally
+//! the indexes of its invocation and completion, and `!` if it failed:
+//!
+//! ```text
+//! p0:w k1 5[3,7]    process 0 writes 5 to key 1, from event 3 to event 7
+//! A:wx1[4,?]        process 0 writes 1 to key 0, with an unknown outcome
+//! T1:rx1 wy2!       a transaction that reads key 0 and writes key 1 is aborted
+//! ```
 
 use crate::{Call, FailReason, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, UnknownReason, Value};
 
@@ -29,7 +38,7 @@ pub(super) enum End {
 type Parse<T> = Result<T, &'static str>;
 
 /// The process numbers of T1, T2, … start after this one, so that they differ from those of letters.
-const T: u32 = 100;
+const TXN_PROCESS_BASE: u32 = 100;
 
 /// Parses one operation, such as `p0:w k1 5[3,7]`.
 pub(super) fn op(text: &str) -> Parse<Parsed> {
@@ -97,7 +106,10 @@ impl Parser<'_> {
         }
         if let [b'T', b'0'..=b'9', ..] = self.rest.as_bytes() {
             self.take("T");
-            let number = self.process_number()?.checked_add(T).ok_or("the process number is too large")?;
+            let number = self
+                .process_number()?
+                .checked_add(TXN_PROCESS_BASE)
+                .ok_or("the process number is too large")?;
             let process = if self.take("@") { self.letter()? } else { ProcessId(number) };
             return Ok((process, true));
         }
@@ -409,6 +421,7 @@ impl Parser<'_> {
         self.number().map_err(|_| "the process number is too large")
     }
 
+    /// Consumes `token` if the remaining text begins with it, and returns whether it did.
     fn take(&mut self, token: &str) -> bool {
         let rest = self.rest.strip_prefix(token);
         self.rest = rest.unwrap_or(self.rest);

@@ -1,4 +1,8 @@
 //! The clients. `c0` sends `init` and `topology`; process `p` of the history is the client `p + 1`.
+//!
+//! A client has at most one open call, which may need several requests in turn. Its `Session` returns the
+//! next step: another request, or the outcome. Only a reply to the latest request counts. A call that is
+//! still open at its timeout has an unknown outcome.
 
 use crate::calls::{Session, Step};
 use crate::message::{Address, Message, quote};

@@ -1,4 +1,9 @@
 //! The disks of nodes in virtual time, and their faults: power cuts, errors, slow syncs and damaged files.
+//!
+//! A fault is reported as installed only with evidence of its effect. For errors and slow syncs, the counters
+//! of the disks are polled until a request was affected. If none is affected in time, the result is doubtful.
+//! Before files are damaged, their node is killed. The repair restores the files only of nodes that are down
+//! and have not served clients since.
 
 use crate::nodes::Stage;
 use crate::programs::{Event, Programs};

@@ -1,4 +1,8 @@
 //! Injects and repairs faults.
+//!
+//! Each fault and each repair is reported with one result: installed (with evidence), skipped or doubtful.
+//! Most results are known at once. If nodes are started, the result waits in `Programs::starting` until these
+//! nodes serve or are down again.
 
 use crate::disks;
 use crate::nodes::Stage;
@@ -96,8 +100,9 @@ impl Programs {
         self.hit_nodes(nodes, fact!("resumed", "is resumed"), "is not paused", Programs::resume)
     }
 
-    /// Injects a fault into each node with `act`, which returns whether it could. `done` and `otherwise`
-    /// follow the name of a node.
+    /// Applies `act` to each node; it returns whether it had an effect. `done` is the evidence for each
+    /// affected node. If no node is affected, the fault is skipped, with `otherwise` as the reason for each
+    /// node.
     fn hit_nodes(
         &mut self,
         nodes: &[NodeId],
@@ -158,8 +163,8 @@ impl Programs {
         stage != Stage::Down && was_paused != is_paused && self.processes.set_paused(node, is_paused)
     }
 
-    /// Starts those of these nodes that are down, as the end of a fault or repair. `done` is what that has
-    /// done before.
+    /// Starts the given nodes that are down, as the last step of `fault`. A node that is terminating is
+    /// started after its exit. `done` is the evidence of the earlier steps.
     pub(crate) fn start_nodes(
         &mut self,
         nodes: &[NodeId],

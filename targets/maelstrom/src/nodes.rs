@@ -1,4 +1,13 @@
 //! The life of a node: its start, its output, and its end.
+//!
+//! A node is a program that reads and writes Maelstrom messages as lines of JSON, and logs to standard error.
+//! After a start, it is `Preparing` until it has answered `init` (and `topology` in the broadcast workload),
+//! and then it is `Serving`.
+//!
+//! Each change of the [`Stage`] schedules a numbered timeout. Timeouts are never cancelled: all but the
+//! latest are ignored. If a node writes nothing before its setup times out, its input is closed (`Silent`).
+//! Output that appears only then shows that the program does not flush. A `Breach` is a violation of
+//! Maelstrom's protocol, and ends the run.
 
 use crate::calls::check_type;
 use crate::clients::SETUP;
@@ -19,8 +28,8 @@ use std::time::Duration;
 
 /// How long a node may take to answer `init`, and `topology`.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long messages of other nodes wait for these answers. The node may need the messages in order to
-/// answer.
+/// How long messages from other nodes are held back while a node has not answered `init`. The wait is
+/// limited, because the node may need these messages in order to answer.
 const LONGEST_HOLD: Duration = Duration::from_secs(1);
 /// How long a node may take to end after SIGTERM or the end of its input.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,15 +53,15 @@ pub enum Stage {
     /// It has not answered this request in time, and its input was closed to see what it writes then.
     Silent(Value),
     Serving,
-    /// It got SIGTERM, and is started again after its end if this is true.
+    /// The node got SIGTERM. The bool says whether it is started again after its exit.
     Terminating(bool),
 }
 
 #[derive(Debug, Default)]
 pub struct Node {
     pub stage: Stage,
-    /// Counts the time limits that it was given. Only the last one holds.
-    limits: u32,
+    /// The number of the latest timeout that was scheduled for the node.
+    latest_timeout: u32,
     pub is_paused: bool,
     /// Whether it is down because it has exited by itself.
     pub has_exited: bool,
@@ -61,7 +70,7 @@ pub struct Node {
     pub early: Option<Vec<Message>>,
     /// The end of its output that is not a whole line yet.
     partial_output: Vec<u8>,
-    /// The same for its log.
+    /// The end of its log that is not a whole line yet.
     partial_log: Vec<u8>,
     /// The number of lines of its output.
     lines: u64,
@@ -133,8 +142,11 @@ impl Programs {
         let program = self.program(file, data);
         self.processes.start(node, &program).map_err(|why| self.cannot_run(node, why))?;
 
-        *self.node(node) =
-            Node { limits: self.node(node).limits, early: Some(Vec::new()), ..Node::default() };
+        *self.node(node) = Node {
+            latest_timeout: self.node(node).latest_timeout,
+            early: Some(Vec::new()),
+            ..Node::default()
+        };
         self.events.schedule(self.now() + LONGEST_HOLD, Event::Release(node));
         self.prepare(
             node,
@@ -166,7 +178,7 @@ impl Programs {
 
     /// Sends `init` or `topology` to a node, and lets it wait for the answer.
     fn prepare(&mut self, node: NodeId, mut request: Value) {
-        request["msg_id"] = (self.node(node).limits + 1).into();
+        request["msg_id"] = (self.node(node).latest_timeout + 1).into();
         let message = Message::new(Address::Client(SETUP), Address::Node(node), &request);
         self.enter(node, Stage::Preparing(request));
         self.record(&message, Some(self.now()));
@@ -179,8 +191,8 @@ impl Programs {
         let end = self.now() + limit;
         let state = self.node(node);
         state.stage = stage;
-        state.limits += 1;
-        let number = state.limits;
+        state.latest_timeout += 1;
+        let number = state.latest_timeout;
         self.events.schedule(end, Event::Overdue(node, number));
         self.report_starts();
     }
@@ -227,7 +239,7 @@ impl Programs {
     /// Handles the end of the time limit with the number `limit`, unless the node has got a later one.
     pub(crate) fn handle_overdue(&mut self, node: NodeId, limit: u32) -> Result<(), HarnessError> {
         let state = self.node(node);
-        if state.limits != limit {
+        if state.latest_timeout != limit {
             return Ok(());
         }
         match state.stage.clone() {

@@ -1,4 +1,9 @@
 //! The cluster: its state, and the loop in which time passes.
+//!
+//! [`Programs`] runs one Maelstrom program for each node, and is itself the network, the clients and the
+//! services. Its methods are spread over the modules of this crate. Each step of the loop handles one
+//! scheduled event that is due, such as a delivery or a timeout. If none is due, the processes run until the
+//! next event, or until one of them writes or exits. The same loop serves real and virtual time.
 
 use crate::clients::Clients;
 use crate::disks::{self, NodeDisks, Observation};
@@ -61,7 +66,8 @@ pub struct Programs {
     pub(crate) reported: VecDeque<Reported>,
     /// Whether a node has broken the protocol, after which nothing more happens.
     pub(crate) is_violated: bool,
-    /// The faults whose results wait until nodes have started, each with what it has done before.
+    /// The faults and repairs whose results wait until nodes have started: each with these nodes, and with
+    /// the evidence of its earlier steps.
     pub(crate) starting: Vec<(Fault, Vec<NodeId>, Option<Evidence>)>,
     /// The model of the disks if they are to lose data, and those disks while the cluster runs.
     disk_model: Option<DiskModel>,
@@ -76,7 +82,7 @@ pub(crate) enum Event {
     Deliver(Message),
     /// The time limit of the call with this number ends.
     Timeout(ProcessId, u64),
-    /// The time limit of a node that has this number ends.
+    /// A timeout of a node expires. The number identifies the timeout; only the node's latest one counts.
     Overdue(NodeId, u32),
     /// A node gets messages of others, even if it has not answered `init`.
     Release(NodeId),
@@ -158,6 +164,7 @@ impl Programs {
         HarnessError::new(format!("run {}", self.name(node)), why).advise(advice)
     }
 
+    /// Returns why this cluster does not support a kind of fault; `None` if it does.
     fn why_not(&self, kind: FaultKind) -> Option<&'static str> {
         match kind {
             FaultKind::Clock if !self.config.is_simulated => {

@@ -1,4 +1,9 @@
 //! Carries messages between nodes, services and clients.
+//!
+//! The delay of a message has up to three parts: a small fixed time for its link (the hop), the configured
+//! latency, and the delay of link faults. Messages from and to clients have only the hop. Only messages
+//! between two different nodes pass the simulated network, which may also drop or duplicate them. In the
+//! tables of links, index 0 stands for all clients and services.
 
 use crate::journal::Record;
 use crate::message::{Address, Message};
@@ -99,6 +104,7 @@ impl Programs {
         }
 
         let is_between_nodes = from.0 != 0 && to.0 != 0;
+        // A message arrives never, once, or twice if it is duplicated.
         let arrivals = if is_between_nodes && from != to {
             routes.network.send(now, Link { from, to }, || message.kind(), || message.clone())
         } else {

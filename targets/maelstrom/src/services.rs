@@ -1,4 +1,9 @@
 //! The services that nodes may use like other nodes: three key-value stores, and a source of timestamps.
+//!
+//! `lin-kv` is linearizable. `seq-kv` is sequentially consistent: a read may see an old state, but never one
+//! older than the same sender has seen before. `lww-kv` has two copies that exchange values at random, and
+//! the last write wins. `lin-tso` returns increasing timestamps. State `n` of a store is its content after
+//! write number `n`.
 
 use crate::message::Address;
 use history::Rng;
@@ -37,6 +42,7 @@ pub struct Services {
     /// The two copies of `lww-kv`, and the number of writes to both.
     copies: [Versions; 2],
     clock: u64,
+    /// The next timestamp of `lin-tso`.
     timestamp: u64,
 }
 
@@ -111,7 +117,9 @@ impl Services {
         reply
     }
 
-    /// A request that changes nothing sees any state from the last one that its sender saw.
+    /// Executes a request of `seq-kv`. It is first tried on a random state between the last one that its
+    /// sender saw and the newest. If it changes nothing there, that reply counts. Otherwise it runs on the
+    /// newest state.
     fn sequentially(&mut self, user: Address, request: &Value, rng: &mut Rng) -> Value {
         let seen = self.seen.entry(user).or_insert(0);
         *seen = rng.between((*seen).max(self.writes.saturating_sub(STATES - 1)), self.writes);

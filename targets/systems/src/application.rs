@@ -1,5 +1,9 @@
 //! What follows from a definition for each node: its role, its processes, its turn to start, and whether
 //! clients use it.
+//!
+//! A role is a group of nodes that run the same processes, such as `app` or `db`. Nodes start in stages. With
+//! `after`, a process waits for other roles or for the cluster's `init` command, which moves its nodes to a
+//! later stage.
 
 use crate::description::Description;
 use crate::description::sections::{Files, Process};
@@ -211,6 +215,7 @@ impl Application {
             if self.select(&definition.processes, nodes[0]).is_empty() {
                 return Err(format!("the role {role} has no [[process]]; add one with role = {role:?}"));
             }
+            // A chain of waits that is as long as the number of roles must contain a cycle.
             if self.start_stage(nodes[0]) % AFTER_INIT >= known.len() {
                 return Err(format!(
                     "the role {role} would never start: `after` makes roles wait for each other"

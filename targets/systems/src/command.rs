@@ -54,8 +54,8 @@ pub(crate) fn has_crlf(file: &Path) -> bool {
         .is_some_and(|line| line.starts_with(b"#!") && line.ends_with(b"\r"))
 }
 
-/// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true,
-/// and leaves no process behind. Without, it is part of a node.
+/// Runs a command for at most `limit`. The harness passes a `stop` flag: the command is killed when the flag
+/// becomes true, and leaves no process behind. Without a flag, the command runs as part of a node.
 ///
 /// # Errors
 /// If it cannot be started, or was ended.

@@ -1,4 +1,12 @@
 //! A system that is described by a definition, a TOML file that says how to start and use it.
+//!
+//! [`DefinedSystem`] is the harness's side of such a system. It starts each node as `tribunal supervise`,
+//! with a [`NodeSpec`] as JSON. That process, the supervisor, runs the node's programs, writes its addresses
+//! to a file when they are ready, and answers requests for the status and the members on a control port.
+//! Clients connect through the definition's driver.
+//!
+//! External nodes are started by the user and have no supervisor, so this process probes them itself. In
+//! names such as `own_step`, "own" means a custom fault of the definition.
 
 use crate::command;
 use crate::description::Description;
@@ -41,7 +49,7 @@ pub struct DefinedSystem {
     driver: Arc<dyn Driver>,
     /// Whether the nodes were started by the user, without a process of this program beside them.
     external: bool,
-    /// Whether their hosts know when they are ready, so that no port has to be tried.
+    /// Whether the hosts of external nodes, such as Docker, report readiness, so that no port is probed.
     is_observed: bool,
     has_clock_faults: bool,
     nodes: Mutex<BTreeMap<NodeId, StartedNode>>,
@@ -147,7 +155,8 @@ impl DefinedSystem {
         )
     }
 
-    /// Makes a node start as a fault says from now on.
+    /// Records the settings and the `restore` command of a fault for the node's later starts. Returns a
+    /// description of the change.
     fn reconfigure(&self, node: NodeId, fault: &OwnFault) -> String {
         let mut changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
         let Changes { settings, restore } = changes.entry(node).or_default();
@@ -209,6 +218,7 @@ async fn administer<T: DeserializeOwned>(address: SocketAddr, request: MembersRe
         let mut stream = BufReader::new(TcpStream::connect(address).await?);
         let mut status = String::new();
         let mut response = String::new();
+        // The supervisor sends its status first on every connection.
         stream.read_line(&mut status).await?;
         stream.write_all((serde_json::to_string(&request)? + "\n").as_bytes()).await?;
         if stream.read_line(&mut response).await? == 0 {
@@ -237,6 +247,7 @@ impl System for DefinedSystem {
         let mut processes = self.definition.processes_of(config.node);
         if self.definition.application.has_assertions() {
             for process in &mut processes {
+                // The supervisor replaces the empty value by the path of a new file.
                 process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
             }
         }

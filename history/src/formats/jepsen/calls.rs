@@ -1,4 +1,12 @@
 //! Converts the function (`:f`) and the value of a Jepsen operation into a call.
+//!
+//! For example, `:f :cas, :value [3 [1 2]]` becomes a compare-and-set of key 3 from 1 to 2. The same text can
+//! mean different things in different files, so the [`Dialect`] that was inferred for the file decides.
+//! Several functions here return `(Call, bool)`: the bool says whether the value named the object, as in
+//! `[key value]`.
+//!
+//! A record is parsed onto a [`Tape`], a flat array of EDN or JSON nodes. A `usize` named `place`, `at` or
+//! `value` is an index into that array.
 
 use super::dialect::{Dialect, Object, is_txn, keyed_txn};
 use super::record::{Record, natural};
@@ -160,7 +168,8 @@ impl CallParser {
         is_txn(tape, value) || (self.dialect.keyed_txns && keyed_txn(tape, value).is_some())
     }
 
-    /// Splits the value of a record into the key of the object and the value itself, if it has a key.
+    /// Splits the value of a record into the key of the object and the value itself. `keyed` says whether the
+    /// values of this file are `[key value]`. If that is unknown (`None`), any pair is taken as such.
     fn target(&self, tape: &Tape, record: &Record, keyed: Option<bool>) -> ParseResult<Target> {
         let pair = record.value.and_then(|value| tape.pair(value));
         match (record.key, pair, keyed) {
@@ -418,6 +427,7 @@ impl CallParser {
         }
     }
 
+    /// Returns the key at `place`, or key 0 if the record names no object.
     fn key_or_first(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Key> {
         match place {
             Some(place) => self.key(tape, place),
@@ -498,6 +508,7 @@ impl CallParser {
         if self.pieces.contains(text) {
             return Ok(());
         }
+        // No known string is a prefix of another, so only the two neighbours in sorted order can conflict.
         let before = (Bound::Unbounded, Bound::Excluded(text));
         let before =
             self.pieces.range::<str, _>(before).next_back().filter(|before| text.starts_with(&***before));

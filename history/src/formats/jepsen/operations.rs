@@ -1,4 +1,11 @@
 //! Pairs invocations and completions by process, and adds the events that the file implies.
+//!
+//! The implied events are the write of each register's initial value, the start of the final phase, the
+//! timestamps of transactions, and the rebalances of consumers.
+//!
+//! After a call of unknown outcome, a process must make no further call. If the file continues with the same
+//! process, the client gets a new process number. It still holds its locks, so this module tracks under which
+//! number each lock was acquired.
 
 use super::calls::Request;
 use super::completions::{DeferredEvent, placeholders, without};

@@ -1,4 +1,7 @@
 //! The fields of one record: an operation in a Jepsen history, with its type, process, function and value.
+//!
+//! A record is parsed onto a [`Tape`], a flat array of EDN or JSON nodes. [`Record`] stores the index of each
+//! field's value in that array, or `None` if the field is missing.
 
 use crate::Stamp;
 use crate::formats::forms;

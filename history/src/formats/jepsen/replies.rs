@@ -1,4 +1,10 @@
 //! Converts the value of a completion into the reply to its call.
+//!
+//! The invocation decides how the value is read: as the content of a register, a list, a count, and so on.
+//! For a call without a result, the value must repeat the arguments of the invocation.
+//!
+//! A record is parsed onto a [`Tape`], a flat array of EDN or JSON nodes. A `usize` named `place`, `at` or
+//! `value` is an index into that array.
 
 use super::calls::{CallParser, Invocation, ParseResult, Request};
 use super::record::{Record, natural};
@@ -38,7 +44,7 @@ impl CallParser {
             return Ok(Reply::Count(sum));
         }
         let inner = if invocation.keyed && !matches!(call, Call::Cas { .. }) {
-            self.unnamed(call, tape, value)?
+            self.without_key(call, tape, value)?
         } else {
             value
         };
@@ -91,7 +97,7 @@ impl CallParser {
                 Reply::Ledger(page.map_err(|why| format!("{wrong}: {why}"))?)
             }
             _ => {
-                self.same(invocation, tape, record)?;
+                self.check_same_call(invocation, tape, record)?;
                 Reply::Done
             }
         })
@@ -102,7 +108,7 @@ impl CallParser {
     fn new_sum(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Option<i64>> {
         let Call::Increment { by, .. } = invocation.call else { return Ok(None) };
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
-        let value = if invocation.keyed { self.unnamed(&invocation.call, tape, value)? } else { value };
+        let value = if invocation.keyed { self.without_key(&invocation.call, tape, value)? } else { value };
         let Some(number) = value.and_then(|value| forms::integer(tape, value)) else { return Ok(None) };
 
         let is_decrement = record.f.and_then(|f| tape.word(f)).is_some_and(|f| f.starts_with(b"dec"));
@@ -143,7 +149,7 @@ impl CallParser {
 
     /// Removes the key from the result. The elements of a set may come without a key: elle-cli has such
     /// files.
-    fn unnamed(&mut self, call: &Call, tape: &Tape, value: Option<usize>) -> ParseResult<Option<usize>> {
+    fn without_key(&mut self, call: &Call, tape: &Tape, value: Option<usize>) -> ParseResult<Option<usize>> {
         let Some(value) = value else { return Ok(None) };
         let named = tape.pair(value);
         match (call, named) {
@@ -165,7 +171,7 @@ impl CallParser {
     }
 
     /// Checks that a completion repeats the arguments of the invocation.
-    fn same(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<()> {
+    fn check_same_call(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<()> {
         let Some(value) = record.value.filter(|value| tape.node(*value) != Node::Nil) else { return Ok(()) };
         // A completed transfer may describe its accounts, where the invocation named them.
         if matches!(invocation.call, Call::Transfer { .. })
@@ -213,6 +219,7 @@ impl CallParser {
                     format!("the completion of {mop} names another micro-operation: {again}")
                 }));
             }
+            // The result is the last item: `[:poll messages]`, or else as in `[:r key value]`.
             let place = tape.inside(at).nth(if *mop == Mop::Poll { 1 } else { 2 });
             results.push(self.result(mop, tape, place)?);
         }

@@ -1,4 +1,8 @@
 //! Detects operations that were logged twice, and logs that contain several runs.
+//!
+//! Copies have two causes. Jepsen may print the whole history again after the run, and two log appenders may
+//! write every line twice. A client alternates between invocations and completions, so the first client with
+//! two lines decides the second case: if the lines are equal, the whole log is doubled.
 
 use super::line::{Origin, find};
 use rustc_hash::FxHashMap;
@@ -90,10 +94,10 @@ impl CopyDetector {
                 "another run begins here, since line {over} ended the first: check each in a file of its own"
             ));
         }
-        self.twice(number, operation)
+        self.detect_doubling(number, operation)
     }
 
-    fn twice(&mut self, number: usize, operation: &[u8]) -> Result<Occurrence, String> {
+    fn detect_doubling(&mut self, number: usize, operation: &[u8]) -> Result<Occurrence, String> {
         let process = operation.split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let certain = matches!(self.doubled, Doubled::Yes(_));
         let last = match &mut self.doubled {

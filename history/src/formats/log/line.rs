@@ -1,4 +1,13 @@
 //! Parses one line of a log.
+//!
+//! Jepsen logs an operation as its process, type, function and value, and perhaps an error:
+//!
+//! ```text
+//! INFO  jepsen.util - 3  :ok  :read  5
+//! ```
+//!
+//! This module finds the operation after the logger's name, at the start of the line (`history.txt`), or in a
+//! line of `--logging-json`. It then wraps the fields in an EDN map, which is parsed like any other record.
 
 use crate::formats::syntax::lexer::{Node, Syntax, Tape, first_form};
 use serde::Deserialize;
@@ -66,7 +75,7 @@ pub(super) fn plain(line: &[u8]) -> Cow<'_, [u8]> {
     let mut pieces = line.split(|byte| *byte == ESCAPE);
     plain.extend_from_slice(pieces.next().unwrap_or_default());
     for piece in pieces {
-        // ESC [ parameters letter
+        // A control sequence is `ESC [`, parameters, and a final byte from 0x40 to 0x7e.
         let after = match piece.strip_prefix(b"[") {
             Some(rest) => {
                 let end = rest.iter().position(|byte| (0x40..0x7f).contains(byte));
@@ -248,7 +257,8 @@ impl<'l> LoggedOperation<'l> {
         ];
         tape.parse_form_of(&parts, Syntax::Edn)?;
 
-        // A value of several forms would have added fields.
+        // The four fixed fields are the process, the type, the function and the value. A value of several
+        // forms would have added fields.
         let fields = 4 + usize::from(error.is_some()) + usize::from(self.time.is_some());
         if tape.pairs(tape.root()).count() != fields {
             return Err("the value of the operation is not a single EDN value".to_owned());

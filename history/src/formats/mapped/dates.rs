@@ -1,4 +1,8 @@
 //! Rewrites the times of a file that are neither plain numbers nor ISO 8601.
+//!
+//! There are three passes: numeric dates of locales, such as `05.04.2031 08:15:10` (only in tables), dates
+//! with the name of a month, and numbers with a unit. Whether the day or the month comes first is decided
+//! once for the whole file, by which order makes all dates valid.
 
 use super::super::vocabulary::{self, Role};
 use super::super::{Mapping, ReadError};

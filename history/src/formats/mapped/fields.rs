@@ -1,4 +1,12 @@
 //! Decides which field has which role: by the user's mapping, or else by its name and its values.
+//!
+//! A role is what a field means, such as the process, the function, the key or the start time. Roles that the
+//! user names with `--map` are assigned first. For each remaining role, the free columns are ranked by their
+//! names (`vocabulary::rank`), and the best one whose values fit gets the role. The roles in `Role::DETAILS`,
+//! such as fencing tokens, are chosen later, when the function of each record is known.
+//!
+//! A column that gets no role but could name the object or the outcome is noted as a guess, together with the
+//! `--map` option that settles it.
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, KEPT_FIELDS, Kind, Role};

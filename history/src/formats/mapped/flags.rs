@@ -1,4 +1,8 @@
 //! Reads the field that says whether a call that returned had its effect, such as `:swapped false`.
+//!
+//! Such a field is called a flag, and has the role `Applied`. [`outcome`] corrects the outcome of an
+//! operation by its flag. [`suspect`] looks for flags among the fields that were not read, and notes the
+//! mapping that would use them.
 
 use super::super::Mapping;
 use super::super::mapping::quoted;
@@ -48,6 +52,7 @@ pub(super) fn outcome(
     let Some((path, cell)) = flag else { return kind };
     let is_applied = match words.get(word(cell)) {
         Some(said) => Some(*said),
+        // If the mapping lists values that mean "not applied", all other values mean "applied".
         None if words.values().any(|said| !said) => Some(true),
         None => truth(cell).map(|truth| truth != vocabulary::is_negative_flag(path)),
     };

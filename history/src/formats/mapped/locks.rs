@@ -1,5 +1,10 @@
 //! Finds what records say about locks besides their calls: the name of the lock, its fencing token and its
 //! lease.
+//!
+//! These are guesses from the names and the values of columns. A fencing token is a number that acquisitions
+//! return and that mostly grows. A lease is a length of time, whose unit may have to be guessed from its
+//! size. To suspect a column means to note another mapping that the file may mean, with the option that
+//! selects it and the option that rules it out (the denial).
 
 use super::super::mapping::quoted;
 use super::super::vocabulary::{self, Kind, Role};
@@ -57,6 +62,7 @@ pub(super) fn has_tokens(fields: &Fields<'_>, column: usize, entries: &[Entry<'_
     let is_named_so = vocabulary::plain(&fields.sheet.columns[column]).contains("fenc");
     let drops =
         tokens.windows(2).filter(|pair| pair[1] > 0 && pair[0].saturating_sub(pair[1]) > MAX_TOKEN_DROP);
+    // Random tokens drop in about half of all steps. Fewer than a quarter counts as growing.
     is_named_so || drops.count() * 4 < tokens.len()
 }
 
@@ -234,6 +240,8 @@ impl Leases {
             || moments.clone().next().is_none()
             || spans::time_unit(fields, mapping).or(times::unit_since_1970(moments)).is_some();
 
+        // A lease below 100 is taken as seconds, if the times have a known unit or fractions. Any other lease
+        // is taken as milliseconds.
         let is_short = first < 100 * ONE && (has_unit || has_fractions);
         let (guessed, name, other) = if is_short { (ONE, "s", "ms") } else { (MILLISECOND, "ms", "s") };
         if shown.is_none() {

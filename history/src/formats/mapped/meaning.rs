@@ -1,4 +1,9 @@
 //! Finds out what each record says: its type, its function and its times.
+//!
+//! Files have their own words for types and functions. Each distinct word is looked up once, first in the
+//! user's mapping and then in the built-in vocabulary, and is translated to a [`Kind`] or to a function of
+//! Jepsen. The result is an [`Entry`] for each record of a client. An unknown word is usually an error that
+//! names the `--map` entry to add.
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};

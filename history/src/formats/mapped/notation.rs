@@ -1,4 +1,9 @@
 //! Relates the results of reads to the written values: words for nil, and values in another notation.
+//!
+//! A client may log a write of `1` and the read of it as `Some(1)`, or a missing key as `NOT_FOUND`. A
+//! checker would report such results as values that were never written. So this module collects the results
+//! that match no written value. A usual word for a missing object is taken as nil. A written value inside
+//! brackets or quotes is unwrapped if the mapping has `unwrap=yes`.
 
 use super::Notes;
 use super::sheet::word;

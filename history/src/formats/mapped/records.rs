@@ -1,4 +1,8 @@
 //! Composes a record of Jepsen for each step of a timeline.
+//!
+//! The converter for Jepsen files gets the records in two passes. In the survey, it infers the dialect: what
+//! the functions and values of the file mean. In the second pass, it converts the records into events.
+//! Records with the same [`Shape`] show the same about the dialect, so the survey skips repeated shapes.
 
 use super::super::jepsen::RecordConverter;
 use super::super::numbering::LabelUnit;
@@ -97,6 +101,7 @@ fn class(cell: &Cell<'_>) -> Option<Class> {
         rest = after;
     }
     match rest {
+        // Up to 18 digits always fit into an `i64`.
         [] if cell.len() < 19 => Some(Class::ShortNumber),
         [b'"', ..] => Some(Class::String),
         _ => None,

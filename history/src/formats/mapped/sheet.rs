@@ -1,4 +1,8 @@
 //! Keeps all records of a file, as rows with a column for each field.
+//!
+//! A cell holds the value of a field as text, with the quotes of a string. Rows are sparse: a missing field
+//! or nil has no cell. A nested field gets its own column, named by its path, such as `Input.Key`. The sheet
+//! estimates its memory as it grows, and fails when the reader's budget is used up.
 
 use super::super::vocabulary::{self, Role};
 use super::super::{Mapping, ReadError, Reader, forms};
@@ -24,8 +28,10 @@ pub(in super::super) struct Sheet {
     pub(super) syntax: Syntax,
     /// The path of each column, such as `Input.Key`.
     pub(super) columns: Vec<String>,
+    /// The index of each column, by its path.
     numbers: FxHashMap<String, usize>,
-    /// The bytes that have occurred in each column. They spare most passes over the cells of most files.
+    /// For each column, which bytes have occurred in its cells. A pass that looks for certain characters can
+    /// skip the columns without them.
     alphabets: Vec<[bool; 256]>,
     /// The number of the column at each position of a table, once it has one.
     positions: Vec<Option<usize>>,
@@ -39,6 +45,7 @@ pub(in super::super) struct Sheet {
     named: Vec<String>,
     digits_are_numbers: bool,
     records: usize,
+    /// What remains of the memory budget.
     bytes_left: usize,
 }
 
@@ -47,6 +54,7 @@ pub(super) struct Row {
     pub line: usize,
     /// The number of the record, from 0.
     pub number: usize,
+    /// The index of the column and the text of each cell.
     cells: Vec<(usize, Box<str>)>,
 }
 
@@ -295,7 +303,7 @@ impl Sheet {
         }
     }
 
-    /// Returns those of these columns in which a cell may have a byte that passes a test.
+    /// Returns the given columns in which some cell may contain a byte for which `passes` is true.
     pub(super) fn with_byte(&self, columns: &[usize], passes: impl Fn(u8) -> bool) -> Vec<usize> {
         let mut found = columns.to_vec();
         found.retain(|column| {

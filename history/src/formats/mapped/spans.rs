@@ -181,14 +181,15 @@ fn resolution(times: impl Iterator<Item = Moment>) -> Moment {
     step
 }
 
-/// Returns spans from a duration and one time. Both were rounded, so the other time is moved outwards by
-/// their resolution, but not into another operation of the same client.
+/// Returns spans from a duration and one time, the start or the end. Both numbers were rounded, and a span
+/// that is too short could cause a false anomaly. So each span is widened by the resolution of the numbers,
+/// but not into another operation of the same client.
 fn by_durations(
     entries: &[&Entry<'_>],
     fields: &Fields<'_>,
     mapping: &Mapping,
 ) -> Result<Vec<Span>, ReadError> {
-    // With an end, time runs backwards here.
+    // If the end is the known time, all times are negated. Then the same code can add the durations.
     let (role, sign) = if fields.has(Role::Start) { (Role::Start, 1) } else { (Role::End, -1) };
     let mut known = Vec::with_capacity(entries.len());
     for entry in entries {

@@ -1,4 +1,12 @@
 //! Pairs records into operations, and puts their invocations and completions in order.
+//!
+//! A step is the invocation or the completion of an operation. Files have one of three layouts. With a record
+//! for each step, records are paired by client, and the order of the file counts unless the times contradict
+//! it. With one record that has the start and the end of an operation (a span), the steps are sorted by time.
+//! With only the completions of transactions, the order of the file is all that is known.
+//!
+//! A process of a history has at most one open call. So when steps are sorted by time, a client whose calls
+//! overlap is split into several processes, called lanes.
 
 use super::super::mapping::{Order, option, quoted};
 use super::super::vocabulary::{Kind, Role};
@@ -78,7 +86,8 @@ struct Placement<'e> {
 #[derive(Clone, Copy)]
 struct RankedStep {
     time: Moment,
-    /// Orders the steps of one time.
+    /// Orders steps with the same time: 0 for invocations, 1 for the steps of the lane that ends a call and
+    /// begins the next at that time, and 2 for completions.
     rank: u8,
     operation: usize,
     is_call: bool,
@@ -189,8 +198,10 @@ impl<'e> Timeline<'e> {
     ) -> Result<Timeline<'e>, ReadError> {
         let in_file = Timeline::in_order(entries.iter(), fields);
         let index = check_index(entries);
+        // Whether ascending `:index` fields state the order of the file explicitly.
         let is_stated = entries.iter().all(|entry| entry.index.is_some())
             && entries.is_sorted_by(|a, b| a.index < b.index);
+        // Find the first line whose time contradicts the order of the file.
         let contradiction = match (&in_file, &index) {
             (Ok(timeline), Ok(_)) => timeline.contradiction(is_stated),
             _ => entries
@@ -198,6 +209,8 @@ impl<'e> Timeline<'e> {
                 .find(|two| time_of(&two[0], fields) > time_of(&two[1], fields))
                 .map(|two| two[1].row.line),
         };
+        // An order that the user gave wins. Otherwise the order of the file counts. After a contradiction,
+        // the times count instead, unless `:index` states a valid order or the times give none.
         let timeline = match (mapping.order, contradiction) {
             (Some(Order::Time), _) => Timeline::sorted(entries, fields)?,
             (Some(Order::File), _) => in_file?,
@@ -269,6 +282,7 @@ impl<'e> Timeline<'e> {
     ) -> Result<Timeline<'e>, ReadError> {
         let mut operations = Vec::<Operation<'e>>::new();
         let mut steps = Vec::new();
+        // The invocations that are added for completions whose invocation is not in the file.
         let mut early = Vec::new();
         // The open call of each client that has had a record, if there is one.
         let mut open: FxHashMap<Option<&str>, Option<usize>> = FxHashMap::default();
@@ -284,6 +298,8 @@ impl<'e> Timeline<'e> {
             }
             let now_open = if is_call { Some(next) } else { None };
             let was_open = open.insert(entry.client, now_open);
+            // `was_open` is `None` at a client's first record, and `Some(None)` if the client has no open
+            // call.
             let operation = match (was_open, is_call) {
                 (Some(Some(call)), true) => {
                     let line = operations[call].first.row.line;
@@ -395,6 +411,8 @@ impl<'e> Timeline<'e> {
             .iter()
             .any(|(operation, ..)| matches!(operation.first.function.as_bytes(), b"acquire" | b"lock"));
         for (number, (mut operation, Span { start, end })) in spans.into_iter().enumerate() {
+            // Take the client's first free lane, or add one. A lane whose last call ends exactly at `start`
+            // is free only if it gets the turn for that time.
             let lane = operation.first.client.map(|client| {
                 let ends = lanes.entry(client).or_default();
                 let free = (0..ends.len()).find(|&number| {
@@ -407,6 +425,8 @@ impl<'e> Timeline<'e> {
                 ends[number] = end.unwrap_or(start);
                 Lane { client, number }
             });
+            // Lane 0 keeps the client's name. Further lanes are named `CLIENT#2` and so on, and an operation
+            // without a client gets its own process.
             match lane {
                 Some(Lane { number: 0, .. }) => {}
                 _ if has_locks => {
@@ -451,8 +471,8 @@ impl<'e> Timeline<'e> {
     }
 }
 
-/// Sorts stably. Few calls are open at a time, so most steps are only a few places away from theirs, which a
-/// merge sort cannot use.
+/// Sorts stably by insertion sort. Few calls are open at a time, so most steps are only a few positions away
+/// from their final one. After 16 moves per item on average, this falls back to the standard sort.
 fn sort_nearly_sorted<T: Copy>(items: &mut [T], is_less: impl Fn(&T, &T) -> bool) {
     let mut moves_left = 16 * items.len();
     for next in 1..items.len() {
@@ -467,6 +487,7 @@ fn sort_nearly_sorted<T: Copy>(items: &mut [T], is_less: impl Fn(&T, &T) -> bool
     }
 
     if moves_left == 0 {
+        // Comparing the two bools gives `Less` if a < b, `Greater` if b < a, and `Equal` otherwise.
         items.sort_by(|a, b| is_less(b, a).cmp(&is_less(a, b)));
     }
 }

@@ -1,4 +1,12 @@
 //! Composes the argument, the outcome and the result of an operation from its fields.
+//!
+//! Jepsen has one `:value` and one `:type` in a record. Other files spread the same facts over several
+//! fields, such as `from`, `to`, `result`, `error` and `found`. [`Values`] joins them: for example, a cas
+//! with `from` 1 and `to` 2 gets the value `[1 2]`.
+//!
+//! A cell is the text of one field of one record. A change is an operation that modifies its object, such as
+//! a write. The verdict of a change is its result field, such as `"OK"` or `false`. A file is keyed if its
+//! values name their object, as in `[key value]`.
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
@@ -19,8 +27,8 @@ pub(super) struct Values<'f> {
     pub fields: &'f Fields<'f>,
     /// Whether values name their object, as in `[key value]`.
     pub is_keyed: bool,
-    /// Whether they would name objects even beside a field for the key: transactions, and reads of
-    /// `[key nil]`.
+    /// Whether values name objects even if there is also a field for the key. Transactions show this, and so
+    /// do reads with the argument `[key nil]`.
     pub name_objects: bool,
     /// The results of reads that mean that the object does not exist.
     pub absent: BTreeSet<String>,
@@ -32,7 +40,8 @@ pub(super) struct Values<'f> {
     pub unwrapped: FxHashMap<String, String>,
     /// How the results of reads relate to the written values, once that was needed.
     pub results: OnceCell<Results>,
-    /// Whether nothing but the type of a record can deny its success.
+    /// Whether the type of a record alone decides its outcome: the file has no field for an error, a result
+    /// or a flag, and the mapping has no error texts.
     has_only_types: bool,
     /// What the user said about the results of changes.
     kinds: BTreeMap<String, Kind>,
@@ -388,8 +397,8 @@ impl<'f> Values<'f> {
         self.error_texts.iter().any(|text| lower.contains(text)) && !self.absent.contains(&self.bare(&result))
     }
 
-    /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a
-    /// failure.
+    /// Returns how an operation ended. It is ok only if the record clearly reports success, and a failure
+    /// only if the record rules out any effect. In all other cases, the outcome is unknown (`Kind::Info`).
     pub fn kind(&self, operation: &Operation<'_>) -> Kind {
         let Some(done) = operation.done else { return Kind::Info };
         if self.has_only_types && matches!(done.kind, Kind::Ok | Kind::Return) {

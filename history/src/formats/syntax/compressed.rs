@@ -31,8 +31,9 @@ pub fn decompressed<'s>(source: impl Read + Send + 's) -> io::Result<Box<dyn Buf
 fn decompress<'s>(source: Box<dyn Read + Send + 's>) -> io::Result<Box<dyn BufRead + Send + 's>> {
     let mut source = buffer_head(source)?;
     Ok(match source.fill_buf()? {
+        // The magic number of gzip.
         [0x1f, 0x8b, ..] => Box::new(buffer_head(flate2::bufread::MultiGzDecoder::new(source))?),
-        // The second kind is a frame of metadata, with which `pzstd` begins a file.
+        // The magic numbers of a zstd frame, and of a skippable frame, with which `pzstd` begins a file.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
             Box::new(buffer_head(Zstd { source, decoder: FrameDecoder::new() })?)
         }

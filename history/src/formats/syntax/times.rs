@@ -1,4 +1,7 @@
 //! Parses the times of records, and compares them with the order of their file.
+//!
+//! A file rarely states the unit of its times. So a time is kept as a [`Moment`], a fixed-point number in the
+//! file's own unit, and is converted to nanoseconds only when the unit is known or guessed.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
@@ -73,7 +76,7 @@ fn usual_number(text: &[u8]) -> Option<Moment> {
     }
 }
 
-/// Parses a date such as `2031-04-05T08:15:10.25Z`, for the same reason.
+/// Parses a date such as `2031-04-05T08:15:10.25Z`. Like [`usual_number`], this is a fast path.
 fn usual_date(text: &[u8]) -> Option<Moment> {
     let [
         y1,
@@ -131,6 +134,7 @@ fn parse_any(text: &str) -> Option<Moment> {
 
     let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
     let is_plain = fraction.bytes().all(|byte| byte.is_ascii_digit()) && (1..=20).contains(&whole.len());
+    // Appending exactly nine digits of the fraction gives billionths, without the rounding of an `f64`.
     if is_plain && let Ok(exact) = format!("{whole}{:0<9}", fraction.get(..9).unwrap_or(fraction)).parse() {
         return Some(exact);
     }
@@ -170,9 +174,11 @@ pub(crate) fn in_log_prefix(line: &[u8]) -> Option<i64> {
 /// operation that ended before an earlier one began is a contradiction.
 #[derive(Debug)]
 pub(crate) struct TimeOrder {
-    /// The latest time of an invocation, of a completion, and of the invocation of a completed operation.
+    /// The latest time of an invocation.
     invoked: i128,
+    /// The latest time of a completion.
     completed: i128,
+    /// The latest start of an operation that has completed.
     finished: i128,
     /// The line of the first contradiction.
     pub contradiction: Option<usize>,

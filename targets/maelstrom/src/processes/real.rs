@@ -1,4 +1,8 @@
 //! Nodes as ordinary processes, in real time.
+//!
+//! Each process has three threads, for its standard input, output and error, so that a full pipe never blocks
+//! the harness. The two readers send to one channel, on which `advance` waits. An exit is found by polling,
+//! and is reported a little later, so that the last output comes first.
 
 use super::{Activity, Processes};
 use history::{NodeId, Time};

@@ -1,4 +1,8 @@
 //! Nodes in virtual time.
+//!
+//! Each node is a machine with its own clock, and its process runs in a sandbox. Only one sandbox runs at a
+//! time: `advance` picks the machine that is due first, sets the time, and runs the process until it waits or
+//! exits. Input and signals make a machine due at once.
 
 use super::{Activity, Processes};
 use crate::EPOCH_NS;
@@ -22,6 +26,7 @@ pub struct SimulatedProcesses {
     /// The disks of the nodes, if they can lose data.
     disks: Option<Disks>,
     rng: Rng,
+    /// The first reason why a replay of this run may differ, with the node that it concerns.
     inexact: Option<(Option<NodeId>, String)>,
     differences: BTreeSet<String>,
     supervisor: Supervisor,
@@ -77,7 +82,8 @@ impl SimulatedProcesses {
         })
     }
 
-    /// Returns the machine of a node, and lets its process look at what changes.
+    /// Returns the machine of a node, and makes it due now, so that its process notices what the caller
+    /// changes.
     fn wake(&mut self, node: NodeId) -> &mut Machine {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         machine.due = machine.due.min(on_grid(self.now).max(machine.earliest));
@@ -99,7 +105,7 @@ impl Processes for SimulatedProcesses {
     fn start(&mut self, node: NodeId, program: &Program) -> Result<(), String> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         let mut rng = self.rng.split(&format!("{} {}", node.0, machine.starts));
-        // Programs make ids from their process id.
+        // Programs make ids from their process id, so it differs between nodes and changes with a restart.
         let pid = 300 * u32::from(node.0) + 7 * machine.starts % 200;
         let program = Program { pid, ..program.clone() };
         machine.sandbox = Some(match &self.disks {
@@ -146,6 +152,7 @@ impl Processes for SimulatedProcesses {
         // As on a real machine, the monotonic clock never goes back.
         machine.clock.skew(now, 0, rate);
         let ahead = (machine.clock.read(now).0 - UPTIME.0).wrapping_sub(now.0) as i64;
+        // A repair cancels the jumps, and also what the clock has gained or lost by its wrong rate.
         machine.jumped = if change.is_some() {
             machine.jumped.saturating_add(jump_ms.saturating_mul(1_000_000))
         } else {

@@ -6,27 +6,32 @@
 //! number. The primary orders the operations (`normal.rs`), and if it fails, the others start the next view
 //! (`view_change.rs`).
 //!
-//! In the paper, the number of replicas is odd, and a quorum is f+1 of 2f+1. Here it may be even, and quorums
-//! are still majorities, f+2 of 2f+2, because two sets of f+1 might be disjoint: the additional replica makes
-//! quorums larger, but no more replicas may fail.
+//! In the paper, the number of replicas is odd, and a quorum is f+1 of 2f+1. Here the number may also be
+//! even. A quorum is then f+2 of 2f+2, because two sets of f+1 might be disjoint. So a cluster of four
+//! replicas tolerates one failure, like a cluster of three.
 //!
 //! ## No disk
 //!
-//! A replica keeps its state in memory and loses it when it crashes. This is safe because a quorum has
-//! everything that was promised. A restarted replica requests the state from the others and takes no part in
-//! the protocol until it has enough of it (`recovery.rs`). So while a protocol with disks survives crashes of
-//! all nodes if the disks remain, this one survives crashes of **no more than f replicas at a time**, and a
-//! replica counts as crashed until it has recovered. If more replicas lose their state at the same time,
-//! committed operations may be lost, and no replica can find out. Then the cluster stops permanently: each
-//! replica that detects the situation rejects all requests with "unrecoverable". This protocol prefers that
-//! to wrong results.
+//! A replica keeps its state in memory and loses it when it crashes. This is safe because a quorum holds
+//! every committed operation. A restarted replica requests the state from the others, and takes no part in
+//! the protocol until it has recovered (`recovery.rs`).
+//!
+//! A protocol with disks survives a crash of all nodes. This protocol survives crashes of **no more than f
+//! replicas at a time**, and a replica counts as crashed until it has recovered. If more replicas lose their
+//! state at the same time, committed operations may be lost, and no replica can determine which. The cluster
+//! then stops permanently instead of returning wrong results: each replica that detects the situation rejects
+//! all requests with "unrecoverable".
 //!
 //! ## What is persisted, and when
 //!
-//! A single number: how often the replica has started. It is persisted before the replica takes any part in
-//! the protocol, and it serves three purposes. It distinguishes a restart from the first start, in which the
-//! state of all replicas is rightly empty. (The paper leaves that to an administrator.) It is the nonce of a
-//! recovery, which must never be used twice. And it is the replica's entry in the crash vectors.
+//! Each replica persists a single number, its count of starts, before it takes any part in the protocol. The
+//! count has three purposes:
+//!
+//! * It distinguishes a restart from the first start, at which an empty state is correct. (The paper leaves
+//!   this distinction to an administrator.)
+//! * It is the nonce of a recovery, which must never be used twice.
+//! * It is the replica's entry in the *crash vectors*. A crash vector holds the highest known count of starts
+//!   for each replica.
 //!
 //! ## Messages from before a crash
 //!
@@ -103,9 +108,11 @@ pub struct Viewstamped {
     committed: usize,
     store: Store,
     status: ReplicaStatus,
-    /// Operations that arrived too early.
+    /// The operations that arrived before their predecessors, by op-number. They wait until the gap is
+    /// filled.
     early: BTreeMap<usize, LogEntry>,
-    /// The length of its log when the primary last announced more operations.
+    /// The length of this backup's log at the last `Commit` message, if that message showed missing
+    /// operations. If the log has not grown by the next `Commit`, the backup requests a state transfer.
     behind_at: Option<usize>,
     /// The requests to which this primary has not replied yet.
     waiting: BTreeMap<CallId, Vec<RequestId>>,
@@ -241,12 +248,12 @@ impl Viewstamped {
         Some(self.primary_of(self.view))
     }
 
-    /// Returns the number of starts of a replica, as this one has last received it.
+    /// Returns the highest count of starts that this replica has seen for `node`.
     fn starts_of(&self, node: NodeId) -> u64 {
         self.peers.iter().position(|peer| *peer == node).map_or(0, |index| self.crash_vector.of(index))
     }
 
-    /// Returns the role of this replica in its view, once that has started.
+    /// Returns the status of this replica in normal operation of its current view: primary or backup.
     fn status_in_view(&self, now: Time) -> ReplicaStatus {
         if self.primary_of(self.view) == self.me {
             ReplicaStatus::Primary(Primary { since: now, ..Primary::default() })
@@ -284,18 +291,23 @@ impl Viewstamped {
 
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {
         let Some(index) = self.peers.iter().position(|peer| *peer == from) else { return };
+        // The only message that a replica sends to itself is `Started`: its count of starts is now durable.
         if from == self.me {
             return self.handle_started(now, out);
         }
+        // If the message reveals a restart of some replica, that replica's earlier messages no longer count.
         if self.crash_vector.merge(&message.crash_vector) {
             self.forget_old_messages();
         }
+        // Ignore a message that was sent before the latest known start of its sender.
         if message.crash_vector.of(index) < self.crash_vector.of(index) {
             return;
         }
         if matches!(self.status, ReplicaStatus::Stopped | ReplicaStatus::Starting) {
             return;
         }
+        // An unrecoverable replica answers every message with `Unrecoverable`, except that message itself,
+        // which two such replicas would exchange forever.
         if let (ReplicaStatus::Unrecoverable, false) = (&self.status, message.body == Body::Unrecoverable) {
             return self.send(from, Body::Unrecoverable, out);
         }
@@ -368,6 +380,7 @@ impl Viewstamped {
         match &self.status {
             ReplicaStatus::Starting => {
                 out.push(Effect::Persist(Record::Started { starts: self.crash_vector.of(self.index) }));
+                // This message arrives only after the record above is durable.
                 let message = Message { crash_vector: self.crash_vector.clone(), body: Body::Started };
                 out.push(Effect::Send { to: self.me, message });
             }

@@ -1,4 +1,8 @@
-//! From the text of a definition to its description.
+//! Parses the TOML text of a definition into a [`Description`].
+//!
+//! The text is deserialized first. Then the parts that it need not spell out are added: a placeholder process
+//! for each container, the processes of the built-in ("shipped") definitions that it names with `use`, and
+//! default faults. Finally, `validate.rs` checks the result.
 
 use super::Description;
 use super::conditions::tested_settings;

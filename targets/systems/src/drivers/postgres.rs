@@ -1,4 +1,9 @@
 //! PostgreSQL, by its own protocol.
+//!
+//! Registers, counters and lists are rows of the table `objects`, with the value as text. A list begins with
+//! `[` and has no closing bracket, so that an append is a concatenation: `[1,2,3`. The elements of sets and
+//! queues are rows of the table `elements`. A standby rejects calls with a hint at its primary, except for
+//! reads with `standby_reads`.
 
 use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver};

@@ -1,4 +1,9 @@
 //! Splits the rows of a table into cells, and gives each cell the notation of its value.
+//!
+//! Cells are quoted as in CSV. The notation of a value is its text in a record: `NULL` becomes nil, `True`
+//! becomes `true`, a number stays, and other text becomes a quoted string. An atom is a value that is no
+//! collection. A row of atoms takes the fast path [`atoms`]. Any other row is written out as a whole
+//! [`record`], which is then parsed.
 
 use crate::formats::forms::digits;
 use crate::formats::syntax::lexer::{Syntax, Tape};
@@ -207,6 +212,7 @@ fn is_number(cell: &str) -> bool {
 
 fn string(text: &str) -> Box<str> {
     let mut rest = text.as_bytes();
+    // Skip the bytes that need no escape in JSON: all except control characters, quotes and backslashes.
     while let [b' '..=b'!' | b'#'..=b'[' | b']'.., after @ ..] = rest {
         rest = after;
     }

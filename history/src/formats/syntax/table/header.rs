@@ -1,5 +1,9 @@
 //! Finds the header among the first rows of a table: below titles, and perhaps spread over two rows with
 //! merged cells.
+//!
+//! Each row without data is a candidate. The best candidate has the most column names that suggest a role,
+//! such as the process or the start time, and then the most distinct names. A row of units below the header,
+//! such as `[ms]`, is appended to the names.
 
 use super::cells::{self, Cell};
 use super::{is_decoration, separator};

@@ -1,4 +1,9 @@
 //! Any HTTP API whose operations are single requests, as a definition describes them.
+//!
+//! A section such as `[client.read]` has the templates of the request (`operation.rs`), and says how a
+//! response becomes an outcome (`response.rs`). A redirect within the node is followed. A redirect to another
+//! node fails the call with that node as the hint at the leader. If the connection breaks after a change was
+//! sent, the outcome is unknown.
 
 pub(crate) mod escaping;
 mod operation;
@@ -379,8 +384,8 @@ impl Connection {
         if self.driver.tls.is_some() { "https" } else { "http" }
     }
 
-    /// Returns where a response sends a request that was not executed, and the node there. Requests go only
-    /// to nodes.
+    /// Returns the target of a redirect that shows that the request was not executed: the node, or `None` if
+    /// the target is no node, and the URL. Returns `None` for any other response.
     fn redirect(&self, request: &Request, response: &Response) -> Option<(Option<NodeId>, Uri)> {
         let location: Uri = response.headers.get("location")?.parse().ok()?;
         // 302 may also lead to the result of a request that was executed.
