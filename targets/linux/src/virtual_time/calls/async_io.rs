@@ -31,12 +31,13 @@ const NOTIFIES: u64 = 1;
 /// How long a request takes that syncs nothing, in nanoseconds.
 const LATENCY: u64 = 50_000;
 
-/// The first thread of a process, and the id of one of its contexts.
+/// A thread group leader, and the id of one of the AIO contexts of its process.
 type Context = (Tracee, u64);
 
 #[derive(Debug, Default)]
 pub struct AsyncIo {
-    /// The `io_event`s that were not taken yet.
+    /// The `io_event`s that the program has not collected yet. Their words are `data`, `obj`, `res` and
+    /// `res2`.
     complete: BTreeMap<Context, VecDeque<[u64; 4]>>,
     running: Vec<Request>,
 }
@@ -47,6 +48,7 @@ struct Request {
     context: Context,
     event: [u64; 4],
     sync: Option<(FileId, Box<PendingSync>)>,
+    /// The eventfd that is incremented at the completion.
     notified: Option<Rc<Descriptor>>,
 }
 
@@ -90,8 +92,8 @@ impl Call<'_> {
     }
 }
 
-/// Libraries take the id for the address of a ring with events. They find zeros there, and so make the system
-/// call.
+/// Libraries take the id of a context for the address of a ring buffer with events. So the id is an address
+/// of zeros: they find no valid ring there, and make the system call instead.
 pub fn io_setup(call: &mut Call<'_>, capacity: u32, result: u64) -> Outcome {
     require(call.words(result)? == [0] && capacity > 0, libc::EINVAL)?;
     let context = ZEROS.step_by(4).find(|context| call.events_of(*context).is_err()).ok_or(libc::EAGAIN)?;
@@ -130,6 +132,9 @@ pub fn io_submit(call: &mut Call<'_>, context: u64, count: i64, list: u64) -> Ou
 }
 
 fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
+    // These are the words of an `iocb`. `options` has `aio_rw_flags` in its high half. `operation` has
+    // `aio_lio_opcode` in its lowest 16 bits and `aio_fildes` in its high half. `flags` has `aio_flags` in
+    // its low half and `aio_resfd` in its high half.
     let [data, options, operation, buffer, length, offset, _, flags] = call.words(address)?;
     let options = (options >> 32) as i32;
     let number = (operation >> 32) as i32;
@@ -148,6 +153,7 @@ fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
     let [buffers, count] = if matches!(operation, READ | WRITE) { [SCRATCH, 1] } else { [buffer, length] };
     let arguments = [number as u64, buffers, count, offset, 0, (options & libc::RWF_APPEND) as u64];
 
+    // `sync` is `Some` if the request syncs the file, and then tells whether it syncs only the data.
     let (result, sync) = match operation {
         SYNC | SYNC_DATA => (Ok(0), Some(operation == SYNC_DATA)),
         READ | READ_VECTOR => {

@@ -44,7 +44,8 @@ pub fn semtimedop(call: &mut Call<'_>, set: u64, operations: u64, count: u32, ti
         call.limit(call.timeout(timeout)?);
     }
 
-    // Each `sembuf` has the number, the change and the flags. An increase never waits.
+    // Each `sembuf` has three 16-bit fields: `sem_num`, `sem_op` and `sem_flg`. `IPC_NOWAIT` is in the high
+    // byte of the flags. An increase never waits.
     let mut may_wait = false;
     for [_, _, low, high, _, flags] in bytes.as_chunks_mut().0 {
         may_wait |= i16::from_le_bytes([*low, *high]) <= 0 && *flags & (IPC_NOWAIT >> 8) as u8 == 0;

@@ -1,4 +1,8 @@
 //! The calls that read from a descriptor of any kind.
+//!
+//! [`read_any`] dispatches on the kind of the descriptor. The supervisor serves simulated descriptors itself:
+//! random devices, TCP and UDP sockets, timerfds and signalfds. The last three are Unix sockets to the
+//! kernel. All other reads are left to the kernel, but only once they cannot block.
 
 use super::transfer::{PIECE, Transfer};
 use super::{Call, Outcome, Step, number_of, signal_files, sockets, timers};
@@ -62,7 +66,8 @@ pub fn recvmsg(call: &mut Call<'_>, number: i32, message: u64, flags: i32) -> Ou
     read_any(call, &transfer)
 }
 
-/// What can make a call wait has no offsets.
+/// Handles a read at an offset. Descriptors that can block do not support offsets, so the kernel fails those
+/// reads at once.
 fn read_at_offset(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     if matches!(transfer.descriptor.kind, Kind::File | Kind::Random) {
         read_any(call, transfer)
@@ -83,11 +88,11 @@ fn read_any(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
             if let Some(id) = call.socket_of(transfer) {
                 return sockets::transfers::receive(call, id, transfer);
             }
-            if let Some(place) = call.scheduler.find_timer(TimerId::File(descriptor.id.inode)) {
-                return timers::read(call, place, transfer);
+            if let Some(index) = call.scheduler.find_timer(TimerId::File(descriptor.id.inode)) {
+                return timers::read(call, index, transfer);
             }
-            if let Some(place) = signal_files::refresh(call, descriptor) {
-                return signal_files::read(call, place, transfer);
+            if let Some(index) = signal_files::refresh(call, descriptor) {
+                return signal_files::read(call, index, transfer);
             }
             call.scheduler.release(&[Resource::Queue]);
             read_stream(call, transfer)
@@ -128,9 +133,10 @@ pub(super) fn read_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     if transfer.has(libc::MSG_WAITALL) && !transfer.has(libc::MSG_PEEK) && is_stream_socket(descriptor) {
         return read_all(call, transfer);
     }
-    // Short reads are wrong or complete for some kinds of descriptors, which only the kernel knows.
-    let is_odd = transfer.length() < if descriptor.kind == Kind::Other { 8 } else { 1 };
-    if descriptor.is_ready(POLLIN) || is_odd && call.execute_without_blocking(&[descriptor]).is_some() {
+    // An empty read, or one of less than eight bytes from an eventfd or the like, may return or fail without
+    // waiting. Only the kernel knows, so the read is tried.
+    let is_too_short = transfer.length() < if descriptor.kind == Kind::Other { 8 } else { 1 };
+    if descriptor.is_ready(POLLIN) || is_too_short && call.execute_without_blocking(&[descriptor]).is_some() {
         return Ok(Step::Execute);
     }
     transfer.wait(call, POLLIN, 0)
@@ -140,7 +146,8 @@ fn is_stream_socket(descriptor: &Descriptor) -> bool {
     streams::socket_option(&descriptor.file, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64
 }
 
-/// The kernel reads the first part, with the sender and the control messages, and the supervisor the rest.
+/// Handles `MSG_WAITALL`. The kernel reads the first part, with the sender and the control messages, and the
+/// supervisor reads the rest.
 fn read_all(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     let mut done = call.done();
     if done == 0 {

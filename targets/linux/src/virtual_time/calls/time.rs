@@ -45,7 +45,9 @@ impl Call<'_> {
 
     /// Returns the clock with this id.
     pub(super) fn clock(&mut self, id: i32) -> Result<Clock, i32> {
-        // A negative id contains the id of a process or a thread (0 for the caller), and a bit for threads.
+        // A negative id names a CPU-time clock, as clock_getcpuclockid(3) returns it. From bit 3 on, it has
+        // the complement of a process or thread id (0 for the caller). Bit 2 is set for a thread. The value 3
+        // in the two lowest bits marks the clock of a descriptor, which is not supported.
         let (owner, is_thread) = match id {
             _ if has_clock(WALL_CLOCKS, id) => return Ok(Clock::TimeOfDay),
             _ if has_clock(MONOTONIC_CLOCKS, id) => return Ok(Clock::Monotonic),

@@ -1,4 +1,8 @@
 //! What the calls that read and write have in common: their buffers, and their waits.
+//!
+//! A [`Transfer`] is the common form of the arguments of `read`, `readv`, `recvmsg`, their writing
+//! counterparts and the like. A blocking call may move its bytes in several attempts, with waits in virtual
+//! time between them. `done` is the number of bytes that earlier attempts have moved.
 
 use super::{Call, Outcome, Step, require};
 use crate::virtual_time::schedule::clock::SECOND;
@@ -20,7 +24,8 @@ pub struct Transfer {
     pub buffers: Vec<[u64; 2]>,
     /// The flags `MSG_…`.
     pub flags: i32,
-    /// Where the address of the other socket is, and its length or where that is.
+    /// Two words: the pointer to the peer's `sockaddr`, and its length. For a call that receives, the second
+    /// word is a pointer to the length.
     pub name: [u64; 2],
     /// Where its `msghdr` is, if it has one.
     pub message: Option<u64>,
@@ -88,7 +93,7 @@ impl Transfer {
         })
     }
 
-    /// Returns the next piece of the program's bytes.
+    /// Copies up to [`PIECE`] bytes out of the program's buffers, after the first `skipped` bytes.
     pub fn gather(&self, call: &Call<'_>, skipped: usize) -> Result<Vec<u8>, i32> {
         let mut bytes = vec![0; (self.length() - skipped).min(PIECE)];
         let length = bytes.len();
@@ -102,6 +107,7 @@ impl Transfer {
         Ok(bytes)
     }
 
+    /// Copies `bytes` into the program's buffers, after the first `skipped` bytes.
     pub fn scatter(&self, call: &Call<'_>, skipped: usize, mut bytes: &[u8]) -> Result<(), i32> {
         for (address, length) in self.pieces(skipped, bytes.len()) {
             call.write(address, bytes.split_off(..length).unwrap_or_default())?;
@@ -132,6 +138,7 @@ impl Transfer {
 
     fn wait_as(&self, call: &mut Call<'_>, events: i16, done: usize, waiting: Waiting) -> Outcome {
         let moved = if done > 0 { Ok(Step::Return(done as i64)) } else { Err(libc::EAGAIN) };
+        // At the first wait, the timeout of the socket becomes the time limit of the call.
         if matches!(call.waited, None | Some(Waiting::CrashPoint)) {
             if !self.may_wait() {
                 return moved;

@@ -1,4 +1,8 @@
 //! The calls that write to a descriptor of any kind.
+//!
+//! [`write_any`] dispatches on the kind of the descriptor. A blocking write to a pipe or a Unix socket must
+//! not block in the kernel. So it is executed with `O_NONBLOCK`, and the supervisor writes the remaining
+//! bytes through its copy of the descriptor whenever there is room.
 
 use super::files::changes::{self, FileWrite};
 use super::transfer::{Transfer, without_blocking};
@@ -134,7 +138,8 @@ pub(super) fn write_rest(call: &mut Call<'_>, transfer: &Transfer, mut done: usi
     while done < transfer.length() {
         let written = transfer.gather(call, done).and_then(|piece| match descriptor.kind {
             Kind::Socket => channel::send(&descriptor.file, &piece).map_err(number_of),
-            // The signal is for the program.
+            // The pipe has no reader. Writing would raise `SIGPIPE` in the supervisor, but the program must
+            // get it.
             Kind::Pipe if streams::events(&descriptor.file, 0) & libc::POLLERR != 0 => {
                 call.tracee.signal_thread(call.thread.leader, libc::SIGPIPE);
                 Err(libc::EPIPE)

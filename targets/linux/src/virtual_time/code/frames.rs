@@ -1,5 +1,8 @@
-//! `.eh_frame`, which even stripped files have: where functions begin, and where each keeps the address of
-//! its caller.
+//! Unwinds stacks and finds functions with `.eh_frame`, which even stripped files have.
+//!
+//! For each instruction, the section tells how to compute the canonical frame address (CFA): the stack
+//! pointer of the caller before its call. The return address is the word below the CFA. Only rules based on
+//! `rsp` or `rbp` are supported. Code without an entry is assumed to use frame pointers.
 
 use super::{Elf, section};
 use gimli::{
@@ -10,7 +13,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The registers that lead from a function to its caller.
+/// The registers that lead from a function to its caller: `rip`, `rsp` and `rbp`.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame {
     pub instruction: u64,
@@ -20,6 +23,7 @@ pub struct Frame {
 
 #[derive(Debug, Default)]
 pub struct Frames {
+    /// Where `.eh_frame` is in the file.
     place: Range<usize>,
     bases: BaseAddresses,
     /// The addresses of each function, ascending, with the offset of its entry.
@@ -27,8 +31,8 @@ pub struct Frames {
     rules: RefCell<BTreeMap<u64, Option<Rule>>>,
 }
 
-/// The stack of the caller is at `offset` from one of two registers. Its base pointer may be saved at an
-/// offset from there.
+/// The CFA is `offset` plus `rbp` if `is_from_base`, and otherwise plus `rsp`. The caller's `rbp` is saved at
+/// `saved_base` from the CFA, or else is unchanged.
 #[derive(Debug, Clone, Copy)]
 struct Rule {
     is_from_base: bool,
@@ -64,6 +68,8 @@ impl Frames {
         self.entries.iter().map(|(addresses, _)| addresses.clone())
     }
 
+    /// Returns the frame of the caller. `address` is the current instruction as an address of the file, and
+    /// `word` reads the thread's stack.
     pub fn caller(
         &self,
         file: &[u8],

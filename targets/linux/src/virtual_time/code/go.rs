@@ -1,4 +1,10 @@
-//! The table in which each program in Go lists its functions and lines, because its runtime needs them.
+//! Reads the `pclntab` of a Go program, which maps addresses to functions, files and lines. Even stripped
+//! programs have it, because Go's runtime needs it.
+//!
+//! The table has a header, a sorted list of function addresses, a record for each function, and pools of
+//! names and of *pc-value tables*. A pc-value table gives a number, such as the line, for each range of the
+//! code of a function. The layout has changed several times; the magic number in the first word tells the
+//! version.
 
 use super::{Elf, section};
 use crate::elf::number;
@@ -12,7 +18,8 @@ const SINCE_16: usize = 0xffff_fffa;
 const SINCE_18: usize = 0xffff_fff0;
 const SINCE_20: usize = 0xffff_fff1;
 
-/// The offsets of some fields of a function, from the end of its address.
+/// The offsets of `pcfile`, `pcln` and `cuOffset` in the record of a function (Go's `_func`), counted from
+/// the end of its first field, the address.
 const FILES: usize = 16;
 const LINES: usize = 20;
 const UNIT: usize = 28;
@@ -20,10 +27,13 @@ const UNIT: usize = 28;
 /// The offsets of the table's parts in the file.
 #[derive(Debug)]
 pub struct Table {
+    /// The number of functions.
     count: usize,
-    /// The length of an address, and the address from which these count.
+    /// The size in bytes of an address in the list: 8, or 4 since Go 1.18.
     width: usize,
+    /// The address to which the addresses in the list are relative.
     base: u64,
+    /// The list of the address and the record offset of each function.
     list: usize,
     functions: usize,
     names: usize,
@@ -31,6 +41,7 @@ pub struct Table {
     units: usize,
     has_units: bool,
     files: usize,
+    /// The pc-value tables.
     values: usize,
 }
 
@@ -164,12 +175,14 @@ impl Table {
     }
 }
 
-/// Reads a list of changes of a value, each with the length of the code for which the new value holds.
+/// Decodes a pc-value table up to `distance` bytes into its function. The table has pairs of varints: a
+/// change of the value, and the length of the code for which the new value holds. The value starts at -1.
 fn value_at(changes: &[u8], mut distance: u64) -> Option<u32> {
     let mut changes = EndianSlice::new(changes, LittleEndian);
     let mut value = u32::MAX;
     loop {
         let change = changes.read_uleb128().ok()? as u32;
+        // The change is zigzag-encoded: its lowest bit is the sign.
         value = value.wrapping_add((change >> 1) ^ (change & 1).wrapping_neg());
         let Some(rest) = distance.checked_sub(changes.read_uleb128().ok()?) else { return Some(value) };
         distance = rest;

@@ -1,4 +1,9 @@
-//! The faults that wait for places.
+//! Ambushes: faults that wait until a thread reaches a *place*, a named point in a program.
+//!
+//! An ambush is either planned for a time of the main phase, or requested by the controller during the run.
+//! Once it is *armed*, it counts the visits of its place. At the `nth` visit it *hits*, and is removed.
+//!
+//! An ambush for [`ANY_PLACE`] watches a pseudo-random *share* of all places, which grows over time.
 
 use crate::virtual_time::code::{Image, Origin};
 use crate::virtual_time::place_data::Ambush;
@@ -22,8 +27,8 @@ pub struct Ambushes {
     /// What the controller has requested last. Some may have hit since.
     requested: Vec<Ambush>,
     pub armed: Vec<Armed>,
-    /// The machines for which a fault is on its way, with its time. A second one would end the hold that the
-    /// first needs.
+    /// The machines on which an ambush has hit, each with the time at which its fault follows. Until then no
+    /// other fault may hit there, because it would end the hold that the first one needs.
     targeted: BTreeMap<Host, u64>,
     now: u64,
     /// Grows whenever more places must be watched.
@@ -36,6 +41,7 @@ pub struct Armed {
     since: u64,
     /// The generation in which its places have last changed.
     pub generation: u64,
+    /// The number of visits that have counted so far.
     passed: u16,
     /// How often its share of the places can still double; `None` if it names its place.
     doublings: Option<u64>,
@@ -133,6 +139,7 @@ impl Armed {
         wanted == kind && is_named(name, pattern)
     }
 
+    /// Returns whether the place with this hash or index is in the current share: one in 2^`doublings` is.
     fn has_in_share(&self, number: u64) -> bool {
         let salt = Rng::new(self.since).bits();
         self.doublings.is_some_and(|left| Rng::new(salt ^ number).below(1 << left) == 0)
@@ -166,7 +173,8 @@ fn hash_of(place: &str) -> u64 {
     place.bytes().fold(0, |hash: u64, byte| hash.rotate_left(7) ^ u64::from(byte))
 }
 
-/// Returns whether a pattern matches a name, or is its last parts.
+/// Returns whether a pattern matches a whole name, or the rest of it after a `.`, `:` or `/`. For example,
+/// `Store.*` matches `main.Store.Put`, but not `main.BackStore.Put`.
 pub(super) fn is_named(name: &str, pattern: &str) -> bool {
     match name.strip_suffix(pattern) {
         Some(before) => before.is_empty() || before.ends_with(['.', ':', '/']),

@@ -1,5 +1,11 @@
-//! Breakpoints at the beginnings of functions. None is recorded: a trap at a function that has none in its
-//! file is ours.
+//! Watches the entries of functions with breakpoints.
+//!
+//! A function gets a breakpoint if an *ambush* (a fault that waits for it) is armed, or if the *survey* of
+//! reached functions has not seen it yet. [`Places::prepare`] inserts the missing breakpoints before a thread
+//! runs. [`Places::pass`] removes the breakpoint that a thread has reached, and sets it again only if an
+//! ambush still waits for the function.
+//!
+//! There is no list of breakpoints: a trap at the entry of a function is ours unless the file has one there.
 
 use super::{Known, Places, Seen};
 use crate::virtual_time::code::{Image, Origin};
@@ -20,7 +26,7 @@ pub struct Program {
     pub(super) started: u64,
     loaded: Vec<Loaded>,
     pub has_new_code: bool,
-    /// What it does at a `SIGTRAP` of its own.
+    /// The action that the program has set for `SIGTRAP`.
     pub trap_action: Option<SignalAction>,
     /// The process from which it was forked.
     pub parent: Option<Tracee>,
@@ -36,14 +42,14 @@ pub struct Program {
 struct Loaded {
     range: Range<u64>,
     image: usize,
-    /// What its addresses are ahead of those in the file.
+    /// The load bias: an address in the process minus the same address in the file.
     bias: u64,
 }
 
 /// What a thread does after a breakpoint.
 pub enum Passage {
     GoesOn,
-    /// A fault strikes, and it is held for this time.
+    /// An ambush has hit, and the thread is held for this many nanoseconds.
     Held(u64),
     /// Its first instruction has led to this stop.
     Stopped(Stop),
@@ -142,7 +148,8 @@ impl Places {
         let Known { image, seen, .. } = &self.images[number];
         let mut functions = Vec::new();
 
-        // What has run during the start may run again under load, and only then can a fault strike it.
+        // The survey watches functions again when the main phase begins: what has run during the start may
+        // run again under load, and only then can a fault be injected there.
         if let Some(depth) = self.depth()
             && (is_new || program.main_phase < self.main_phase)
         {

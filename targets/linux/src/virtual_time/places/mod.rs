@@ -1,5 +1,11 @@
-//! Places in the programs of nodes: notes which are reached, and holds a thread at those for which a fault
-//! waits.
+//! Records which places the programs of nodes reach, and holds a thread at a place for which a fault waits.
+//!
+//! * A *place* is a named point in a program, such as the entry of a function (`function:NAME`) or a system
+//!   call with its callers (`sync:NAME`).
+//! * An *ambush* is a fault that waits for a place. When a thread gets there, that is a *hit*: the thread is
+//!   *held* for a while, and the hit is reported to the controller, the program that injects faults.
+//! * A *survey* lists the places that the servers have reached.
+//! * An *image* is an executable or a library with its table of functions.
 //!
 //! Until a thread is held, nothing here takes virtual time or a random number. So a run with a further ambush
 //! is the same up to its hit.
@@ -20,8 +26,8 @@ use ambushes::Ambushes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// A program belongs to the system if one of its processes is so old when it writes or sends. Others are
-/// tools and probes.
+/// A program counts as a server if one of its processes is this many nanoseconds old when it writes or sends.
+/// Other programs are tools and probes.
 const AGE_OF_SERVERS: u64 = 1_000_000_000;
 /// The largest number of places of a run other than functions. Text with random words would make ever more.
 const MAX_OTHERS: usize = 5_000;
@@ -39,7 +45,7 @@ pub struct Places {
     /// The files by their paths, with their numbers in `images` if they have functions.
     numbers: BTreeMap<String, Option<usize>>,
     images: Vec<Known>,
-    /// The places other than functions of these, by their programs and names.
+    /// The visited places other than functions of `images`, by the path of their program and their name.
     others: BTreeMap<(Rc<str>, String), (Origin, Seen)>,
     /// The functions that interpreters have declared, by their programs and names.
     declared: BTreeMap<(Rc<str>, String), Catalogued>,
@@ -48,14 +54,17 @@ pub struct Places {
     unmet: BTreeSet<String>,
 }
 
+/// An image, with what this run has seen of it.
 #[derive(Debug)]
 struct Known {
     image: Image,
     /// The programs that have mapped it.
     programs: BTreeSet<Rc<str>>,
+    /// The first visit of each function of the image.
     seen: Vec<Seen>,
 }
 
+/// When a place was first visited. The order of the variants matters: the minimum of two visits is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Seen {
     /// First at this time of the main phase, and on this machine.
@@ -85,7 +94,7 @@ impl Places {
         self.ambushes.advance(now);
     }
 
-    /// Begins or ends the time in which faults strike.
+    /// Begins or ends the main phase, in which faults are injected.
     pub fn set_main_phase(&mut self, lasts: bool) {
         self.main_phase = if lasts { Some(self.now) } else { None };
         let planned = match &self.watch {

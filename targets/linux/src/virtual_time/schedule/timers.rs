@@ -50,11 +50,7 @@ pub enum Effect {
     None,
     /// The timer sends `signal` with `value` as its `si_value`: to `thread` if there is one, and otherwise to
     /// the process.
-    Signal {
-        signal: i32,
-        value: u64,
-        thread: Option<Tracee>,
-    },
+    Signal { signal: i32, value: u64, thread: Option<Tracee> },
     /// The timer is a timerfd. Its channel, the socket pair that stands in for it, holds one byte (a token)
     /// while [`Timer::count`] is not 0, so that `poll` reports it as readable.
     Token(Channel),

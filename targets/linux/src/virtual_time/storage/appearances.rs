@@ -1,5 +1,9 @@
-//! What programs see of files in place of what differs between runs: their times, their numbers, and the
-//! order of their names.
+//! Replaces the file metadata that would differ between runs: timestamps, device and inode numbers, and the
+//! order of directory entries.
+//!
+//! Devices and inodes are numbered in the order in which programs first see them. Timestamps are virtual
+//! times, recorded when a traced call changes a file. A real timestamp from before the run is shown as it is.
+//! The *appearance* of a file is its replaced inode number and timestamps.
 
 use crate::clock::read_host;
 use crate::disk::internal::{Change, FileId, id_of};
@@ -15,8 +19,7 @@ const OLD_ACCESS: i64 = 24 * 3600 * SECOND;
 #[derive(Debug)]
 pub struct Appearances {
     files: BTreeMap<FileId, Appearance>,
-    /// The number that each device shows, and the last one that it has given to a file. Both count in the
-    /// order of first sight.
+    /// For each real device, the device number that programs see, and the last inode number given out on it.
     devices: BTreeMap<u64, FileId>,
     /// The real time of day at the beginning, in nanoseconds. Files with later times have got them in this
     /// run.
@@ -86,7 +89,7 @@ impl Appearances {
         hash
     }
 
-    /// Returns the numbers that a file shows.
+    /// Returns the device and inode numbers that programs see for a file.
     pub fn id(&mut self, file: FileId) -> FileId {
         let next = self.devices.len() as u32 + 1;
         let last = self
@@ -146,7 +149,8 @@ impl Appearances {
         self.of(file).times.iter().any(Option::is_some)
     }
 
-    /// Records a new file. Whether it has the real number of an earlier one is chance.
+    /// Records a new file. It gets a new inode number even if the kernel has reused that of a deleted file,
+    /// because such reuse does not repeat.
     pub fn create(&mut self, file: FileId, now: i64) {
         self.files.insert(file, Appearance { inode: None, times: [Some(now); 4] });
     }

@@ -1,4 +1,8 @@
 //! Stops a node just before a call for which a fault waits.
+//!
+//! A *crash point* names a kind of access, such as a sync, and optionally a pattern for the file. It is
+//! reached at the `nth` matching call or, without a number, at a random one. This file only decides that; the
+//! handler of the call stops the node, and the controller injects the fault.
 #![expect(unsafe_code, reason = "fnmatch(3)")]
 
 use crate::virtual_time::requests::{CONTROLLER, Host, Reached};

@@ -4,6 +4,17 @@
 //! The kernel lets `rdtsc` fault. The others are replaced with breakpoints when their code is mapped. Letting
 //! `cpuid` fault could hide them, but only some processors allow that, and in a virtual machine it makes each
 //! stop several times as slow.
+//!
+//! A replacement is called a *patch*. It has the length of the instruction, and records what it replaces, so
+//! that [`emulate_replaced`] needs no table:
+//!
+//! ```text
+//! cpuid            cc 06
+//! rdrand, rdseed   cc 07 OPERAND 90...    OPERAND is (size in bytes << 4) | register number
+//! ```
+//!
+//! To find the instructions, the code is scanned for their opcodes. The bytes around each match are then
+//! disassembled, to rule out matches within other instructions or in data.
 #![expect(unsafe_code, reason = "memchr(3), cpuid")]
 
 use super::tracee::{Mapping, Registers, Tracee};
@@ -16,14 +27,15 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Mutex, PoisonError};
 
 const BREAKPOINT: u8 = 0xcc;
-/// What follows a breakpoint of ours. These bytes begin no instruction. The second is followed by a byte with
-/// the number of the register and its size, and then by `nop`s.
+/// The byte after the breakpoint in a patch for `cpuid`, and in one for `rdrand` or `rdseed`. Neither is a
+/// valid opcode in 64-bit mode.
 const IDENTITY: u8 = 0x06;
 const RANDOM: u8 = 0x07;
 const NOP: u8 = 0x90;
 /// The leaves of `cpuid` that have the processor's id.
 const LEAVES: [u64; 3] = [1, 0xb, 0x1f];
-/// The flags that `rdrand` clears, and the one by which it reports success.
+/// The flags that `rdrand` clears (CF, PF, AF, ZF, SF and OF), and the carry flag, by which it reports
+/// success.
 const FLAGS: u64 = 0x8d5;
 const CARRY: u64 = 1;
 /// How many bytes are searched at once, and how many on each side of a candidate are decoded.
@@ -33,7 +45,8 @@ const CONTEXT: usize = 256;
 /// An offset in a file, and the bytes that are put there.
 type Patch = (u64, Vec<u8>);
 
-/// The patches of each file that was searched. Each node maps the same files at each start.
+/// The patches of each file that was searched, by its inode, length and `ctime`. Each node maps the same
+/// files at each start.
 static SEARCHED: Mutex<BTreeMap<[u64; 4], Vec<Patch>>> = Mutex::new(BTreeMap::new());
 
 /// Puts breakpoints into the code of a program that was just executed, and into that of its loader.
@@ -56,8 +69,8 @@ pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
     let key = [status.ino(), status.len(), status.ctime() as u64, status.ctime_nsec() as u64];
     let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
 
-    for (place, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
-        let Some(distance) = place.checked_sub(offset) else { continue };
+    for (position, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
+        let Some(distance) = position.checked_sub(offset) else { continue };
         let address = range.start + distance;
         if range.contains(&address) {
             tracee.change_code(address, bytes);
@@ -71,10 +84,11 @@ fn search_file(file: &File, length: u64) -> Vec<Patch> {
     for part in elf::code_ranges(file) {
         for chunk in (part.start..part.end.min(length)).step_by(CHUNK) {
             let begin = chunk.saturating_sub(CONTEXT as u64).max(part.start);
+            // The chunk is read with context on both sides, but only its own bytes are searched.
             let code = &mut buffer[..(part.end.min(chunk + (CHUNK + CONTEXT) as u64) - begin) as usize];
             let own = (chunk - begin) as usize..code.len().min((chunk - begin) as usize + CHUNK);
             if file.read_exact_at(code, begin).is_ok() {
-                patches.extend(search(code, own).into_iter().map(|(place, bytes)| (begin + place, bytes)));
+                patches.extend(search(code, own).into_iter().map(|(position, bytes)| (begin + position, bytes)));
             }
         }
     }
@@ -84,42 +98,45 @@ fn search_file(file: &File, length: u64) -> Vec<Patch> {
 /// Returns the patches for a range of some code.
 fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
     let mut patches = Vec::new();
+    // These are the second opcode bytes of `rdrand` and `rdseed` (`0f c7`), and of `cpuid` (`0f a2`).
     for opcode in [0xc7, 0xa2] {
-        let mut place = range.start.max(1);
+        let mut position = range.start.max(1);
         let end = range.end.min(code.len());
-        while place < end {
+        while position < end {
             // SAFETY: the range is within the slice. The C library is quick in builds that are not optimised,
             // too.
-            let found = unsafe { libc::memchr(code.as_ptr().add(place).cast(), opcode, end - place) };
+            let found = unsafe { libc::memchr(code.as_ptr().add(position).cast(), opcode, end - position) };
             if found.is_null() {
                 break;
             }
-            place = found as usize - code.as_ptr() as usize;
-            if code[place - 1] == 0x0f
-                && let Some(patch) = patch_at(code, place)
+            position = found as usize - code.as_ptr() as usize;
+            if code[position - 1] == 0x0f
+                && let Some(patch) = patch_at(code, position)
             {
                 patches.push(patch);
             }
-            place += 1;
+            position += 1;
         }
     }
     patches
 }
 
-/// Returns the patch for the instruction with this byte, if it is one of ours.
+/// Returns the patch for the instruction that contains the byte at `position`, if it is one to replace.
 ///
-/// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few
-/// instructions. Next to a table, the neighbours must do what they do in real code: choose the leaf, or test
-/// for success.
-fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
-    let begin = place.saturating_sub(CONTEXT);
-    let around = &code[begin..code.len().min(place + CONTEXT)];
+/// The same bytes also occur within other instructions and in data tables. So decoding starts well before the
+/// byte: an x86 decoder finds the true boundaries after a few instructions. If only one side looks like code,
+/// the neighbours must also do what they do in real code: choose the leaf of `cpuid`, or test the success of
+/// `rdrand`.
+fn patch_at(code: &[u8], position: usize) -> Option<Patch> {
+    let begin = position.saturating_sub(CONTEXT);
+    let around = &code[begin..code.len().min(position + CONTEXT)];
     let all: Vec<Instruction> = Decoder::with_ip(64, around, begin as u64, 0).into_iter().collect();
-    let index = all.iter().position(|instruction| instruction.next_ip() > place as u64)?;
+    let index = all.iter().position(|instruction| instruction.next_ip() > position as u64)?;
     let before = &all[index.saturating_sub(8)..index];
     let candidate = &all[index];
     let after = &all[index + 1..];
-    // Code that repeats itself can keep a decoder out of step, but not one from each offset.
+    // In repetitive code, a decoder can stay misaligned. So decoders that start at the next seven offsets
+    // must all find the candidate too.
     if begin > 0 {
         for skipped in 1..8 {
             let decoder = Decoder::with_ip(64, &around[skipped..], (begin + skipped) as u64, 0);
@@ -164,7 +181,8 @@ fn uses_carry(instruction: &Instruction) -> bool {
     (instruction.rflags_read() | instruction.rflags_modified()) & RflagsBits::CF != 0
 }
 
-/// Returns whether compilers produce such an instruction. A fifth of those in random bytes are not.
+/// Returns whether compilers produce such an instruction. A fifth of the instructions in random bytes fail
+/// this test.
 fn is_usual(instruction: &Instruction) -> bool {
     use Mnemonic::{Cmc, Enter, Hlt, Int, Int1, Iretd, Lahf, Loope, Loopne, Retf, Sahf, Scasd, Wait, Xlatb};
     let is_obsolete = matches!(
@@ -210,6 +228,7 @@ fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
         #[allow(unused_unsafe, clippy::allow_attributes, reason = "older versions of Rust need it")]
         // SAFETY: each processor of this kind has the instruction.
         let mut result = unsafe { std::arch::x86_64::__cpuid_count(leaf, subleaf) };
+        // Clear the APIC id, which tells on which processor the instruction has run.
         match leaf {
             1 => result.ebx &= 0x00ff_ffff,
             0xb | 0x1f => result.edx = 0,
@@ -219,6 +238,7 @@ fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
     })
 }
 
+/// Returns the general-purpose register with this number in the encoding of instructions.
 fn general(registers: &mut Registers, number: u8) -> &mut u64 {
     let Registers { rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, .. } =
         registers;
@@ -234,6 +254,7 @@ pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
     if !tracee.read(registers.rip, &mut code) {
         return false;
     }
+    // The encodings are those of `rdtsc` and `rdtscp`. The latter also returns the processor's id in `rcx`.
     let (length, rcx) = match code {
         [0x0f, 0x31, _] => (2, registers.rcx),
         [0x0f, 0x01, 0xf9] => (3, 0),

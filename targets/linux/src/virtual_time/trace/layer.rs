@@ -1,7 +1,9 @@
-//! Puts a layer over directories of this machine, which takes all changes.
+//! Plans the overlayfs mounts that give a node a writable view of the host's directories. All changes go to
+//! the upper directories of the overlays, the *layer*, so the host's files stay as they are.
 //!
 //! In a user namespace, overlayfs refuses a directory that has a mount below it, and so always refuses `/`.
-//! Such a directory is imitated by a new one, in which each entry is covered by itself.
+//! Such a directory is imitated by a new one, in which each entry is *covered* separately: a directory in the
+//! same way, a file by a read-only mount, and a symbolic link by a copy.
 
 use super::mounts::Steps;
 use std::collections::BTreeSet;

@@ -2,6 +2,11 @@
 //!
 //! The first machine is the controller. Its program starts those of the others, and injects their faults, by
 //! [`Request`]s.
+//!
+//! [`World::advance`] is a discrete-event loop. It moves the time to the earliest event, which is either an
+//! event of the network or the deadline of a machine. It then delivers the packets, or runs that machine
+//! until all its threads wait. Only one machine runs at a time. `now` is the *true* time, in nanoseconds
+//! since the world began; the clocks of each machine are derived from it.
 
 mod first_start;
 mod rehearsal;
@@ -38,8 +43,8 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long each machine has run at the beginning, times its number plus one. So monotonic clocks cannot be
-/// compared.
+/// Machine number `n` begins with an uptime of `n + 1` times this many nanoseconds, so that the monotonic
+/// clocks of different machines cannot be compared.
 const UPTIME: u64 = 1_000_000_000_000;
 /// How long a machine has run when its program begins after a power cut.
 const BOOT: u64 = 20_000_000_000;
@@ -90,8 +95,9 @@ struct HostState {
     /// How often it has lost its power, and when the first program after that has begun.
     boots: u64,
     booted: Option<u64>,
-    /// Whether no other program has run on it, and the setup for which that one waits.
+    /// Whether the current program is the first one on this machine.
     is_first_program: bool,
+    /// The setup for which that first program waits.
     setup: Option<Record>,
     /// The request that has started its program, and the number of that start in the world.
     start: Option<(Request, u32)>,
@@ -287,7 +293,7 @@ impl World {
         }
     }
 
-    /// Returns a machine, and lets its program look at what changes.
+    /// Returns the state of a machine, and makes the machine due now, so that its program notices any change.
     fn wake(&mut self, host: Host) -> &mut HostState {
         let state = self.hosts.entry(host).or_default();
         state.due = state.due.min(self.now);
@@ -335,6 +341,7 @@ impl World {
         if std::mem::take(&mut machine.is_held) {
             state.earliest = now + HOLD;
         }
+        // Convert the deadline from the monotonic clock of the machine to the true time, or handle its exit.
         match result {
             State::Waiting(NEVER) => state.due = NEVER,
             State::Waiting(deadline) => {
@@ -353,6 +360,7 @@ impl World {
             State::Exited(status) => self.end_program(host, status.into_raw()),
         }
 
+        // Execute the requests that its threads have made. Some are answered later.
         for (thread, request) in requests {
             let request = serde_json::from_slice(&request).map_err(|error| error.to_string());
             let answer = request.and_then(|request| match request {
@@ -389,7 +397,7 @@ impl World {
     ) -> Result<i32, String> {
         let mut rng = self.rng.split(&format!("{host} {}", self.starts));
         // Programs make ids from their process id, and the controller tells the programs of a node apart by
-        // it.
+        // it. So each start gets another one, within the range that `Program::pid` allows.
         let pid = 100 + self.starts * 150 % 29_000;
         self.starts += 1;
 

@@ -1,7 +1,8 @@
-//! The calls that list directories. On ext4 the order depends on a secret of the file system, and here on the
-//! seed.
+//! The calls that list directories, in an order that depends only on the seed.
 //!
-//! As there, the position of an entry is a hash of its name, so it stays valid while others come and go.
+//! On ext4, the position of an entry is a hash of its name with a secret of the file system. Here the secret
+//! comes from the seed. So a position stays valid while other entries come and go. Each call reads the whole
+//! real directory, sorts it by position, and returns the entries from the file offset of the descriptor on.
 #![expect(unsafe_code, reason = "getdents64(2)")]
 
 use crate::disk::internal::FileId;
@@ -12,7 +13,7 @@ use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
 
-/// The position after the last entry. Each file system lets a directory have those up to here.
+/// The position after the last entry. Every file system allows seeking a directory up to this offset.
 const END: u64 = (1 << 31) - 2;
 /// The offsets in `linux_dirent64` of the length, the type and the name.
 const LENGTH: usize = 16;
@@ -71,6 +72,7 @@ fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&m
             let real =
                 FileId { device: directory.id.device, inode: u64::from_ne_bytes(entry.as_chunks().0[0]) };
             let inode = appearances.id(real).inode;
+            // The first two fields are `d_ino` and `d_off`, the position of the next entry.
             entry[..LENGTH].copy_from_slice([inode, position].map(u64::to_ne_bytes).as_flattened());
             convert(entry);
             bytes.extend_from_slice(entry);

@@ -1,5 +1,8 @@
 //! The calls that describe files. What would differ from one run to the next is replaced: real times, the
 //! numbers of devices and inodes, and free space.
+//!
+//! The kernel executes the call, and the handler then edits the result in the program's memory, as an array
+//! of 64-bit words. Two 32-bit fields share a word, with the first one in the low half.
 
 use crate::disk::internal::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step};
@@ -13,7 +16,7 @@ const SPACE: [u64; 9] = [4096, 1 << 26, 1 << 25, 1 << 25, 1 << 24, 1 << 23, 0, 2
 /// and sockets.
 const USUAL_TYPES: [u64; 6] = [0x9fa0, 0x6265_6572, 0x0102_1994, 0x1cd1, 0x5049_5045, 0x534f_434b];
 const EXT4: u64 = 0xef53;
-/// The first of two fields in a word.
+/// The mask for the first of two 32-bit fields in a word.
 const LOW: u64 = 0xffff_ffff;
 /// The times in the results of `stat` and of `statx`, in their order.
 const TIMES_OF_STAT: [Stamp; 3] = [Stamp::Accessed, Stamp::Modified, Stamp::Changed];
@@ -32,6 +35,7 @@ pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
 pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 15] = call.words(result)?;
+    // In `struct stat`, the word `mode` has `st_mode` in its low half and `st_uid` in its high half.
     let [device, inode, _links, mode, group, _, _, block_size, _, times @ ..] = &mut words;
     let real = FileId { device: *device, inode: *inode };
     // The block size is the size of the buffer of stdio, which some libraries never flush.
@@ -63,6 +67,8 @@ pub fn statx(
 ) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 19] = call.words(result)?;
+    // In `struct statx`, the halves of `links` are `stx_nlink` and `stx_uid`, those of `mode` are `stx_gid`
+    // and `stx_mode`, and those of `device` are the major and the minor number.
     let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
     let real = FileId { device: libc::makedev(*device as u32, (*device >> 32) as u32), inode: *inode };
@@ -78,8 +84,8 @@ pub fn statx(
     call.write_words(result, words).map(|()| Step::Execute)
 }
 
-/// Replaces the times of a file, each of which has seconds and nanoseconds. Returns the numbers that it
-/// shows.
+/// Replaces the real `times` of a file, pairs of seconds and nanoseconds, with virtual ones. Returns the
+/// device and inode numbers that the program is to see.
 fn disguise(call: &mut Call<'_>, file: FileId, mode: u32, stamps: &[Stamp], times: &mut [u64]) -> FileId {
     let is_regular = mode & libc::S_IFMT == libc::S_IFREG;
     let seen = Sighting { file, is_regular, host: call.machine.host, now: call.file_time() };

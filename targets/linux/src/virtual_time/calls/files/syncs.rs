@@ -1,5 +1,8 @@
-//! The calls that make data durable. Each covers what was written before it, has its effect when its virtual
-//! time is over, and never reaches the real disk.
+//! The calls that make data durable: `fsync`, `fdatasync`, `sync`, `syncfs` and `msync`.
+//!
+//! A sync never reaches the real disk. It has three steps: [`begin`] records what was written before it, the
+//! thread waits for [`duration`] in virtual time, and [`finish`] makes the recorded data durable on the
+//! simulated disk. A crash point (a fault that waits for this call) comes before the last step.
 
 use crate::disk::internal::{FileId, PendingSync};
 use crate::virtual_time::calls::{Call, Outcome, Step, require};

@@ -6,7 +6,7 @@ use crate::virtual_time::calls::{Call, Outcome, Step, reads, result_of, writes};
 use crate::virtual_time::schedule::thread::Waiting;
 use libc::{MSG_DONTWAIT, MSG_WAITFORONE, POLLIN, POLLOUT};
 
-/// The size of `mmsghdr`, and the offset of its length.
+/// The size of `mmsghdr`, and the offset of its field `msg_len`.
 const SIZE: u64 = 64;
 const LENGTH: u64 = 56;
 

@@ -1,5 +1,9 @@
-//! Lets a program use a TCP socket again after its end. The old channel cannot be revived, so a new one
-//! replaces it.
+//! Lets a program use a TCP socket again after its connection has ended.
+//!
+//! The descriptor of a simulated socket is one end of a *channel*, a pair of Unix sockets. The supervisor
+//! closes the other end to report the end of the connection. That cannot be undone, so the channel is then
+//! *spent*. To renew the socket, the program is made to open a new channel and to move it to the old
+//! descriptor number.
 
 use crate::virtual_time::calls::Call;
 use crate::virtual_time::calls::transfer::Transfer;
