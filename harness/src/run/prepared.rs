@@ -1,4 +1,13 @@
 //! Runs a test with a run directory.
+//!
+//! [`PreparedTest::new`] creates the directory and prepares the cluster. `run` then has two steps:
+//!
+//! * `record` starts the cluster, runs the engine and the checks that need the running system, and stops the
+//!   cluster. For a test in a virtual machine or in the simulator of servers, see `enclosed.rs` instead.
+//! * `check` reads the history back, runs the checkers, and masks the secrets in the files of the run.
+//!
+//! A *warden* process cleans up if this process is killed (see `warden.rs`). If the store cannot take all
+//! events, the run is checked anyway, and a complete copy is kept elsewhere.
 
 use super::assembly::{Assembly, Recording};
 use super::by_hand::{ByHand, Session};
@@ -72,7 +81,7 @@ pub struct PreparedTest {
     pub(super) becomes_latest: bool,
     /// The machine that this run must use, if it repeats another exactly.
     pub(super) recorded_machine: Option<vm::Identity>,
-    /// When to stop in a virtual machine, and why.
+    /// When a run in a virtual machine stops for a shell, or to be copied for a branch.
     pub(super) planned_stop: Option<vm::PlannedStop>,
     /// What the user does meanwhile, if the faults are given by hand.
     pub(crate) session: Option<Session>,
@@ -494,7 +503,7 @@ impl PreparedTest {
         Ok(())
     }
 
-    /// Returns a remark if the clients could not reach the requested rate.
+    /// Returns a remark if the clients have reached less than three quarters of the requested rate.
     fn too_slow(&self, calls: u64) -> Option<String> {
         let rate = self.spec().rate;
         let reached = calls as f64 / self.spec().time_limit.as_secs_f64();

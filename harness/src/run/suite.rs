@@ -1,5 +1,10 @@
 //! What a run does around the test suite of a user: it aims faults at the requests, and checks whether the
 //! suite itself has caused lasting failures.
+//!
+//! The *baseline* is what the suite does without faults: which tests fail anyway, and when it sends its
+//! requests. *Leftovers* are data that an interrupted test has not cleaned up, and on which later tests fail
+//! although the system is correct. To recognise them, a control run interrupts the suite without any fault.
+//! Tests that fail in the same way there are *set aside*: they do not count as anomalies.
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::fault_results::fault_attempts;

@@ -1,5 +1,9 @@
 //! Obtains what the nodes of a run have sent and written, and stores the sequence diagram of its first
 //! anomaly.
+//!
+//! The trace has one of three sources. A simulated protocol is run again with a tracer, and must repeat its
+//! history exactly. Maelstrom nodes have a journal of their messages. Other nodes may have written trace
+//! files into their directories.
 
 use super::{RunResult, Simulated, Test};
 use crate::check::analyze::Analysis;

@@ -1,4 +1,8 @@
-//! `--on sim` for a system with a definition: the whole test runs in a world of machines in virtual time.
+//! `--on sim` for a system with a definition: real server programs in virtual time.
+//!
+//! The whole test runs in a *world*: a set of simulated machines whose processes are traced. This backend is
+//! therefore used twice. On the host, it returns an enclosure that will start the world (`world.rs`). Inside
+//! the world, a second Tribunal process, the controller, gets the actual cluster from it.
 
 pub mod compose;
 mod databases;
@@ -60,6 +64,7 @@ impl Backend for Servers {
             }
             SystemSpec::Protocol(_) => Default::default(),
         };
+        // The definition and its scripts are searched later for the paths and variables that nodes need.
         let mut text = source.clone();
         if let (Some(details), Some(home)) = (request.details, &home) {
             for script in details.scripts_in(home) {

@@ -1,5 +1,7 @@
-//! The file in which the runs of one command share the results of `setup`. It has no name, so it vanishes
-//! with the command.
+//! The file in which the runs of one command share the results of `setup`.
+//!
+//! It is an unlinked temporary file, so it vanishes with the command. Child processes open it as
+//! `/proc/PID/fd/N`, and get that path in an environment variable.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;

@@ -1,4 +1,9 @@
 //! A world in virtual time as the enclosure of a test.
+//!
+//! A *world* is the set of simulated machines in which the nodes and a second Tribunal process, the
+//! *controller*, run. [`Plan`] has what the backend knows about the system. Loading a test into it decides
+//! which files, containers and environment variables the world gets. The loaded world is then advanced until
+//! its controller exits, and its output and warnings are passed on to the user.
 
 use super::databases;
 use super::{compose, environment, paths, setups};
@@ -135,6 +140,7 @@ impl Enclosure for Plan {
         // Only a command of the user depends on where it was typed.
         let typed_in = if task.has_command { Some(real_path(Path::new("."))?) } else { None };
 
+        // Choose the environment variables of the nodes and of the controller, and prepare the containers.
         let all = maelstrom::inherited_environment();
         let mut of_nodes = environment::inherited(&all, &self.text);
         maelstrom::record_environment(&run, &of_nodes)
@@ -158,6 +164,7 @@ impl Enclosure for Plan {
             of_controller.insert(compose::DEFINITION.into(), services.definition.clone().into());
         }
 
+        // Collect the paths of this machine that must be visible inside the world.
         let mut visible: Vec<PathBuf> = std::env::split_paths(&search_path).collect();
         visible.extend([&project, &typed_in].into_iter().flatten().cloned());
         visible.extend_from_slice(&self.shared);
@@ -230,6 +237,8 @@ impl Guest for Loaded {
             World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
         let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
 
+        // Advance the world until the controller exits. After an interruption, it gets a signal and limited
+        // time.
         let begin = Instant::now();
         let mut shown = Instant::now();
         let mut stopped = None;
@@ -259,6 +268,7 @@ impl Guest for Loaded {
             }
         };
 
+        // Keep the places that the run has reached, and report what the simulator has noticed.
         self.survey.set(Survey { first_start: world.killed_at_first_start(), ..world.survey() });
         for place in world.unknown_functions() {
             notify(Notice::Warning(&format!(

@@ -1,4 +1,8 @@
-//! An earlier comparison, by which a new one is measured.
+//! Compares the results of `tribunal compare` with those of an earlier comparison, the *baseline*.
+//!
+//! The new comparison inherits the load and the scenarios of the baseline. A *cell* is one system in one
+//! scenario. A cell has regressed if its verdict has become invalid, or if its best new value of a metric is
+//! clearly worse than its worst old one.
 
 use super::measure::{Metric, quantile};
 use super::output::number;
@@ -240,8 +244,9 @@ fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemM
     row.cells.iter().map(|cell| &cell.measured).collect()
 }
 
-/// Returns by how much a metric may be worse in any case; `None` if it is not compared in this scenario.
-/// Among all metrics of all scenarios, some would be worse by chance.
+/// Returns the absolute amount, in the unit of the metric, by which it may always be worse; `None` if it is
+/// not compared in this scenario. If all metrics were compared in all scenarios, some would be worse by
+/// chance.
 fn noise(metric: Metric, scenario: &str) -> Option<f64> {
     let is_named = scenario != RANDOM;
     match metric {

@@ -33,6 +33,7 @@ impl CommonFaults {
             let systems: Vec<(&str, Vec<&str>)> =
                 tolerant.iter().map(|(system, list)| (system.as_str(), items(list, kind))).collect();
 
+            // An item such as `kill:one` is common if each system lists it, or lists its whole kind.
             let before = common.len();
             for item in iter::once(&whole).chain(systems.iter().flat_map(|(_, items)| items)) {
                 let is_common =

@@ -103,8 +103,8 @@ impl Aim {
             }
         }
 
-        // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for
-        // more stops.
+        // A third of the seeds are blind: their runs keep all random faults of the swarm. In a cluster, those
+        // reach rare code, but leave no time for more stops.
         let may_stop = !is_blind(self.seed) || promise.nodes == 1;
         // While no pair in own code is known, as in the first run, every enabled strategy takes part.
         let is_first = holds.own_pairs() + faults.own_pairs() == 0;

@@ -1,4 +1,9 @@
 //! A run as an explicit list of operations and faults, from which parts can be left out.
+//!
+//! A [`Candidate`] begins as the transcript of a recorded run: each call and each fault with its time in the
+//! main phase. Its methods return changed versions, such as one without the beginning or with fewer nodes.
+//! They run nothing: [`Candidate::applied_to`] turns a candidate into a test. The shrinker uses the methods
+//! that make a run smaller, and regression tests use those that stretch it.
 
 use crate::report::count::counted;
 use crate::run::{Test, extension};
@@ -92,7 +97,8 @@ impl Candidate {
         self.operation_count() + WEIGHT_OF_FAULT * self.fault_count()
     }
 
-    /// Returns the number of all things that passes leave out.
+    /// Returns the number of operations, faults and nodes. A compare-and-set counts twice, because it can
+    /// still be simplified to a write. A stage of the shrinker is repeated while this number falls.
     pub fn parts(&self) -> usize {
         let compound = self
             .operations
@@ -105,7 +111,8 @@ impl Candidate {
 
     /// Leaves out what is over before the time `from`, and moves the rest to the beginning.
     pub fn beginning_at(mut self, from: Time) -> Candidate {
-        // A consumer keeps its keys, and a cluster its members.
+        // Earlier assignments of keys to a consumer stay, because later polls depend on them. Likewise `ends`
+        // keeps earlier membership changes.
         self.operations.main.retain(|scheduled| {
             scheduled.time >= from || matches!(scheduled.call.view(), CallView::Assign { .. })
         });
@@ -174,7 +181,7 @@ impl Candidate {
         self.faults.iter().filter(|step| !step.action.is_repair()).count() + self.strikes.len()
     }
 
-    /// Returns whether one of its faults has this need.
+    /// Returns whether one of its faults requires this of the cluster, such as spare nodes.
     pub fn needs(&self, need: Need) -> bool {
         self.faults
             .iter()
@@ -235,7 +242,8 @@ impl Candidate {
         calls.chain(self.faults.iter_mut().map(|step| &mut step.at))
     }
 
-    /// Puts a further pause of `gap` before each operation and fault, and holds threads for as much longer.
+    /// Inserts a pause of `gap` before each operation and fault. Each hold of a thread becomes longer by the
+    /// total time that is added to the run.
     pub fn stretched(mut self, gap: Duration) -> Candidate {
         let times = self.times();
         for time in self.times_mut() {
@@ -350,8 +358,9 @@ fn repair_of(step: &Step) -> Kind {
     if kind == FaultKind::Crash { FaultKind::Kill.into() } else { kind }
 }
 
-/// Returns whether a step leaves nothing of an earlier one: it repairs its kind, starts its nodes, or
-/// replaces it on them.
+/// Returns whether the step `later` undoes all effects of the step `earlier`: it repairs that kind of fault,
+/// starts or resumes all its nodes, or replaces the fault on all of them. The repair of membership changes
+/// does not count, because it may leave other members than before.
 fn ends(later: &Step, earlier: &Step) -> bool {
     use history::Fault::{Press, Resume, Sicken, Skew, Start};
     let Action::Exact(ending) = &later.action else { return false };
@@ -394,7 +403,7 @@ fn union(one: &Step, other: &Step) -> Option<history::Fault> {
     Some(both)
 }
 
-/// Returns the part of a fault that concerns the first nodes; `None` if there is none.
+/// Returns the part of a fault that concerns the first `count` nodes; `None` if there is none.
 fn within(mut fault: Fault, count: u16) -> Option<Fault> {
     use history::Fault::{
         Crash, Cut, Damage, Impair, Kill, Members, Pause, Press, Repair, Resume, Sicken, Skew, Start,

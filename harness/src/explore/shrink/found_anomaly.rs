@@ -1,4 +1,9 @@
 //! Which parts of a run belong to an anomaly.
+//!
+//! [`WantedAnomaly`] says which anomaly a smaller run must still show. [`FoundAnomaly`] locates it in one
+//! run: the operations that the checker has named, and wider sets of related operations. From these, the
+//! shrinker builds its first guesses, the smallest first. One guess that reproduces the anomaly saves many
+//! runs of leaving out operations step by step.
 
 use super::candidate::Candidate;
 use crate::check::signs;
@@ -12,7 +17,8 @@ use workloads::ScheduledCall;
 /// How many operations before each one of an anomaly are tried with it.
 const PREDECESSORS: usize = 4;
 
-/// How much of a simulated run around its anomaly is tried, in milliseconds.
+/// The margins around an anomaly that are tried in a simulated run, in milliseconds. The last one stands for
+/// the whole run.
 const MARGINS: [u64; 6] = [100, 400, 1_000, 2_500, 8_000, u32::MAX as u64];
 
 /// An anomaly, as far as it must be the same in a smaller run.
@@ -61,9 +67,9 @@ impl WantedAnomaly {
 pub struct FoundAnomaly {
     /// The operations of the anomaly. They are the smallest part of the run that may suffice.
     pub of_anomaly: Operations,
-    /// The same and all operations that concern no single object, such as reads of the nodes' records.
+    /// The operations of the anomaly, and all operations without a key, such as reads of the nodes' records.
     pub with_general: Operations,
-    /// All of the above, and all operations on the objects of the anomaly.
+    /// The operations of `with_general`, and all operations on the keys of the anomaly.
     pub with_related: Operations,
     /// The time of its last event since the beginning of the main phase; `None` if that is in the final
     /// phase.
@@ -136,9 +142,9 @@ fn is_general(op: &Op<'_>) -> bool {
     op.call.keys().next().is_none()
 }
 
-/// Returns the operations of these events, each with the few before it, and the few before it on its own
-/// object. These may have prepared the bug: a server that syncs at intervals only loses a write that closely
-/// follows another.
+/// Returns the operations of these events. Each comes with the few operations just before it, and with the
+/// few previous ones on the same key. These may have prepared the bug: a server that syncs only at intervals
+/// loses a write that closely follows another.
 fn with_predecessors(events: &[usize], history: &History, clients: u32) -> Operations {
     let ops: Vec<_> = history.ops().collect();
     let mut kept = BTreeSet::new();

@@ -3,6 +3,10 @@
 //!
 //! Each run has a cluster of its own, so no fault leaves anything behind for the next, and each has a command
 //! that repeats it.
+//!
+//! A *step* is one request between two nodes, such as an SQL statement or an HTTP call. A *way* is how it
+//! fails: for example, the request is lost, or its reply is. Each run yields a [`Row`]. The row *holds* if
+//! the fault has hit the intended request, and the command and all checks have passed anyway.
 
 mod requests;
 mod runs;
@@ -55,7 +59,7 @@ pub struct Row {
     pub way: String,
     #[serde(flatten)]
     pub result: Finding,
-    /// The run directory, unless all held.
+    /// The run directory; `None` if it was deleted because the failure was harmless.
     pub run: Option<PathBuf>,
     pub reproduce: String,
     /// In the simulator, the requests that have followed the failure.
@@ -69,9 +73,11 @@ pub struct Row {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase", tag = "result", content = "why")]
 pub enum Finding {
+    /// The command and all checks have passed.
     Holds,
-    /// With the rules that are violated.
+    /// These rules are violated.
     Breaks(Vec<String>),
+    /// The run decides nothing, for this reason.
     Unknown(String),
     /// The request has no reply that could fail, for this reason.
     Skipped(String),
@@ -114,7 +120,7 @@ impl Steps<'_> {
             left_out.push(unlisted);
         }
 
-        // Exact runs need no words to select a request.
+        // Exact runs repeat all requests, so the number of a request in the whole run identifies it.
         if self.runner.is_exact() {
             for step in &mut steps {
                 step.nth = step.number as usize;
@@ -172,7 +178,7 @@ impl Finding {
     }
 }
 
-/// Returns the claims of rows of which none breaks.
+/// Returns what rows without a violation prove: that any one request may fail, or why that remains open.
 pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims {
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
     let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
@@ -197,8 +203,8 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims 
     claims
 }
 
-/// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that
-/// request.
+/// Returns what a run shows about a step. The step holds only if the fault has certainly affected its
+/// request. `hits` and `spared` are the facts about the requests that the fault has hit and has left alone.
 fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value]) -> Finding {
     let spared = spared.iter().find(|fact| fact["number"] == step.nth);
 

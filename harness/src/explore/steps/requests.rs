@@ -3,6 +3,10 @@
 //! Ids differ from run to run, a balancer may choose another node, and other requests come in between. So a
 //! step is the Nth request of its kind between two roles, and parts of paths that look like ids are left
 //! open.
+//!
+//! For example, `links=web/db:port=5432:command=COMMIT:nth=2` selects the second COMMIT from the role `web`
+//! to the role `db`. The *kind* of a request is the request with `*` for each id in its path. To bound the
+//! number of runs, only the first few requests with the same content or of the same kind become steps.
 
 use cluster::Roles;
 use history::NodeId;
@@ -24,13 +28,14 @@ const ENDS: [&str; 7] = ["COMMIT", "END", "ROLLBACK", "EXEC", "DISCARD", "TX.COM
 pub struct Step {
     /// What it is, for people.
     pub name: String,
-    /// The words of a fault that select it, and its place among the requests that fit them.
+    /// The options of a fault that select this request.
     pub selection: String,
+    /// Which of the requests that match the selection it is, counted from 1.
     pub nth: usize,
-    /// Its place among all requests of the run.
+    /// The number of the request among all requests of the run.
     pub number: u32,
-    /// Whether it only reads, or the end of its connection undoes it, so that a lost reply is the same as a
-    /// lost request.
+    /// Whether the request only reads, or is rolled back when its connection ends. A lost reply is then the
+    /// same as a lost request.
     pub leaves_nothing: bool,
     kind: Request,
 }
@@ -141,6 +146,7 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
             .filter(|other| routes[*other] == *route && selects(&kind, &listed[*other].request))
             .count();
 
+        // The request becomes a step, unless too many with its content or of its kind are steps already.
         let tried = content.map(|content| of_content.entry((route, content)).or_default());
         let tried_of_kind = of_kind.entry((route, kind.to_string())).or_default();
         let is_repetition = tried.as_ref().is_some_and(|tried| **tried > 0);
@@ -165,6 +171,7 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
             continue;
         }
 
+        // Otherwise it is counted among the requests that are left out.
         let name = format!("{caller} → {server}: {kind}");
         let why = if is_repetition {
             "the same request is tried earlier".to_owned()
@@ -182,7 +189,8 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
     (steps, left_out)
 }
 
-/// Returns for each request what is equal for its repetitions; `None` if none can be recognised.
+/// Returns a key for each request that is equal for its repetitions; `None` if repetitions cannot be
+/// recognised. The key of a command that ends a transaction covers all statements of that transaction.
 fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
     let mut transactions = BTreeMap::<_, Vec<Option<u32>>>::new();
     let mut contents = Vec::new();
@@ -235,7 +243,7 @@ fn kind(request: &Request) -> Request {
     kind
 }
 
-/// Returns the words that select requests of a kind.
+/// Returns the options of a fault that select requests of this kind, such as `:command=COMMIT`.
 fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
     match protocol {
         Protocol::Http2 if subject.is_empty() => String::new(),
@@ -245,7 +253,7 @@ fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
     }
 }
 
-/// Returns whether the words for a kind also select this request, which may be of another.
+/// Returns whether the [`filter`] of `kind` matches `request`, which may be of another kind.
 fn selects(kind: &Request, request: &Request) -> bool {
     let has_path = !kind.is_http() || matches_pattern(&kind.subject, &request.subject);
     filter(kind).is_empty() || (kind.protocol == request.protocol && kind.verb == request.verb && has_path)

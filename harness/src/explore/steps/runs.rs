@@ -34,11 +34,13 @@ pub struct Runner {
 pub struct Ended {
     pub finding: Finding,
     pub run: PathBuf,
-    /// The facts about the requests that its fault has listed, hit and left alone.
+    /// The facts about the requests that the fault has only listed.
     pub listed: Vec<Value>,
+    /// The facts about the requests that the fault has hit.
     pub hits: Vec<Value>,
+    /// The facts about the requests that the fault has left alone.
     pub spared: Vec<Value>,
-    /// How many were listed or hit, also beyond those that have a fact.
+    /// The number of requests that were listed or hit, including those for which no fact was recorded.
     pub count: usize,
 }
 

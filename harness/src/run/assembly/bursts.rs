@@ -8,7 +8,7 @@ use history::{Event, Rng, Time};
 use std::time::Duration;
 use workloads::{Context, Generator, GeneratorStep, Workload};
 
-/// The periods from which a seed draws, in milliseconds.
+/// The periods of bursts from which a seed draws, in milliseconds. `None` stands for no bursts.
 const PERIODS: [Option<u64>; 3] = [None, Some(100), Some(250)];
 
 /// Gives the workload of a server with strikes the bursts of its seed, if that has any.
@@ -40,11 +40,13 @@ struct Clock {
 impl Generator for Bursts {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
         let clock = self.clock.get_or_insert(Clock { inner_time: context.now, period_end: context.now });
+        // Move on to the latest period that has ended.
         while clock.period_end + self.period <= context.now {
             clock.inner_time = clock.period_end;
             clock.period_end = clock.period_end + self.period;
         }
 
+        // Let the inner generator run through that period in its own time, skipping its waits.
         loop {
             match self.inner.next(&Context { now: clock.inner_time, ..*context }) {
                 GeneratorStep::Wait(until) if clock.inner_time < until && until <= clock.period_end => {

@@ -35,7 +35,7 @@ use workloads::Workload;
 pub struct Assembly {
     /// The test, with its seed and its number of nodes.
     pub test: Test,
-    /// The faults and the seed, as far as the user has given them.
+    /// A label for the faults and the seed, as far as the user has given them.
     pub given: String,
     pub system: SystemSpec,
     pub seed: u64,
@@ -87,12 +87,12 @@ impl Assembly {
         Ok((deployed, support))
     }
 
-    /// Returns what fails writes to a database, if the workload requests that.
+    /// Returns the part that makes writes to a database fail, if the workload requests such failures.
     pub fn interruptions(&self) -> Option<Interruptions> {
         Interruptions::of(&self.test.spec, &self.system, self.concurrency)
     }
 
-    /// Returns the description that repeats the run: also its faults are no longer left to the seed.
+    /// Returns the description that repeats the run. It names the faults that the seed has drawn.
     pub fn reproducible(&self, faults: &PlannedFaults) -> TestSpec {
         let mut spec = self.test.spec.clone();
 

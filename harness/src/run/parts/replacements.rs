@@ -13,7 +13,8 @@ impl Part for AwaitReplacements {
     }
 }
 
-/// Postpones a fault that is due after all earlier ones were repaired, if it `is_early`.
+/// Postpones the plan briefly if its next step is a due fault, the repair of every earlier fault was
+/// requested, and `is_early` returns true.
 pub fn postpone_after_repairs(
     executor: &mut Executor,
     now: Time,

@@ -33,8 +33,8 @@ pub struct Regression {
 }
 
 pub enum Status {
-    /// So many runs have tested the bug, and none has an anomaly. In some, the faults lasted up to this much
-    /// longer.
+    /// No run has an anomaly, and `runs` of them have tested the bug. In some, faults lasted up to
+    /// `longer_by` longer than in the stored run.
     Fixed { runs: u32, longer_by: Duration },
     /// This run has an anomaly, which may be another one. Its results are not yet written.
     Failed(Box<RunResult>),

@@ -1,4 +1,9 @@
 //! The file in which a team lists the findings that it knows, so that a sweep fails only for others.
+//!
+//! An [`Entry`] *explains* a symptom of a run if the system is the same, the symptom matches one of its
+//! patterns or their families, and the run had all faults that the entry `needs`. A run is *excused* if each
+//! of its symptoms is explained. An entry stops explaining anything once its stored run passes (`retry.rs`),
+//! and does not explain runs that are far more frequent than it was (`frequency.rs`).
 
 use super::frequency::Seen;
 use crate::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family};
@@ -52,7 +57,7 @@ const NUMBER: &str = "<number>";
 
 /// Returns the symptom of a run as an entry has it.
 pub fn with_number_wildcards(symptom: &str) -> String {
-    // Beside a number that varies, a 1 is chance too.
+    // A symptom has `*` for each number but 0 and 1. If it has such a number, a 1 in it probably varies too.
     let has_varying_number = symptom.contains('*');
     let mut replaced = String::new();
     for (start, character) in symptom.char_indices() {
@@ -217,8 +222,9 @@ impl Entry {
             && self.needs.iter().all(|need| line.signs.had(need))
     }
 
-    /// Returns whether a checker of histories has found a symptom beside one of this finding, which is rare.
-    /// A new bug would mostly show in other runs.
+    /// Returns whether a symptom is probably a consequence of this finding: the finding is rare, and in the
+    /// same run the same checker has also reported one of the listed symptoms. A new bug would mostly show in
+    /// other runs too.
     fn has_consequence(&self, line: &TestLine, symptom: &str) -> bool {
         let checker = ["linearizable: ", "list-append: ", "rw-register: "]
             .into_iter()

@@ -1,5 +1,9 @@
 //! Shrinks a run of each new finding of a sweep. Runs of the finding that lack the faults of the result are
 //! shrunk too, because they may show another bug.
+//!
+//! The result of each shrink is a [`Shrunk`]. Its *needs* are the groups of faults that the smallest run
+//! still has, and its *place* is where its only fault triggers the bug. The parent module splits and joins
+//! findings by these, so the findings are computed anew for each round.
 
 use super::{Finding, Shrunk, Triage};
 use crate::backends::Cost;
@@ -22,12 +26,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The largest number of runs that are shrunk, and of rounds in which each finding has its turn.
+/// The largest number of runs that are shrunk.
 const MAX_SHRUNK: usize = 12;
+/// The largest number of rounds. Each round shrinks one run of each finding that has no smallest run yet.
 const ROUNDS: usize = 3;
 /// The budget for shrinking one of them, as [`Limits::runs`] counts it.
 const RUNS: u32 = 12_000;
-/// The same for runs of servers, each of which takes seconds.
+/// The budget for shrinking a run of servers, where each attempt takes seconds.
 const RUNS_OF_SERVERS: u32 = 30;
 /// The name of a power cut among faults.
 const POWER_CUT: &str = "crash";
@@ -133,21 +138,24 @@ impl Sweep {
         result.write().ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
 
-        // With another message, it may be another bug. The message of an exit says more than the faults do.
-        // An unfinished shrink leaves needless faults, which only make an entry narrower.
+        // Derive the needs from the faults that remain. They count only if the smallest run still has the
+        // symptom, since another message may mean another bug, and not for an exit, whose message says more
+        // than the faults do. After an unfinished shrink they always count: needless faults only make the
+        // entry of a known finding narrower.
         let left = Signs::of(&result.analysis.reports, &result.history);
-        let is_telling = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
+        let has_meaningful_faults = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
         let needs_power_cut =
             left.faults.contains(POWER_CUT) && !shows_with_kills(smallest, &result, &symptom, stop);
         let mut needs = BTreeSet::new();
         for fault in &left.faults {
             let need = if fault == POWER_CUT && needs_power_cut { POWER_CUT } else { signs::group_of(fault) };
-            if (is_telling || is_unfinished) && line.signs.had(need) {
+            if (has_meaningful_faults || is_unfinished) && line.signs.had(need) {
                 needs.insert(need.to_owned());
             }
         }
         let course = result.course();
-        let place = if is_telling && has_one_fault { place_of(&left, course.as_ref()) } else { None };
+        let place =
+            if has_meaningful_faults && has_one_fault { place_of(&left, course.as_ref()) } else { None };
         let story = course.iter().flat_map(Course::lines).collect();
         Some(Shrunk {
             test: line.test.clone(),

@@ -1,4 +1,11 @@
 //! Submits the Job of a sweep, connects to its pods until all parts have ended, and removes it.
+//!
+//! The tests are divided into *parts*, each of which runs in one pod. The controller polls the status of the
+//! Job, and starts `kubectl exec` for each running pod. Over that connection, a thread sends the pod its
+//! tests and records the results that come back. A broken connection is opened again at a later poll; the pod
+//! keeps testing meanwhile (see `pod.rs`).
+//!
+//! An *obstacle* is a known reason why no pod runs. It ends the sweep only if it lasts.
 
 use super::manifest::{self, CONTAINER, LABEL};
 use super::messages::{self, Assignment, Report};
@@ -23,12 +30,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-/// How long no part may run before a known obstacle ends the sweep. Some pass by themselves.
+/// How long the sweep may be without a running part before an obstacle ends it. Some obstacles pass by
+/// themselves.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The time between two looks at the Job while a pod is expected to start.
-const QUICK_LOOK: Duration = Duration::from_millis(700);
-/// The time between two looks once the connections have not changed for as long.
-const STEADY_LOOK: Duration = Duration::from_secs(10);
+/// The time between two polls of the Job while a pod is expected to start.
+const QUICK_STATUS_INTERVAL: Duration = Duration::from_millis(700);
+/// The time between two polls once the connections have been unchanged for this long.
+const STEADY_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the tests that `sweep` has left in pods, until none is left, a limit is reached, or `stop` is true.
@@ -90,7 +98,7 @@ pub(super) fn run(
     Ok(shared)
 }
 
-fn look(job: &Job) -> Result<Status, HarnessError> {
+fn job_status(job: &Job) -> Result<Status, HarnessError> {
     let arguments = ["get", "jobs.batch,pods", &format!("--selector={LABEL}={}", job.name)];
     job.kubectl.json(&format!("get the Job {}", job.name), &arguments, "").map(|objects| Status::of(&objects))
 }
@@ -105,7 +113,7 @@ fn submit(
     Submission { job, inputs, manifest, .. }: &Submission,
     listener: &dyn Listener,
 ) -> Result<(), HarnessError> {
-    let status = look(job)?;
+    let status = job_status(job)?;
     let (uid, verb) = match status.uid {
         Some(uid) if !status.has_ended => (uid, "attached to"),
         _ => {
@@ -210,8 +218,9 @@ impl Connection<'_> {
 
 /// The wait for pods.
 struct Wait {
-    /// When a part was last served, and whether one ever was.
+    /// When a part was last served.
     since: Instant,
+    /// Whether any part was served so far.
     has_served: bool,
     /// Why the last connection broke, unless one has worked since.
     broken: Option<HarnessError>,
@@ -241,7 +250,7 @@ impl<'c> Controller<'c> {
         let mut connections: BTreeMap<usize, Connection<'s>> = BTreeMap::new();
         let mut wait =
             Wait { since: Instant::now(), has_served: false, broken: None, printed: BTreeSet::new() };
-        let mut looked = Instant::now();
+        let mut polled = Instant::now();
         let mut changed = Instant::now();
 
         while !self.is_over() {
@@ -253,13 +262,17 @@ impl<'c> Controller<'c> {
             }
             self.show_progress();
 
-            let interval = if changed.elapsed() > STEADY_LOOK { STEADY_LOOK } else { QUICK_LOOK };
-            if looked.elapsed() < interval || self.is_over() {
+            let interval = if changed.elapsed() > STEADY_STATUS_INTERVAL {
+                STEADY_STATUS_INTERVAL
+            } else {
+                QUICK_STATUS_INTERVAL
+            };
+            if polled.elapsed() < interval || self.is_over() {
                 continue;
             }
 
-            let status = look(self.job);
-            looked = Instant::now();
+            let status = job_status(self.job);
+            polled = Instant::now();
             if let Ok(status) = &status {
                 // The node of a pod may vanish without closing its connection.
                 connections.retain(|part, connection| status.running.get(part) == Some(&connection.pod));
@@ -335,8 +348,8 @@ impl<'c> Controller<'c> {
             self.listener.warning(&format!("waiting for pods: {notice}"));
         }
         if is_late {
-            // The list of events may be long, so it is not read at each look.
-            wait.since += STEADY_LOOK;
+            // The list of events may be long, so it is not read at each poll.
+            wait.since += STEADY_STATUS_INTERVAL;
         }
         Ok(status.has_ended)
     }

@@ -1,4 +1,8 @@
 //! Puts a run from a pod into the directory of its sweep.
+//!
+//! Replaying a run starts the programs that its files name, and these files come from a pod. So the run gets
+//! this machine's *seal*, which allows a replay without a question, only if it starts the same programs as
+//! the test that the user has requested.
 
 use super::messages;
 use crate::spec::{Setting, Target, TestSpec, passwords, setup, swarm};
@@ -20,13 +24,14 @@ pub fn keep(archive: File, run: &Path, spec: &TestSpec) -> io::Result<PathBuf> {
     let _ = fs::remove_dir_all(&spec.store);
     fs::create_dir_all(&spec.store)?;
     messages::unpack(archive, &spec.store)?;
-    // Such as raft-register/20260314T092653.589.
+    // The last two components are the path of the run in its store, such as
+    // raft-register/20260314T092653.589.
     let names: Vec<Component<'_>> = run.components().rev().take(2).collect();
     let path = spec.store.join(names.iter().rev().collect::<PathBuf>());
     if !path.canonicalize()?.starts_with(spec.store.canonicalize()?) {
         return Err(io::Error::other(format!("{} is not in the store of its test", run.display())));
     }
-    // A link in its place would lead the seal to another file.
+    // If test.json were a symbolic link, writing the seal would change another file.
     let is_plain = path.join("test.json").symlink_metadata().is_ok_and(|file| file.is_file());
     let directory = RunDirectory { path };
     let definition = fs::read_to_string(directory.path.join(DEFINITION_FILE)).unwrap_or_default();

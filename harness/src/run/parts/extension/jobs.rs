@@ -26,8 +26,8 @@ impl Jobs {
         Jobs { unfinished, repetition_end: None, pause: Duration::ZERO }
     }
 
-    /// Returns until when the main phase goes on before the next look at the suites; `None` if all have
-    /// ended.
+    /// Extends the plan if the current repetition has ended. Returns the time at which the suites must be
+    /// checked again; `None` if all have ended.
     pub fn outlast(
         &mut self,
         rounds: &mut Rounds,

@@ -41,9 +41,13 @@ pub struct Extension<'r> {
 /// What comes next in the overtime. The last three stages make one round.
 #[derive(Clone, Copy)]
 enum Stage {
+    /// The faults are repeated until each test suite has ended once.
     OutlastJobs,
+    /// The overtime ends, unless the run still lacks faults or successes.
     DecideOnRound,
+    /// All faults are repaired.
     Repair,
+    /// The system gets time to recover, at most until `limit`. Then the lacking faults are planned again.
     AwaitRecovery { limit: Time },
 }
 

@@ -15,10 +15,11 @@ pub struct Rounds {
     schedule: Schedule,
     reports_leader: bool,
     rng: Rng,
+    /// The number of rounds so far.
     rounds: usize,
     /// Whether the verdict would be unknown if a kind of operation were hardly ever answered.
     pub needs_answers: bool,
-    /// Whether each fault must take effect. A search has better use for that time.
+    /// Whether each kind of fault must take effect. A search does not require that, and saves the time.
     pub needs_faults: bool,
     /// The steps that were added to the plan.
     pub steps: Vec<Step>,
@@ -74,7 +75,8 @@ impl Rounds {
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
 
-        // A fault of the user may be what sets off a trigger.
+        // Keep the faults that never took effect. If one of them waits for a trigger, keep the custom faults
+        // too, because they may be what sets it off.
         let mut lacking = self.schedule.faults.clone();
         let waits = lacking.iter().any(|fault| fault.when.is_some() && self.is_lacking(fault, installed));
         lacking.retain(|fault| self.is_lacking(fault, installed) || waits && fault.intent.kind.is_own());
