@@ -1,4 +1,10 @@
 //! Checks a history in any supported format while reading it, without keeping all of it in memory.
+//!
+//! The events are streamed into the checkers, so the model (such as `register`) must be known first. Unless
+//! the user has named it, it is guessed from the first operations. If the rest of the file shows that other
+//! models apply, the file is read again with these.
+//!
+//! This file checks one way of reading the file. The module `readings` chooses among several.
 
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::events::Events;
@@ -145,7 +151,8 @@ impl CheckedFile {
     }
 }
 
-/// Adds warnings about what the operations of the whole file need, and its models do not check.
+/// Adds warnings about properties of the operations that the chosen models do not check. `whole` is the guess
+/// from the whole file.
 fn add_limits(checked: &mut CheckedFile, whole: &Guess, request: &CheckRequest) {
     if whole.has_leases() && checked.has_model("lock") && !checked.has_model("leases") {
         let why = "not checked: that each lease lasts as long as requested; --model leases checks that";
@@ -173,7 +180,7 @@ fn add_versions(checked: &mut CheckedFile, versions: Option<VersionCheck>, reque
         checked.warnings.push("not checked: versions, which only --model register checks".to_owned());
         return;
     }
-    // The values show the same anomalies with more detail.
+    // If the values already show anomalies, the versions would only repeat them with less detail.
     if checked.analysis.verdict == Verdict::Invalid {
         return;
     }
@@ -244,6 +251,7 @@ fn read(
     let mut checker_set = CheckerSet::new(&checkers, request.bytes);
     checker_set.reserve(events.estimated_count()?);
 
+    // Stream the events into the checkers, and meanwhile guess the models from the whole file.
     let mut sequence = Sequence::default();
     let mut whole = Guess::default();
     let mut read = events.scan(request.time, |line, entry| {
@@ -269,6 +277,8 @@ fn read(
         return Ok((None, whole));
     }
 
+    // Finish the checkers, and collect the events that their anomalies refer to. If the checkers have not
+    // kept the history, these events are picked from the file again.
     let torn = truncation_note(&read.scanned, format);
     let Scanned { names, labels, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
     checker_set.set_id_info(names.id_info());

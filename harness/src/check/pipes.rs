@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The size of the largest copy, in bytes.
 const MAX_COPY: u64 = 4 << 30;
-/// More zero bytes than any history begins with.
+/// An input that begins with this many zero bytes is no history.
 const MAX_ZEROS: usize = 64 << 10;
 
 /// Finds the history that `argument` names, like [`HistoryFile::find`]. It may also be a pipe or a device, or
@@ -79,9 +79,11 @@ fn copy(
     room: u64,
 ) -> io::Result<HistoryFile> {
     let source = HistoryFile::of_copy(name, file.try_clone()?);
+    // One more byte than allowed is read, to notice that the input is too long.
     let mut pipe = pipe.take(room + 1);
 
-    // What is no history, such as /dev/zero, is not copied up to the limit.
+    // The beginning is checked first, so that an endless input such as /dev/zero is not copied up to the
+    // limit.
     if io::copy(&mut pipe.by_ref().take(FREE_BYTES as u64), &mut file)? == FREE_BYTES as u64 {
         read_history::open(&source, format).map_err(io::Error::other)?;
         // Zeros alone look like the beginning of a binary format.

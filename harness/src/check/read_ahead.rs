@@ -1,4 +1,5 @@
-//! Reads a history in other threads while the first one handles the events.
+//! Parses a history in background threads while the calling thread handles the events. The events cross a
+//! bounded channel in batches, which limits both the memory and the cost of synchronisation.
 
 use history::TimedEvent;
 use history::formats::{Format, Interpreted, Reader};
@@ -7,11 +8,10 @@ use std::io::BufRead;
 use std::panic::resume_unwind;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-/// The approximate size in memory of the batches between the threads: some hundred events, or a single large
-/// one.
+/// The approximate size of a batch, in bytes of memory: a few hundred events, or a single large one.
 const BATCH: usize = 1 << 15;
 
-/// The number of batches that can wait.
+/// The capacity of the channel, in batches.
 const WAITING: usize = 4;
 
 /// Events with their line numbers.

@@ -3,6 +3,10 @@
 //! A file is first streamed with the meaning that it has in Jepsen. If that fails or leaves doubts, it is
 //! read as a whole with a guessed mapping. If another reading is possible and gives another verdict, the
 //! verdict is unknown.
+//!
+//! A *mapping* (`--map`) says what the fields and words of a file mean, and a *reading* is the history that
+//! results from one mapping. A *suspicion* is an alternative mapping that the reader proposes. To *withhold*
+//! a verdict is to replace it by unknown, with a message that says which option settles the question.
 
 use crate::check::check_file::{self, Attempt, CheckRequest, CheckedFile};
 use crate::check::read_history::{Unread, check_options, open};
@@ -61,10 +65,13 @@ struct Readings<'r> {
 }
 
 impl Readings<'_> {
+    /// Checks the most plausible reading, and then tests whether the verdict depends on a guess.
     fn check(&mut self, reader: Reader) -> Result<CheckedFile, Unread> {
         let (mut checked, read) = self.first(reader)?;
         let Some(reader) = checked.reader.clone() else { return Ok(checked) };
 
+        // Maelstrom's counters need only be eventually consistent, so an invalid one is checked again for
+        // that.
         let is_guessed = self.request.model.is_none() && self.request.expect.is_none();
         let mut request = self.request.clone();
         if is_guessed
@@ -79,6 +86,7 @@ impl Readings<'_> {
             checked.warnings.push(why.to_owned());
         }
 
+        // If one entry of the mapping has an alternative, both must give the same verdict.
         let verdict = checked.analysis.verdict;
         if let Some(other) = &read.other
             && (other.is_as_likely || verdict == Verdict::Invalid)
@@ -94,6 +102,7 @@ impl Readings<'_> {
             }
         }
 
+        // A valid verdict must survive the likely mappings, and an invalid one all suspected mappings.
         if checked.analysis.verdict == Verdict::Valid
             && let Some(why) = self.overturn(&read.suspicions, &request, reader.clone())
         {
@@ -120,8 +129,8 @@ impl Readings<'_> {
         Ok(checked)
     }
 
-    /// Checks a valid history with each likely mapping. Returns what to say about the first one that shows an
-    /// anomaly.
+    /// Checks a valid history with each likely mapping. Returns a message about the first mapping that shows
+    /// an anomaly.
     fn overturn(
         &mut self,
         suspicions: &[Suspicion],
@@ -141,8 +150,9 @@ impl Readings<'_> {
         None
     }
 
-    /// Returns what to say if a file of completions is invalid only by the order between its processes. The
-    /// file may consist of their logs, one after the other.
+    /// Handles a file that has only completions and no invocations. Returns a message if the history is
+    /// invalid only because of the order between different processes. That order may mean nothing, because
+    /// the file may be the logs of the processes, one after the other.
     fn needs_order_of_file(&mut self, request: &CheckRequest, reader: &Reader) -> Option<String> {
         let level: Isolation = match &request.expect {
             Some(level) => level.parse().ok()?,
@@ -164,8 +174,8 @@ impl Readings<'_> {
         ))
     }
 
-    /// Checks an invalid history with each suspected mapping. Returns what to say about the simplest ones
-    /// that leave no anomaly.
+    /// Checks an invalid history with each suspected mapping. Returns a message about the simplest mappings
+    /// that leave no anomaly; `None` if the history is invalid with all of them.
     fn confirm(
         &mut self,
         suspicions: &[Suspicion],
@@ -222,7 +232,7 @@ impl Readings<'_> {
         mut read: Interpreted,
         mut reader: Reader,
     ) -> (CheckedFile, Interpreted) {
-        if (read.has_unread_fields || has(&checked, &["phantom", "unexpected"]))
+        if (read.has_unread_fields || has_anomaly_with(&checked, &["phantom", "unexpected"]))
             && checked.analysis.verdict == Verdict::Invalid
         {
             reader.mapping = Some(self.request.mapping.clone());
@@ -260,8 +270,9 @@ fn doubt(checked: &CheckedFile, read: &Interpreted) -> Option<String> {
     let is_mixed = checked.guessed
         && checked.reader.as_ref().is_some_and(Reader::has_records)
         && shares_reads(&checked.models);
-    let is_explained =
-        read.is_excerpt && has(checked, &UNWRITTEN) && !has(checked, &["stale", "lost element"]);
+    let is_explained = read.is_excerpt
+        && has_anomaly_with(checked, &UNWRITTEN)
+        && !has_anomaly_with(checked, &["stale", "lost element"]);
 
     let why = if !read.guesses.is_empty() {
         "the anomalies may come from how the file was read: settle that as described above"
@@ -298,7 +309,7 @@ fn has_only(checked: &CheckedFile, name: &str) -> bool {
 }
 
 /// Whether the name of some anomaly has one of these words.
-fn has(checked: &CheckedFile, words: &[&str]) -> bool {
+fn has_anomaly_with(checked: &CheckedFile, words: &[&str]) -> bool {
     let mut anomalies = checked.analysis.reports.iter().flat_map(|report| &report.anomalies);
     anomalies.any(|anomaly| words.iter().any(|word| anomaly.name.contains(word)))
 }

@@ -1,5 +1,10 @@
-//! What distinguishes the bug of one run from the bug of another: its symptoms, and the faults that the run
-//! had.
+//! Extracts from a run the *signs* by which a sweep decides whether two runs have found the same bug.
+//!
+//! A *symptom* is a text of the form `CHECKER: ANOMALY`, followed by a message where that helps. Numbers,
+//! times and ids in the message are replaced by `*`, so that the text is the same in each run: `deaths: exit:
+//! * panicked at wal.rs:*: no entry *`. A *family* joins the symptoms that one bug causes in different
+//! workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a program at
+//! which a thread was stopped for a while.
 
 use super::claims::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
@@ -12,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-/// The anomalies that are one mistake as different workloads see it. Each other anomaly is a family by
-/// itself.
+/// The name of each family, and the names of its anomalies, separated by commas. Any other anomaly is a
+/// family by itself.
 const FAMILIES: [(&str, &str); 3] = [
     (
         "reads miss earlier writes",
@@ -26,10 +31,10 @@ const FAMILIES: [(&str, &str); 3] = [
     ),
     ("the logs of replicas differ", "leader completeness,log matching,state machine safety,quorum overlap"),
 ];
-/// The faults that mostly provoke the same bugs.
+/// The name of each group of faults, and its members. The faults of a group mostly provoke the same bugs.
 pub const GROUPS_OF_FAULTS: [(&str, &[&str]); 2] =
     [("outage", &["partition", "packets", "pause", "connection"]), ("restart", &["kill", "crash", "pod"])];
-/// What precedes the place of a hold among faults.
+/// The prefix of an entry of [`Signs::faults`] that names the place of a hold.
 pub const HOLD_AT: &str = "hold@";
 
 /// The largest number of symptoms that are recorded for one checker.
@@ -127,7 +132,7 @@ impl Signs {
             .is_some_and(|story| story.starts_with(OF_SUITE) || story.contains(OF_OUTPUT))
     }
 
-    /// Returns whether the run had this fault, or one of this group.
+    /// Returns whether the run had the fault `need`, or a fault of the group with that name.
     pub fn had(&self, need: &str) -> bool {
         self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
     }
@@ -157,7 +162,7 @@ pub fn group_of(fault: &str) -> &str {
     GROUPS_OF_FAULTS.iter().find(|(_, faults)| faults.contains(&fault)).map_or(fault, |(group, _)| group)
 }
 
-/// Returns what is equal for the symptoms of one mistake.
+/// Returns the name of the family of a symptom, or the symptom itself if it is in none.
 pub fn family(symptom: &str) -> &str {
     if rules::is_outage(symptom) {
         return "tests cannot reach the system during a fault";
@@ -195,7 +200,7 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
         if messages.is_empty()
             && let Some(last_line) = story.lines().skip(1).last()
         {
-            // None, one and many are different mistakes.
+            // 0 and 1 are not masked: a count of none, one or many points to different bugs.
             messages.push(masked(last_line, &["0", "1"]));
         }
     } else if let Some(line) = checkers::internal::forbidden_line(story) {
@@ -224,8 +229,8 @@ pub fn title(checker: &str, name: &str) -> String {
     }
 }
 
-/// Returns a line with `*` for all but its plain words; `None` if it has too few plain words. A row of data
-/// would make each run a finding.
+/// Replaces each word of a line that is not purely alphabetic by `*`. Returns `None` if too few words remain.
+/// Such a line is a row of data, which would give each run a different symptom.
 fn sentence(line: &str) -> Option<String> {
     const FEWEST_WORDS: usize = 6;
     let mut words: Vec<_> =
@@ -245,6 +250,8 @@ fn is_plain_word(word: &str) -> bool {
 /// Replaces numbers, times and ids by `*`, except for those to be `kept`.
 pub fn masked(text: &str, kept: &[&str]) -> String {
     static VARYING: LazyLock<Regex> = LazyLock::new(|| {
+        // Matches a UUID, or a sequence of words that each have a digit. The optional prefix is a day and a
+        // month, as in `14 Mar `.
         let uuid = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
         Regex::new(&format!(r"(?-u){uuid}|(?:[0-9]+ [A-Z][a-z][a-z] )?\w*[0-9]\w*(?:[-:.,/ ]\w*[0-9]\w*)*"))
             .expect("the pattern is constant")
@@ -261,7 +268,7 @@ pub fn shortened(text: &str) -> String {
     cut(text.replace('\n', " "), LONGEST_TEXT)
 }
 
-/// Keeps so many characters of a text, and marks that more would follow.
+/// Truncates a text to `length` characters, and appends `…` if it was longer.
 pub fn cut(text: impl std::fmt::Display, length: usize) -> String {
     let text = text.to_string();
     match text.char_indices().nth(length) {

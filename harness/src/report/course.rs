@@ -1,8 +1,11 @@
-//! The course of an anomaly: its operations in one order with the faults, the hit requests and the changes of
-//! leader around them.
+//! Builds the *course* of an anomaly: a short timeline of its operations, with the faults and the changes of
+//! leader around them. Each line of the timeline is a [`Moment`].
 //!
-//! If runs with fewer faults have shown which faults the anomaly needs, the course has these. Otherwise it
-//! has the faults that are nearest to the writes of the anomaly, and says so.
+//! If reruns with fewer faults have shown which faults the anomaly needs, the course has these faults.
+//! Otherwise it has the faults that are nearest to the writes of the anomaly, and says so.
+//!
+//! A *hit* is a single network request that a fault has affected. A *hold* is a fault that stops a thread at
+//! a place in its program for a while.
 
 use crate::check::analyze::Analysis;
 use crate::check::fault_results::FaultAttempt;
@@ -21,8 +24,8 @@ use std::time::Duration;
 
 /// How many operations are shown, and how many faults and changes of leader.
 const SHOWN: usize = 3;
-/// Anomalies whose writes are further apart belong to different spans, and older lines of a log to another
-/// moment.
+/// The largest time between related events. Anomalies that begin further apart are listed as separate spans,
+/// and log lines that are older than this are not shown with a moment.
 const GAP: Duration = Duration::from_secs(2);
 /// A fault that is this close to an operation or a period counts as one during it.
 const NEAR: Duration = Duration::from_millis(200);
@@ -81,7 +84,7 @@ pub struct Moment {
     node: Option<NodeId>,
 }
 
-/// A fact of `evidence.jsonl`.
+/// A record of `evidence.jsonl` about a network request that a fault has hit.
 #[derive(Deserialize)]
 struct Hit {
     seen_ns: i64,
@@ -138,6 +141,7 @@ impl<'s> Sources<'s> {
         self.fewest_faults(anomaly).filter(|faults| !faults.elsewhere)
     }
 
+    /// Reads `needed-faults.json`, if the run has that file for this anomaly.
     fn fewest_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
         NeededFaults::read(self.run?)
             .filter(|faults| faults.anomaly == anomaly.name && faults.events == anomaly.events)
@@ -147,6 +151,7 @@ impl<'s> Sources<'s> {
         let ops = self.ops_of(&anomaly.events);
         let (from, to) = self.period_of_anomaly(anomaly, &ops).into_inner();
 
+        // Choose the faults to show: the needed faults if they are known, and otherwise the nearest.
         let needed = self.needed_faults(anomaly);
         let (mut moments, others) = match &needed {
             Some(needed) => {
@@ -158,6 +163,7 @@ impl<'s> Sources<'s> {
             None => self.nearby_faults(&ops, from, to),
         };
 
+        // Add the changes of leader around these faults, and the events of the anomaly itself.
         let first = moments.iter().map(|fault| fault.time).min().unwrap_or(from);
         let last = moments.iter().map(|fault| fault.until + GAP).max().unwrap_or(to);
         let around_faults = first..=last.min(to);
@@ -219,7 +225,8 @@ impl<'s> Sources<'s> {
 
     /// Returns the faults of a period that are nearest to these operations, and the number of the others.
     fn nearby_faults(self, ops: &[Op<'_>], from: Time, to: Time) -> (Vec<Moment>, usize) {
-        // What loses a write follows it, and what makes a read stale is in force during it.
+        // The fault that loses a write comes soon after the write. Without writes, the end of the period
+        // counts, because the fault that makes a read stale is in force during the read.
         let mut focus: Vec<_> = ops.iter().filter(|op| is_write(op)).map(|op| self.period(op)).collect();
         if focus.is_empty() {
             focus.push(to..=to);
@@ -417,7 +424,7 @@ fn ids(text: &str) -> impl Iterator<Item = &str> {
     text.split(|character: char| !character.is_alphanumeric()).filter(|word| word.contains(char::is_numeric))
 }
 
-/// Describes how the leaders have changed at this time. It is not shown that the last leader is gone.
+/// Describes how the set of leaders has changed at this time. A change that leaves no leader is not shown.
 fn change_of_leader(time: Time, before: &[NodeId], now: &[NodeId]) -> Option<Moment> {
     if now.is_empty() {
         return None;
@@ -461,6 +468,7 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
         text += &format!(", until {until}");
     }
 
+    // The evidence of a power cut has counts of unsynced data. Data was lost if one of the counts is not 0.
     let has_lost_data =
         fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count();
     Some(Moment {
@@ -472,7 +480,8 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
     })
 }
 
-/// Returns the period that the explanation of a rule names. A command is no event of the history.
+/// Parses the period from the first line of the explanation of a custom check, because the history has no
+/// events for its command. Two ascending times are the period. With a single time, the period begins at zero.
 fn stated_period(story: &str) -> Option<RangeInclusive<Time>> {
     let words = story.lines().next()?.split(' ').map(|word| word.trim_end_matches([',', '.']));
     let mut times = words

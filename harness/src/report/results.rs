@@ -1,4 +1,12 @@
 //! Writes the results of a run into its directory: `verdict.json`, `junit.xml` and `report.html`.
+//!
+//! * `verdict.json` is the serialised [`Analysis`], for scripts.
+//! * `junit.xml` is for CI systems. The run is a test suite, and each checker is a test case. An invalid
+//!   verdict is a failure; an unknown verdict or a harness error is an error.
+//! * `report.html` is the page that explains the history in a browser.
+//!
+//! The functions get the configuration of the run as a [`TestFile`], which is the content of `test.json`.
+//! [`delete_node_data`] frees the disk space of a run once its data is no longer needed.
 
 use crate::check::analyze::Analysis;
 use crate::report::junit::{self, Case, Layout, Outcome, Suite};
@@ -33,8 +41,9 @@ pub fn write(
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
 
-/// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without
-/// it, a CI system would show no test at all, or only passed ones. Does nothing if the run never began.
+/// Writes a `junit.xml` that has a harness error, and the results of the checkers if there are any. Without
+/// this file, a CI system would show no test at all, or only passed tests. Does nothing if the run never
+/// began.
 pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
     let Ok(Some(test)) = run.read_test_file() else { return };
     let name = suite_name(&test);
@@ -44,8 +53,8 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     }
     suites.push(suite_of_error(&name, error));
 
-    // The caller reports the first error.
-    let _second = run.write("junit.xml", junit::document(&suites, Layout::LinePerElement).as_bytes());
+    // A failure to write is ignored, because the caller reports `error`, which came first.
+    let _ignored = run.write("junit.xml", junit::document(&suites, Layout::LinePerElement).as_bytes());
 }
 
 /// Returns the suite with a test case for each checker.
@@ -54,8 +63,8 @@ fn suite_of_checkers(name: &str, analysis: &Analysis) -> Suite {
     Suite { name: name.to_owned(), seconds: Some(analysis.numbers.seconds), cases: cases.collect() }
 }
 
-/// Returns the outcome of a checker. One that could not decide is an error, so that it never counts as
-/// passed.
+/// Converts the verdict of a checker into the outcome of a test case. The verdict unknown becomes an error,
+/// so that a CI system never counts it as passed.
 fn outcome_of(report: &Report) -> Outcome {
     let message = report.summary.clone();
     match report.verdict {
@@ -80,11 +89,14 @@ fn suite_of_error(name: &str, error: &HarnessError) -> Suite {
     Suite { name: name.to_owned(), seconds: None, cases: vec![case] }
 }
 
-/// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given.
-/// GitLab ignores all but the first test case of a name. A random seed would change the names with each
-/// pipeline.
+/// Returns the name of a run in `junit.xml`: its title, followed by the faults and the seed if the user has
+/// given them.
+///
+/// Runs with different options need different names, because GitLab shows only the first test case of each
+/// name. A random seed is left out, because it would change the names in each pipeline.
 fn suite_name(test: &TestFile) -> String {
     let variant = match &test.given {
+        // `given` is the suffix that was recorded with the run.
         Some(given) => given.clone(),
         // Older versions recorded only their arguments.
         None => variant(value_of(&test.argv, "--nemesis"), value_of(&test.argv, "--seed")),
@@ -101,7 +113,7 @@ fn value_of(arguments: &[String], option: &str) -> Option<String> {
     }
 }
 
-/// Returns what follows the title in the name of a run with these faults and this seed.
+/// Returns the suffix that distinguishes runs with the same title, such as `, faults kill,pause, seed 7`.
 pub fn variant(faults: Option<String>, seed: Option<String>) -> String {
     let mut text = String::new();
     if let Some(faults) = faults {
@@ -125,15 +137,15 @@ fn write_page(
     run.write(PAGE, page.as_bytes())
 }
 
-/// Collects what the report page shows of a run besides its history and verdict, from its directory `run` and
-/// its configuration.
+/// Collects what the report page shows besides the history and the verdict. The sources are the run directory
+/// and the configuration `test`.
 pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
     let reproduce = if test.reproduce.is_empty() {
         None
     } else {
         Some(format!("tribunal {}", command::quote_for_shell(&test.reproduce)))
     };
-    // Workloads with a single level have no name for it.
+    // `expect` is the consistency model to check. A workload that supports only one model has no name for it.
     let level = test.expect.clone().filter(|level| level != workloads::SINGLE_LEVEL);
     ReportPage {
         title: test.title(),
@@ -142,7 +154,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
             ("clients", test.concurrency.to_string()),
             ("seed", test.seed.to_string()),
             ("checked for", level.unwrap_or_else(|| "all rules of the workload".to_owned())),
-            ("started", readable(&test.started)),
+            ("started", format_start_time(&test.started)),
             ("Tribunal", test.version.clone()),
         ],
         reproduce,
@@ -156,8 +168,8 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
     }
 }
 
-/// Returns what a system calls the nodes that report to be leader. If each node serves its own clients, all
-/// of them do.
+/// Returns the term that a system uses for a node that reports to be leader. In a leaderless protocol each
+/// node coordinates the requests of its clients, so every node reports to be leader.
 fn leader_name(system: &str) -> &'static str {
     match system {
         _ if protocols::internal::is_leaderless(system) => "coordinator",
@@ -167,8 +179,9 @@ fn leader_name(system: &str) -> &'static str {
     }
 }
 
-/// Separates the parts of a start time such as `20260314T092653.589`.
-fn readable(started: &str) -> String {
+/// Formats a start time such as `20260314T092653.589` as `2026-03-14 09:26`. A text that is too short is
+/// returned unchanged.
+fn format_start_time(started: &str) -> String {
     match (started.get(..4), started.get(4..6), started.get(6..8), started.get(9..11), started.get(11..13)) {
         (Some(year), Some(month), Some(day), Some(hour), Some(minute)) => {
             format!("{year}-{month}-{day} {hour}:{minute}")
@@ -177,8 +190,8 @@ fn readable(started: &str) -> String {
     }
 }
 
-/// Deletes the data directories of the nodes, their shared volumes, and the snapshots of faults. Their logs
-/// remain.
+/// Deletes the data directories of the nodes, their trace files, their shared volumes, and the snapshots that
+/// faults have taken. The logs of the nodes remain.
 ///
 /// # Errors
 /// If a directory cannot be deleted.
@@ -186,7 +199,8 @@ pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
     for node in files::list(&run.path, "nodes").into_iter().flatten() {
         let trace = node.join(live::internal::TRACE_FILE);
         if files::metadata(&run.path, &trace).is_ok() {
-            let _only_useless = fs::remove_file(run.path.join(trace));
+            // A trace file that cannot be deleted only wastes space.
+            let _ignored = fs::remove_file(run.path.join(trace));
         }
     }
 
@@ -198,6 +212,7 @@ pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
     names.push(PathBuf::from("nodes/volumes"));
 
     for name in names {
+        // A symbolic link is not followed, so that nothing outside the run directory is deleted.
         let is_directory_of_run = files::metadata(&run.path, &name).is_ok_and(|found| found.is_dir());
         let data = run.path.join(name);
         if is_directory_of_run && !data.is_symlink() {

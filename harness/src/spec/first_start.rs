@@ -1,4 +1,8 @@
-//! Decides whether a run begins with the files of the first start synced.
+//! Chooses what happens to the files that a server creates when it starts for the first time.
+//!
+//! Most seeds sync these files, so that a power cut cannot lose them. One seed in five leaves them unsynced,
+//! as does every run with a given plan. A search in the simulator also kills the server during its first
+//! start, with one seed in five. `--first-start` overrides the choice.
 
 use super::faults::RequestedFaults;
 use super::{TestSpec, programs};
@@ -46,13 +50,14 @@ pub fn choose(
         && faults.named_kinds(system).contains(&history::FaultKind::Kill.into())
         && spec.seed.is_some_and(|seed| seed % ONE_IN == 2)
     {
-        // A small server makes a few such calls, and a cluster a hundred.
+        // The upper limit is a power of two from 4 to 128, or to 32 for a single node: a small server makes
+        // only a few calls at which it can be killed, and a cluster about a hundred.
         let skipped_doublings = if spec.nodes == Some(1) { 2 } else { 0 };
         let most = 4 << draws.below(6).saturating_sub(skipped_doublings);
         return Ok(Some(FirstStart::Killed(draws.between(1, most) as u16)));
     }
 
-    // A plan means the same with every seed.
+    // A given plan must have the same effect with every seed, so nothing is drawn for it.
     let is_unsynced = spec.faults.is_plan() || rng.split("first start").below(ONE_IN) == 0;
     let drawn = if is_unsynced { FirstStart::Unsynced } else { FirstStart::Synced };
     let may_lose_power = faults.may_cut_power() || !spec.strikes.is_empty();

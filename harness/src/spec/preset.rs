@@ -1,4 +1,8 @@
-//! Scenarios of a definition: which of them a sweep runs, and what the seed draws for a test of one.
+//! Applies the `[[scenario]]` sections of a definition. Such a scenario is a named preset of test options and
+//! settings, each with a value or a range of values.
+//!
+//! For a single test, [`draw`] lets the seed choose from these ranges whatever the user has left open. For a
+//! sweep, [`for_sweep`] selects the scenarios that can run on this machine.
 
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Setting, TestSpec, TxnLength, setup};
 use cluster::HarnessError;
@@ -44,8 +48,8 @@ pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSp
     Ok(without_refused_shape(spec, &given, system))
 }
 
-/// Draws the value with this name. Each has its own stream, so that a given or a new one does not change the
-/// others.
+/// Draws the value with this name. Each name has a separate random stream, so that giving or adding one value
+/// does not change the others.
 fn draw_value(name: &str, range: &SettingRange, seed: u64) -> String {
     range.draw(&mut Rng::new(seed).split("scenario").split(name))
 }
@@ -59,8 +63,8 @@ fn draw_settings(settings: &mut Vec<Setting>, ranges: &BTreeMap<String, SettingR
     }
 }
 
-/// Takes back the drawn keys and lengths that the workload does not have, so that one scenario can mix all
-/// workloads.
+/// Reverts the drawn `txn_length`, `keys` and `ops_per_key` if the workload does not accept them, so that one
+/// scenario can mix all workloads.
 fn without_refused_shape(drawn: TestSpec, given: &TestSpec, system: &SystemSpec) -> TestSpec {
     // An option that no workload would accept is a mistake, which the run reports.
     let has_zero = drawn.keys == Some(0)

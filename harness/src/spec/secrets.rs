@@ -1,4 +1,8 @@
 //! The secrets of a test, and how they are found in what nodes, clients and commands have written.
+//!
+//! Secrets come from the options of the test, the environment and `.env`. Programs often print them encoded,
+//! so each secret is searched in several *spellings*: as it is, and as it appears in JSON, in URLs and in
+//! base64. The beginning of a secret also counts if the text is cut off there with `…`.
 
 use super::TestSpec;
 use super::passwords::{self, secret_in};
@@ -17,12 +21,13 @@ use systems::internal::SystemSpec;
 /// disk.
 pub const MASK: u8 = b'*';
 
-/// The shortest text that counts as a secret, and the shortest number. Shorter ones occur everywhere by
+/// The minimum length of a secret, and of a secret that has only digits. Shorter texts occur everywhere by
 /// chance.
 const SHORTEST: usize = 4;
 const SHORTEST_NUMBER: usize = 8;
 
-/// The number of bytes by which the beginning of a secret is recognised if a quotation ends within it.
+/// The number of leading bytes by which a secret is searched. A truncated secret is recognised if at least
+/// these bytes remain.
 const HEAD: usize = 6;
 
 /// The secrets of all tests of this process. Log lines come from any thread, and do not belong to one test.
@@ -196,8 +201,9 @@ fn spellings(secret: &str) -> Vec<String> {
         in_url(secret, systems::drivers::KEPT_IN_URLS),
     ];
 
-    // As in `Authorization: Basic`. The encoding depends on how many bytes come before the secret. Its first
-    // and last characters also depend on the values of the bytes around the secret, so they are left out.
+    // Base64, as in `Authorization: Basic`, encodes groups of 3 bytes, so a secret has three encodings: one
+    // for each number of bytes `before` it in its first group. The first `edge` characters and an incomplete
+    // last character also depend on the neighbouring bytes, so they are left out.
     for (before, edge) in [(0, 0), (1, 2), (2, 3)] {
         let bytes = [&[0; 2][..before], secret.as_bytes()].concat();
         let encoded = BASE64_STANDARD_NO_PAD.encode(&bytes);

@@ -1,4 +1,6 @@
 //! How the test suite of a user is run: where, how often, and what is already known about it.
+//!
+//! One execution of the suite is called a *pass*, whether or not its tests succeed.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -18,7 +20,8 @@ pub const INTERVAL: Duration = Duration::from_secs(15);
 pub struct SuiteOptions {
     /// The time between two starts of a test runner; `None` to repeat it without a pause.
     pub interval: Option<Duration>,
-    /// What an earlier run has learned in its passes without faults. These are then left out.
+    /// What an earlier run has learned in its passes without faults. If it is given, these passes are
+    /// skipped.
     pub baseline: Option<Baseline>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control: Option<Control>,
@@ -38,8 +41,8 @@ pub struct Control {
 pub struct Baseline {
     /// How long a pass takes.
     pub milliseconds: u64,
-    /// If it is a test runner in the simulator: the milliseconds of a pass that part its requests into equal
-    /// shares.
+    /// For a test runner in the simulator, the times that divide the network requests of a pass into equal
+    /// shares, in milliseconds since the beginning of the pass.
     pub requests: Vec<u64>,
     /// The full names of the tests that fail.
     pub failing: BTreeSet<String>,

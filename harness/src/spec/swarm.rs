@@ -2,6 +2,11 @@
 //!
 //! A bug may need many clients or a single one, long transactions or one contended key. No setting is best
 //! for all of them, so each seed has its own.
+//!
+//! The drawn options are the workload, the concurrency, timeouts, keys, and settings of the system. An option
+//! that the user has given is never replaced. Workloads are not drawn at random, but *take turns* by seed.
+//! Some seeds have a *theme*, a set of choices that fit together (see `themes`). The faults are drawn later,
+//! when they are planned.
 
 use super::faults::strikes::is_blind;
 use super::protocol_settings::ProtocolSettings;
@@ -15,18 +20,21 @@ use protocols::Timing;
 use std::time::Duration;
 use systems::internal::SystemSpec;
 
-/// The values to draw from. The usual ones occur more often, since most bugs need no others.
+/// The values to draw from. The usual values are listed several times, since most bugs need no others. `2n`
+/// means two clients for each node, and `None` leaves the default.
 const CONCURRENCY: [&str; 6] = ["2n", "2n", "2n", "n", "4n", "3"];
 const TIMEOUTS_MS: [u64; 5] = [1_000, 1_000, 1_000, 300, 3_000];
 const KEYS: [Option<u32>; 6] = [None, None, None, Some(1), Some(3), Some(20)];
 const LENGTHS: [Option<TxnLength>; 5] =
     [None, None, Some(TxnLength(1, 1)), Some(TxnLength(2, 4)), Some(TxnLength(4, 8))];
 const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)];
+/// The values for `snapshot_every`.
 const SNAPSHOTS: [u64; 3] = [150, 40, 10];
-/// Those of runs with a short election timeout, in which a leader commits only a few entries.
+/// The values for `snapshot_every` in runs with a short election timeout ("storms"), in which a leader
+/// commits only a few entries.
 const SNAPSHOTS_IN_STORMS: [u64; 4] = [40, 10, 3, 1];
-/// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two
-/// outcomes.
+/// The workloads that detect the most bugs: they notice a single lost or reordered write, a stale read, or a
+/// transaction with two outcomes.
 const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
 /// Further turns for the workloads whose anomalies depend on timing. A mistake in a data type shows in almost
 /// any run of its workload.
@@ -37,7 +45,7 @@ const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
     ("stragglers", &["", "10", "100", "200"]),
     ("late_duplicates", &["", "", "20", "500"]),
 ];
-/// A busy machine would miss shorter timeouts.
+/// The settings of protocols outside the simulator. A busy machine would miss shorter timeouts.
 const REAL_SETTINGS: [(&str, &[&str]); 1] = [("election_timeout", &["", "120ms"])];
 
 /// With `--swarm`, chooses random values for the options of clients and operations that were not given.
@@ -68,6 +76,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let keys = rng.pick(&KEYS).copied().flatten();
     let length = rng.pick(&LENGTHS).copied().flatten();
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
+    // Of the runs of each workload, one in three has retries, and three in four have frequent snapshots.
     let retry = visit % 3 == 1 && system.detects_retries();
     let is_storm = short_election(&args, system).is_some();
     let frequent = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied();
@@ -107,8 +116,9 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     drawn
 }
 
-/// Gives servers shorter runs and mostly a lighter load, unless these were chosen. A held thread needs few
-/// requests to be overtaken.
+/// Adapts a test with strikes (faults that wait for a thread to reach a place in a server): shorter runs and
+/// mostly a lighter load, unless the user has chosen these. Few requests suffice to overtake a thread that a
+/// strike has stopped.
 fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     const RATES: [f64; 4] = [30.0, 60.0, 60.0, DEFAULT_RATE];
     let strikes_servers = !args.strikes.is_empty() && !args.on.properties().is_simulated;
@@ -140,9 +150,9 @@ fn scenario_sets(system: &SystemSpec, option: &str) -> bool {
     scenario.options.keys().any(|name| history::typed::name(name) == option)
 }
 
-/// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a
-/// few consecutive seeds use all of them. If there are many, every third seed has one of those that show
-/// most.
+/// Returns the workload of a seed, and the number of the round in which it has this turn. The workloads take
+/// turns, so that a few consecutive seeds use all of them. If there are many, every third seed has one of the
+/// [`SENSITIVE_WORKLOADS`].
 fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
     let (sensitive, mut others): (Vec<&str>, Vec<&str>) =
         all.iter().partition(|name| SENSITIVE_WORKLOADS.contains(name));
@@ -154,6 +164,7 @@ fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
     } else if seed.is_multiple_of(3) {
         (&sensitive[..], seed / 3)
     } else {
+        // This is the number of smaller seeds that are no multiples of 3.
         (&others[..], seed - seed / 3 - 1)
     };
     let count = among.len().max(1) as u64;
@@ -247,7 +258,8 @@ fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     TestSpec { nodes: Some(theme.nodes), ..themed }
 }
 
-/// Returns whether the seed may choose the workload. A level and a client program each fit only some.
+/// Returns whether the seed may choose the workload. It may not with `--expect` or a client command, because
+/// each of these fits only some workloads.
 fn has_open_workload(args: &TestSpec) -> bool {
     args.expect.is_none() && args.command.is_empty()
 }

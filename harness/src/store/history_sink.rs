@@ -1,5 +1,6 @@
-//! Writes the history of a run, and keeps in memory what its store does not take, so that a full disk loses
-//! no event.
+//! Writes the history of a run to its file. After a write has failed, all further bytes are kept in memory,
+//! so that a full disk loses no event. [`HistorySink::rescue`] can then save the run to a temporary
+//! directory.
 
 use super::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::Report;
@@ -23,7 +24,8 @@ struct State {
     file: File,
     /// What follows the contents of the file; empty unless a write has failed.
     rest: Vec<u8>,
-    /// How many bytes of `rest` the writer takes as written.
+    /// How many bytes of `rest` were reported to the writer as written. The others are from the failed write,
+    /// which the writer may repeat.
     accepted: usize,
 }
 
@@ -32,7 +34,7 @@ impl Write for HistorySink {
         let State { file, rest, accepted } = &mut *self.state();
         if rest.is_empty() {
             let written = file.write(bytes);
-            // The writer may never try again.
+            // The bytes of a failed write are kept, because the writer may never try again.
             if let Err(error) = &written
                 && error.kind() != io::ErrorKind::Interrupted
             {
@@ -41,6 +43,8 @@ impl Write for HistorySink {
             return written;
         }
 
+        // A write after the failure repeats the bytes of the failed write, so the kept copy of these is
+        // dropped.
         rest.truncate(*accepted);
         rest.extend(bytes);
         *accepted = rest.len();

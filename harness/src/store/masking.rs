@@ -1,5 +1,8 @@
-//! Removes secrets from the files of a run, once its nodes have stopped and its checks have read them as they
-//! were.
+//! Masks secrets in the files of a run. This happens after the nodes have stopped, and after the checks have
+//! read the unchanged files.
+//!
+//! Each byte of a secret is overwritten in place with `*`, so that sizes and offsets stay the same and no
+//! free disk space is needed. The changed files are listed in `masked.txt`.
 
 use super::run_directory::RunDirectory;
 use super::{evidence, files};
@@ -103,7 +106,8 @@ fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<boo
         return Ok(false);
     }
 
-    // A hard link may be a file of the user, which must stay as it is.
+    // A file with a hard link may also be a file of the user, which must not change. So it is replaced by a
+    // copy.
     if found.nlink() > 1 {
         let copy = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
         fs::copy(path, copy.path())?;
@@ -138,7 +142,8 @@ fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
         for place in secrets.find(&line) {
             let mut masked = line.clone();
             masked[place].fill(MASK);
-            // The last line of a killed run may be cut.
+            // Mask only if the line still parses afterwards, or did not parse before: the last line of a
+            // killed run may be incomplete.
             if jsonl::entry(&masked).is_ok() || jsonl::entry(&line).is_err() {
                 file.write_all_at(&masked, start)?;
                 line = masked;

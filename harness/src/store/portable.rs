@@ -1,4 +1,8 @@
 //! `bug.tribunal`: a run as one file, for a bug report.
+//!
+//! The file is JSON. It has the text of the files that are needed to repeat the run, and of the user's
+//! scripts that the definition names. Options that refer to programs of this machine are removed. Such a file
+//! may come from a stranger, so only names that stay inside the target directory are unpacked.
 
 use super::files;
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
@@ -34,7 +38,7 @@ const FILES: [&str; 8] = [
 /// line.
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
-/// How the name of the temporary directory begins into which a portable file is unpacked.
+/// The prefix of the temporary directory into which a portable file is unpacked.
 const UNPACKED: &str = "tribunal-unpacked-";
 
 /// The size of the largest file beside a definition that is packed, in bytes.
@@ -268,6 +272,7 @@ fn without_own_programs(text: &str) -> Result<String, HarnessError> {
         *on = serde_json::to_value(target).map_err(cannot_write_configuration)?;
     }
 
+    // `again` is the command line that repeats the run. Each option is removed together with its value.
     for option in &dropped {
         if let Some(words) = test["again"].as_array_mut()
             && let Some(at) = words.iter().position(|word| word == option)

@@ -1,4 +1,11 @@
-//! Finds data that was written before a fault, and compared after it.
+//! Finds evidence that data has survived a fault: a key that was written before the fault, and read after it.
+//!
+//! [`DataAcross`] follows the events in order. It keeps the times at which each key was written, and the
+//! faults that took effect. When an operation returns a result that depends on a key (it *compares* the key),
+//! any fault between the write and that operation has its evidence.
+//!
+//! An overwrite after the fault hides whether the earlier data has survived, so the key is then no evidence,
+//! unless the fault has spared some replicas. Among power cuts, one that has discarded data is preferred.
 
 use history::{
     Call, Event, FailReason, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Time,
@@ -16,10 +23,11 @@ pub struct DataAcross {
     /// The faults without a result, with the times of their requests.
     requested: Vec<(Fault, Time)>,
     client_nodes: BTreeSet<NodeId>,
-    /// `None` stands for all keys together.
+    /// When each key was written. The key `None` stands for all keys together.
     stored: BTreeMap<Option<Key>, Stored>,
 }
 
+/// A fault that took effect, with the times of its request and of its confirmation.
 struct Installed {
     requested: Time,
     confirmed: Time,
@@ -41,14 +49,16 @@ struct Stored {
 enum Access {
     /// Its result depends on the data, so a checker compares it.
     Compares(Option<Key>),
+    /// It adds data, and leaves the earlier data visible.
     Adds(Option<Key>),
-    /// It hides what has become of the earlier data.
+    /// It overwrites the key, and so hides whether the earlier data has survived.
     Replaces(Key),
 }
 
 impl Installed {
-    /// Returns when the data was written whose fate a read of this key shows. The other replicas go on during
-    /// the fault, so a read of later data still shows whether a node has fallen behind.
+    /// Returns the time of the write that a read of this key tests; `None` if that write did not precede the
+    /// fault. If the fault has spared replicas, the first write counts even after an overwrite: these
+    /// replicas go on during the fault, so a read of later data still shows whether a node has fallen behind.
     fn written(&self, stored: Stored) -> Option<Time> {
         let written = if self.spares_replicas { stored.first } else { stored.current };
         if written < self.requested { Some(written) } else { None }
@@ -77,7 +87,8 @@ impl DataAcross {
         data.found.remove(kind)
     }
 
-    /// Returns whether no read can show any more what the faults of this kind have done so far.
+    /// Returns whether no future read can give evidence for the faults of this kind so far, because no data
+    /// from before them is left.
     pub fn is_hopeless(&self, kind: &str) -> bool {
         let Some(faults) = self.wanted.get(kind) else { return false };
         let any_has_discarded = faults.iter().any(|fault| fault.has_discarded);
@@ -137,6 +148,8 @@ impl DataAcross {
         }
     }
 
+    /// Records a read of `key` that was invoked at the time `read` as evidence for each kind of fault that
+    /// lies between the write and the read. A kind stays in `wanted` while better evidence is possible.
     fn compare(&mut self, key: Option<Key>, read: Time) {
         let Some(stored) = self.stored.get(&key).copied() else { return };
         self.wanted.retain(|kind, faults| {

@@ -15,8 +15,9 @@ impl Installed<'_, '_> {
     /// Returns the number of operations that were in progress during one of these faults.
     pub fn operations_during(&self) -> usize {
         let mut count = 0;
-        // The index of the first fault that has not begun yet, and the event at which all earlier faults have
-        // ended.
+        // Operations and faults are both in order, so one sweep suffices. `next` is the index of the first
+        // fault that begins after the current invocation, and `end` is the event by which all earlier faults
+        // have ended.
         let mut next = 0;
         let mut end = 0;
         for op in self.history.ops() {
@@ -62,6 +63,7 @@ impl CustomSuccesses {
         let first_fault = faults.iter().map(|span| span.requested_at).min().unwrap_or(0);
         let last_repair =
             faults.iter().map(|span| span.ended.map_or(final_phase, |(_, repaired)| repaired)).max();
+        // The index of the event from which on no fault is in force.
         let calm = last_repair.unwrap_or(0).min(final_phase);
 
         let mut successes = CustomSuccesses::default();

@@ -1,4 +1,9 @@
 //! The claims of one run: that it has tested each of its faults, and that the system has recovered from them.
+//!
+//! Each kind of fault that took effect needs evidence that it was tested. For a kill or a crash, that is data
+//! which was written before the fault and read after it. For other faults, operations that were in progress
+//! during the fault suffice. Missing evidence makes the verdict unknown only if the user has asked for that
+//! fault, as [`Demands`] records.
 
 use super::faults::{self, CustomSuccesses, Installed};
 use super::{Claims, DataAcross, NAME, measures};
@@ -122,17 +127,20 @@ pub fn faults_without_evidence(reports: &[Report]) -> Vec<&str> {
 
 /// How a kind of fault was tested.
 enum Tested {
-    /// This data was written before it, and compared after it.
+    /// Data was written before the fault, and compared after it. The string describes that data.
     Across(String),
-    /// So many operations were in progress during it. That suffices for a fault that does not stop nodes.
+    /// The number of operations that were in progress during the fault. That suffices for a fault that does
+    /// not stop nodes.
     During(usize),
     /// The report of a suite, or of the experiments that this fault belongs to, says whether it has tested
     /// anything.
     ByItsChecker,
-    /// This is missing.
+    /// The fault was not tested. The string says what is missing.
     Not(String),
 }
 
+/// Returns the sentence that a pass claims for a kind of fault. `of_api` is the report of the checker
+/// `own_model`, if the run has one.
 fn statement(kind: &str, demands: &Demands, of_api: Option<&Report>) -> String {
     // Only the checks of the user know what the results of custom operations must be.
     if of_api.is_some() {
@@ -145,6 +153,7 @@ fn statement(kind: &str, demands: &Demands, of_api: Option<&Report>) -> String {
     }
 }
 
+/// Returns how the operations of the history have tested a kind of fault.
 fn of_operations(kind: &str, installed: &Installed<'_, '_>, demands: &Demands) -> Tested {
     if demands.has_custom_operations && installed.history.ops().len() == 0 {
         return Tested::ByItsChecker;
@@ -165,6 +174,8 @@ fn of_operations(kind: &str, installed: &Installed<'_, '_>, demands: &Demands) -
     }
 }
 
+/// Returns how a kind of fault was tested, according to the measures in the `report` of the checker
+/// `own_model`.
 fn of_api_across(kind: &str, report: &Report) -> Tested {
     let mut counts = measures(report, own_model::COMPARED_ACROSS);
     let Some(count) = counts.find_map(|count| count.strip_prefix(kind)?.strip_prefix(": ")) else {

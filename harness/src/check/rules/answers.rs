@@ -18,16 +18,17 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 use systems::Variables;
 
-/// How often the sockets are emptied. What does not fit into their buffers meanwhile is only more of the
-/// same.
+/// How often the sockets are drained. Packets that overflow a buffer meanwhile are not needed, because only
+/// the presence of data matters.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The largest number of packets that are read from one socket at a time.
 const MAX_PACKETS: usize = 500;
 
-/// The last answer of a node.
+/// When a node last sent data to the machine of the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer<T> {
     At(T),
+    /// No node has sent data.
     None,
     /// Packets cannot be observed here.
     Unobserved,
@@ -43,13 +44,15 @@ impl<T> Answer<T> {
     }
 }
 
-/// The packets of one node.
+/// Receives a copy of the TCP and UDP packets that one node sends to this machine.
 struct Tap {
-    /// Raw sockets. The type only supplies `connect` and `recv`.
+    /// Raw sockets. They are wrapped in `UdpSocket` only for its methods `connect` and `recv`.
     sockets: Vec<UdpSocket>,
     /// The file in which the node announces the port for Tribunal's own requests, which may change with each
     /// start.
     ready: PathBuf,
+    /// All ports that the node has announced in `ready`. Packets from these ports are no answers to the
+    /// suite.
     control_ports: BTreeSet<u16>,
 }
 
@@ -148,7 +151,8 @@ impl Tap {
 
     /// Returns whether the node has sent data since the last call, other than its status for Tribunal.
     fn has_data(&mut self) -> bool {
-        // The longest headers of IP and TCP, and a byte of data.
+        // The IPv4 header and the TCP header have at most 60 bytes each. One more byte shows that there is
+        // data.
         let mut packet = [0; 121];
         let mut ports = BTreeSet::new();
         for raw in &self.sockets {

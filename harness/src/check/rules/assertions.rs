@@ -1,4 +1,8 @@
 //! Reads the assertions that processes have written with the libraries of Antithesis.
+//!
+//! The Antithesis SDKs write each assertion as a JSON record into a file. An `always` assertion fails if it
+//! is evaluated with a false condition, and an unreachable one fails if it is reached. Each message with a
+//! failure becomes one anomaly. A `sometimes` assertion that has never held is only listed in the summary.
 
 use super::finding::{AFTERMATH, anomaly, faults_between};
 use crate::backends::sim_servers::ASSERTION_TIMES;

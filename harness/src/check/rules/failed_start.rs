@@ -12,12 +12,13 @@ use systems::internal::Description;
 const EXIT_DELAY: Duration = Duration::from_millis(400);
 /// How long a service of a Compose file or a pod may be down while its restart policy starts it again.
 const RESTART: Duration = Duration::from_secs(30);
-/// The number of lines that are shown of the log.
+/// The number of log lines that the error shows.
 const LINES: usize = 8;
-/// The number of bytes at the end of the log from which they are taken.
+/// The number of bytes that are read from the end of the log to find these lines.
 const TAIL: u64 = 2_000;
 
-/// Waits until the exit of a process during `init` has ended its node.
+/// If the definition has `init` steps, waits long enough that a node is seen as down if one of its processes
+/// has exited during them.
 pub fn await_exits(definition: &Description) {
     if !definition.application().init.is_empty() {
         sleep(EXIT_DELAY);
@@ -29,7 +30,7 @@ pub fn await_exits(definition: &Description) {
 /// # Errors
 /// If one does not, with the end of its log.
 pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Result<(), HarnessError> {
-    // Such programs have no moment at which they are ready.
+    // Maelstrom nodes have no moment at which they are ready.
     if definition.speaks_maelstrom() {
         return Ok(());
     }

@@ -1,5 +1,9 @@
 //! Turns the output of a violated check into anomalies, with the operations that it names and the faults
 //! during them.
+//!
+//! A line of output can refer to operations by words of the form `NAME=VALUE`. For example, `sold twice:
+//! seat=3` refers to all operations with 3 as their argument `seat`, and `op=17` to the operation with that
+//! number. Each such line becomes one anomaly. All other lines together become one more anomaly.
 
 use super::clock::Period;
 use super::operations::{argument, as_json};
@@ -17,13 +21,14 @@ const MAX_LINES: usize = 50;
 const MAX_CHARACTERS: usize = 1_000;
 /// The largest number of operations that one line names.
 const MAX_OPERATIONS: usize = 100;
-/// How long after an operation faults are shown with it.
+/// A fault that begins within this time after an operation has completed is still shown with the operation.
 pub const AFTERMATH: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The words in the first line of an explanation that announce the output of a check.
 pub const PRINTED: &str = " check printed";
 
-/// For each name in a line such as `seat=3 seat=4 order=a`, the values of which an operation must have one.
+/// Maps each argument name in a line to its accepted values. The line `seat=3 seat=4 order=a` matches the
+/// operations that have the seat 3 or 4, and the order `a`.
 type Conditions<'l> = BTreeMap<&'l str, Vec<&'l str>>;
 
 /// Creates an anomaly of a custom rule. Its events are sorted, and each is named once.
@@ -141,6 +146,7 @@ fn named_operations(lines: &[String], history: &History) -> Vec<Vec<Span>> {
         return named;
     }
 
+    // Drop the names that are no argument of any operation, such as `count` in `seat=3 count=2`.
     for op in history.ops() {
         let json = as_json(&op, history);
         unknown.retain(|name| field_as_text(&json, name).is_none());

@@ -20,8 +20,14 @@ const COMPARISONS: [&str; 13] =
 /// The size of the largest script that is read, in bytes.
 const MAX_SCRIPT: u64 = 256 << 10;
 
-/// Runs the program after which it is named. The output of a check is a file, so a pipe means that the script
-/// reads this one.
+/// The wrapper script. It is started through a symbolic link that has the name of the real program, so
+/// `${0##*/}` is that name, and `${0%/*}` is the directory of the wrappers. The script does this:
+///
+/// * It removes its directory from `PATH`, so that the name finds the real program.
+/// * If stdout is no pipe, it only executes the program. The stdout of a check is a file, so a pipe means
+///   that the program runs in a pipeline or a substitution.
+/// * Otherwise it runs the program, appends `CODE NAME ARGUMENTS` and a NUL byte to the file `.exits`, and
+///   exits with the same code.
 const WRAPPER: &str = r#"#!/bin/sh
 PATH=${PATH%%"${0%/*}:"*}${PATH#*"${0%/*}:"}
 [ -p /dev/stdout ] || exec "${0##*/}" "$@"
@@ -41,8 +47,8 @@ impl Wrappers {
         let path = env::var("PATH").ok()?;
         let directory = TempDir::with_prefix("tribunal-check-").ok()?;
 
-        // Linux starts no file that is open for writing, and a child of another thread could inherit it from
-        // this process.
+        // A shell writes the file, and not this process. If another thread forked meanwhile, its child would
+        // inherit the open file, and Linux refuses to execute a file that is open for writing (`ETXTBSY`).
         let wrapper = directory.path().join(".wrapper");
         Command::new("/bin/sh")
             .args(["-c", r#"printf %s "$1" >"$0""#])
@@ -52,6 +58,7 @@ impl Wrappers {
             .ok()?;
         fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o700)).ok()?;
 
+        // Each word of the script that names a program in `PATH` gets a link to the wrapper.
         let words = script
             .split(|character: char| !character.is_ascii_alphanumeric() && !"_-+./".contains(character));
         let names: BTreeSet<&str> = words.filter(|word| !word.contains('/')).collect();
@@ -106,8 +113,8 @@ impl Exit<'_> {
         // `xargs` exits with 123 if its command has exited with 1.
         let is_result =
             ["1", "123"].contains(&self.code) && self.call.split(' ').any(|word| COMPARISONS.contains(&word));
-        // A reader such as `head` had seen enough: 141 stands for SIGPIPE, and curl reports a failed write
-        // by 23.
+        // A reader such as `head` has closed the pipe: 141 is 128 + SIGPIPE, and curl exits with 23 after a
+        // failed write.
         let is_cut_off = self.code == "141" || self.program() == "curl" && self.code == "23";
         self.code != "0" && !is_result && !is_cut_off
     }

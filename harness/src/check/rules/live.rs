@@ -1,8 +1,15 @@
-//! Runs the checks that need the running system, each on a thread beside the clients.
+//! Runs the custom checks that need the running system, each on a thread beside the clients.
 //!
-//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. After
-//! this trial it runs again and again, and once more after all repairs. A check for `eventually` need not
-//! hold at first, but the output that it has then does not count as a violation later.
+//! One execution of the command of a check is a *look*. The thread of a check has three stages:
+//!
+//! * The *trial* comes before the first operation, so that a mistake in the check is an error and not a
+//!   verdict.
+//! * Under faults, the check is repeated until it finds a violation.
+//! * After all faults are repaired, it is run again, and retried while its result can still change.
+//!
+//! The thread sends its results to [`LiveChecks`] twice: after the trial, and at the end. A check with `when
+//! = "eventually"` is evaluated only after the repairs. It also runs once at the beginning, and the output
+//! that it has then does not count as a violation later. The stages of a test suite are in `suite_passes`.
 
 mod suite_passes;
 
@@ -36,7 +43,7 @@ use systems::internal::Description;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two runs of a suite, and before a check is tried again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long a check is repeated if it has never been able to look.
+/// How long a check is retried if its command has never given a usable result.
 const TRIAL: Duration = Duration::from_secs(3);
 
 /// Returns how long after a single command the checks wait for the retries of nodes.
@@ -48,8 +55,9 @@ pub fn time_for_retries(is_simulated: bool) -> Duration {
 #[derive(Default)]
 pub struct LiveChecks {
     running: Vec<Running>,
+    /// Is set to make all threads end their commands.
     abort: Arc<AtomicBool>,
-    /// The number of suites that have not ended once since their trial.
+    /// The number of suites that have yet to finish their first pass after the trial.
     jobs: Arc<AtomicUsize>,
     replicas: Vec<ReplicaCheck>,
     test_commands: Option<TestCommands>,
@@ -66,7 +74,7 @@ pub struct LiveChecks {
 /// The handle of the thread that runs one check.
 struct Running {
     check: Check,
-    /// Tells the thread that all faults are repaired, and sends it the path of the history.
+    /// Sends the path of the history file to the thread, as the signal that all faults are repaired.
     repaired: Option<Sender<PathBuf>>,
     /// Receives the result of the trial, and later the result of the whole run.
     results: Receiver<Looks>,
@@ -77,12 +85,12 @@ struct Running {
 struct Looks {
     /// The number of runs in which the rule held.
     held: u32,
-    /// The number of runs that could not look.
+    /// The number of runs without a usable result.
     blind: u32,
     violation: Option<Violation>,
-    /// Why the last run could not look.
+    /// Why the last run had no usable result.
     error: Option<String>,
-    /// Whether the last run exited with 0 although it could not look.
+    /// Whether the last run exited with 0, but had no data to examine.
     is_hollow: bool,
     /// The runs of a suite that have passed.
     passes: Vec<Pass>,
@@ -103,7 +111,7 @@ struct Violation {
     period: Period,
 }
 
-/// The thread of one check.
+/// The state of the thread that runs one check. The shared flags are described in [`LiveChecks`].
 struct Watch {
     check: Check,
     variables: Variables,
@@ -115,6 +123,7 @@ struct Watch {
     pods: Option<Orchestration>,
     clock: Clock,
     abort: Arc<AtomicBool>,
+    /// Is set to end the main phase of the run.
     violated: Arc<AtomicBool>,
     has_begun: Arc<AtomicBool>,
     has_lost_node: Arc<AtomicBool>,
@@ -124,8 +133,8 @@ struct Watch {
 }
 
 impl LiveChecks {
-    /// Tries the `checks` that need the running system, and lets them go on. They set `violated` at a
-    /// violation.
+    /// Starts the `checks` that need the running system, and returns when each has passed its trial. The
+    /// checks then go on in the background, and set `violated` at a violation.
     ///
     /// # Errors
     /// If a check does not hold although nothing has happened yet, a node has exited by then, or `stop`
@@ -158,6 +167,7 @@ impl LiveChecks {
             && cluster.addresses().iter().any(|(_, ip)| ip.is_loopback() || ip.is_multicast());
         let pods = cluster.orchestration();
 
+        // Start a thread for each check. Replica checks need no thread.
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
             let check = &mut check.clone();
             check.environment = pods.clone().unwrap_or_default().environment;
@@ -248,12 +258,12 @@ impl LiveChecks {
         }
     }
 
-    /// Returns the number of suites that have not ended once since their trial.
+    /// Returns the number of suites that have yet to finish their first pass after the trial.
     pub fn jobs(&self) -> Arc<AtomicUsize> {
         Arc::clone(&self.jobs)
     }
 
-    /// Returns whether there are no such checks.
+    /// Returns whether the run has no check that needs the running system.
     pub fn is_empty(&self) -> bool {
         self.running.is_empty()
             && self.test_commands.is_none()
@@ -279,8 +289,8 @@ impl LiveChecks {
         }
     }
 
-    /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults
-    /// were repaired.
+    /// Runs each check for the last time, and returns the reports. `obstacle` is the reason if not all faults
+    /// could be repaired.
     pub fn finish(
         mut self,
         history: &History,
@@ -375,6 +385,7 @@ impl Looks {
             return undecided(check, &format!("it failed before any fault, with {status} {output}"));
         }
 
+        // If a pass of a suite has failed, the log of the suite decides the report.
         match (suite.report(check, history), error) {
             (Some(report), None) => return report,
             (Some(report), Some(why)) if !report.anomalies.is_empty() => {
@@ -424,7 +435,8 @@ fn has_fault_before(history: &History, time: Time) -> bool {
 fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cluster) -> Report {
     let addresses = cluster.addresses();
     let share_loopback = addresses.len() > 1 && addresses.iter().any(|(_, ip)| ip.is_loopback());
-    // Through a relay, the probe for the leader gets answers too.
+    // Answers prove less if the nodes also answer others: clients, other nodes on the loopback interface, or
+    // the probe for the leader, which uses the same relay as the suite.
     let has_others = if cluster.orchestration().is_some() { cluster.has_leader() } else { share_loopback };
     let is_shared = has_others || history.ops().len() > 0;
 
@@ -463,6 +475,7 @@ impl Watch {
             return self.run_suite(repaired, report);
         }
 
+        // The trial. An `eventually` check need not hold yet, so only its output is kept, in `at_first`.
         let is_eventual = matches!(self.check.method, Method::Output(When::Eventually, _));
         let mut trial = Looks::default();
         if !is_eventual {
@@ -477,6 +490,7 @@ impl Watch {
         let _ended = report.send(trial);
 
         let mut looks = Looks::default();
+        // Under faults, repeat the check until the path of the history arrives or the channel closes.
         let history = loop {
             match repaired.recv_timeout(INTERVAL) {
                 Ok(history) => break Some(history),
@@ -489,6 +503,7 @@ impl Watch {
             }
         };
 
+        // After the repairs, retry for at most `within` while the result can still change.
         if let Some(history) = history
             && looks.violation.is_none()
         {
@@ -500,6 +515,7 @@ impl Watch {
             }
         }
 
+        // An output that the check also had before any operation is no violation.
         if let Some(violation) = &looks.violation
             && let Some(first) = &at_first.violation
             && let Some(why) = is_usual(&violation.output, &first.output)
@@ -524,8 +540,8 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
-    /// Returns whether a repetition may change the result: the check could not look, or is for `eventually`
-    /// and does not hold.
+    /// Returns whether a retry may change the result: the last run had no usable result, or an `eventually`
+    /// check does not hold yet.
     fn is_open(&self, looks: &Looks) -> bool {
         match self.check.method {
             Method::Output(When::Eventually, _) => looks.error.is_some() || looks.violation.is_some(),

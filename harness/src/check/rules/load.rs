@@ -1,17 +1,21 @@
-//! Decides whether a node that has logged no work had any to do.
+//! Decides whether a node that has logged no work had any work to do. The progress checks use this.
 //!
-//! Tribunal does not know which operation or which suite gives a node work, or how often. But it knows how
-//! much load it took for the lines that the node has logged. A silence counts only if it would be unlikely
-//! whichever part of the load is the source of the work.
+//! The *load* is the number of successful operations of each name, and the number of runs of each test suite.
+//! A *silence* is a time in which the log of a node gets no line that shows work.
+//!
+//! It is not known which part of the load gives a node work, or how often. But it is known how much load it
+//! took to produce the earlier lines. Suppose that each unit of load is equally likely to cause a line. Then
+//! the probability that all `n` lines fall before the silence is `(before / (before + during))^n`. A silence
+//! counts as evidence only if that probability is at most [`CHANCE`] for every part of the load.
 
 use history::internal::CallName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// So many operations must have succeeded for each node, if there is no suite.
+/// Without a suite, at least this many operations for each node must succeed during a silence.
 const OPERATIONS_PER_NODE: u64 = 10;
-/// So many runs of each suite must have passed from beginning to end.
+/// At least this many runs of each suite must begin and pass during a silence.
 const SUITE_RUNS: u64 = 3;
 /// The largest accepted probability that a node has got no work by luck.
 const CHANCE: f64 = 0.001;
@@ -21,6 +25,7 @@ const CHANCE: f64 = 0.001;
 pub struct SuiteRuns {
     begun: AtomicU64,
     passed: AtomicU64,
+    /// Whether the latest finished run has failed.
     has_failed: AtomicBool,
 }
 
@@ -89,7 +94,7 @@ pub struct Silence<'l> {
     pub lines: u64,
     /// The load when the last of these lines was found.
     pub before: &'l Load,
-    /// The load at the beginning and at the end of this time.
+    /// The load at the beginning and at the end of the silence.
     pub begin: &'l Load,
     pub end: &'l Load,
     /// The number of nodes that share the work.
@@ -120,8 +125,9 @@ impl Silence<'_> {
         self.end.suites.is_empty() && self.successes() < OPERATIONS_PER_NODE * self.nodes as u64
     }
 
-    /// Returns why the operations may have given the node no work, even if there had been `factor` times as
-    /// many.
+    /// Returns a message if too few operations have succeeded during the silence to show that the node had
+    /// work. The counts are multiplied by `factor`, so that a caller can ask whether a longer wait would
+    /// help.
     pub fn doubt_of_operations(&self, factor: f64) -> Option<String> {
         let which = if self.is_starved() {
             format!("{} operations", self.successes())
@@ -151,8 +157,8 @@ impl Silence<'_> {
         None
     }
 
-    /// Returns whether the suites go on, and have either time left or not yet passed often enough for any
-    /// conclusion.
+    /// Returns whether to wait for more runs of the suites. That is so if no suite is failing, and either the
+    /// caller `has_time` or a suite has passed fewer than [`SUITE_RUNS`] times.
     pub fn awaits_suites(&self, has_time: bool) -> bool {
         let go_on = self.end.suites.iter().all(|runs| !runs.has_failed);
         go_on && (has_time || self.suite_runs().any(|runs| runs < SUITE_RUNS))

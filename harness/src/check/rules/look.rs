@@ -1,4 +1,11 @@
-//! Runs the command of a check once.
+//! Runs the command of a custom check once, and classifies the result as a [`Look`].
+//!
+//! There are two kinds of commands. A *query* must exit with 0 and print the expected output, which is empty
+//! by default; any other output is a violation. A *suite* runs the user's tests, and reports a violation by
+//! its exit code.
+//!
+//! A mistake in the check must count neither as a violation nor as a pass. So this file also detects a query
+//! that has failed inside a pipe, a suite that was aborted or ran no test, and an empty data directory.
 
 use super::hidden_failures::{self, Wrappers};
 use super::suite;
@@ -11,7 +18,7 @@ use std::time::{Duration, Instant};
 use systems::command::{self, Finished};
 use systems::{NodeVariables, Variables};
 
-/// The number of lines that are shown of each stream of a suite that has failed: its last ones.
+/// The number of lines that are shown from the end of stdout and of stderr when a suite has failed.
 const SUITE_LINES: usize = 24;
 /// Outputs by which a command probably reports success.
 const AGREEMENTS: [&str; 9] = ["ok", "true", "t", "yes", "pass", "passed", "valid", "success", "0"];
@@ -25,13 +32,15 @@ pub const RAISE_TIMEOUT: &str = "; if it only needs more time, raise the `timeou
 /// What one run of a check has shown.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Look {
+    /// The rule holds.
     Holds,
-    /// With the output that shows it.
+    /// The rule is violated. The string is the output that shows the violation.
     Violated(String),
-    /// It could not look, for this reason.
+    /// The command gave no usable result, for example because it failed or timed out. The string is the
+    /// reason.
     Blind(String),
-    /// It exited with 0, but had nothing to look at, for this reason. That is normal before the first
-    /// operation.
+    /// The command exited with 0, but had no data to examine, for example because a table is missing. That is
+    /// normal before the first operation. The string is the reason.
     Hollow(String),
 }
 
@@ -51,6 +60,7 @@ pub fn look(check: &Check, variables: &Variables, history: Option<&Path>, stop: 
     }
 }
 
+/// Runs the query of a check. Its output does not count if the query reads an empty data directory.
 fn look_at_output(
     check: &Check,
     variables: &Variables,
@@ -76,7 +86,9 @@ fn query(mut command: Command, expected: &str, timeout: Duration, stop: &AtomicB
         return Ok(look);
     }
 
-    // A check may call its findings errors. But a failed query can also be why `wc -l` prints another number.
+    // An error on stderr is ignored if the check expects no output and has printed some: a check may describe
+    // its violations as errors. If it expects an output, a failed query can be why `wc -l` prints another
+    // number.
     let is_finding = matches!(look, Look::Violated(_)) && expected.trim().is_empty();
     let error = hidden_failures::error_line(&errors).map(command::cause);
     Ok(match (wrappers.and_then(|wrappers| wrappers.failure()), error) {
@@ -91,7 +103,7 @@ fn query(mut command: Command, expected: &str, timeout: Duration, stop: &AtomicB
     })
 }
 
-/// Returns the nodes of which a check names the data directory.
+/// Returns each node that has its data directory in the command of the check.
 pub fn data_owners<'v>(check: &Check, variables: &'v Variables) -> Vec<&'v NodeVariables> {
     let words =
         variables.render_check(&check.command, Some(Path::new("history"))).unwrap_or_default().concat();
@@ -128,8 +140,8 @@ pub fn run_suite(
     }
 }
 
-/// Returns what a run of a suite has shown. A violation has the status in its first line, and then the whole
-/// output.
+/// Classifies one execution of a suite. The text of a violation has the exit status in its first line,
+/// followed by the whole output.
 pub fn of_suite(finished: Finished) -> Look {
     let Finished { status, output, errors, .. } = &finished;
     if status.code().is_none_or(|code| ABORTED.contains(&code)) {
@@ -218,8 +230,9 @@ fn variable_name(kind: &str, name: &str) -> String {
     format!("TRIBUNAL_{kind}_{name}")
 }
 
-/// Returns why an output shows no violation, if the command printed the same, apart from numbers, when
-/// nothing had happened. Such an output may be a header, or a sentence of success.
+/// Compares the `output` of a check with `at_first`, its output before any operation. If they are equal apart
+/// from numbers, the output is probably a header or a message of success, and no violation. Returns the
+/// message for the user in that case.
 pub fn is_usual(output: &str, at_first: &str) -> Option<String> {
     const SHOWN_CHARACTERS: usize = 200;
     let at_first = at_first.trim();

@@ -1,8 +1,16 @@
-//! The checks of a definition. A check *looks* at the system or at its history: its rule holds, is violated,
-//! or the check could not look. A check that breaks down is never a violation.
+//! Custom checks: the rules that a user writes in the `[[check]]` sections of a definition (the file that
+//! describes a system under test), and the test suite that is given after `--`.
 //!
-//! Their reports are stored in `checks.json`, because many need the running system, and all commands need the
-//! user's consent.
+//! One execution of a check is called a *look*. It has one of three results: the rule holds, the rule is
+//! violated, or the check "could not look", for example because its command failed. The last result gives the
+//! verdict unknown, and never a violation.
+//!
+//! Checks that need the running system are run by [`live`]. The other checks are run by [`conclude`] after
+//! the system has stopped. The reports are stored in `checks.json`, and a later analysis reads them with
+//! [`stored`]: the system is gone by then, and running a command again needs the user's consent.
+//!
+//! This file also joins these reports with the reports of the workload's checkers ([`analyze_with`]), and
+//! adds reports on whether the run has tested enough ([`with_coverage`]).
 
 mod answers;
 mod assertions;
@@ -49,8 +57,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use systems::Variables;
 use systems::internal::Description;
 
+/// Is appended to the summary of a check that is violated in a run without faults.
 const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
 
+/// The fields of a [`Report`] that are read back from `checks.json`.
 #[derive(Deserialize)]
 struct StoredReport {
     checker: String,
@@ -64,7 +74,9 @@ struct StoredReport {
 #[derive(Deserialize)]
 struct StoredAnomaly {
     name: String,
+    /// The explanation of the anomaly.
     story: String,
+    /// Indexes into the entries of the history.
     events: Vec<usize>,
 }
 
@@ -85,16 +97,17 @@ impl StoredReport {
     }
 }
 
-/// Returns the stored report of each check with one of these `names`, or an unknown one if the run has none.
-/// The report of [`recovery`] follows, if there is one.
+/// Reads `checks.json`, and returns one report for each of `names`, in that order. A check without a stored
+/// report gets the verdict unknown. If the run has a report of the built-in [`recovery`] check that `names`
+/// does not list, that report is appended.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
     let bytes = files::optional(files::read(&run.path, CHECKS_FILE)).unwrap_or_default();
     let stored: Vec<StoredReport> = serde_json::from_slice(&bytes).unwrap_or_default();
 
     let stored_names = stored.iter().map(|report| &report.checker);
-    let implied = stored_names.filter(|name| *name == recovery::NAME && !names.contains(name));
+    let recovery_name = stored_names.filter(|name| *name == recovery::NAME && !names.contains(name));
     let mut reports = Vec::new();
-    for name in names.iter().chain(implied) {
+    for name in names.iter().chain(recovery_name) {
         reports.push(match stored.iter().find(|report| report.checker == *name) {
             Some(report) => report.to_report(history),
             None => Report::unknown(name, format!("{CHECKS_FILE} has no result of it; let the run finish")),
@@ -114,14 +127,16 @@ pub fn conclude(
 ) -> Vec<Report> {
     let names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
     let variables = placeholders(definition, 0).in_run(&std::path::absolute(&run.path).unwrap_or_default());
-    let never = AtomicBool::new(false);
-    // The signal that has ended a run does not end its check, too.
-    let stop = if ended_early(history) && stop.load(Ordering::Relaxed) { &never } else { stop };
+    let never_set = AtomicBool::new(false);
+    // If a signal has ended the run early, `stop` is still set. The checks must run nevertheless, so they get
+    // a flag that is never set.
+    let stop = if ended_early(history) && stop.load(Ordering::Relaxed) { &never_set } else { stop };
     let conclusion = Conclusion { definition, run, history, variables, budget, stop };
 
     let mut stored = stored(run, &names, history);
-    let implied = stored.split_off(names.len());
+    let recovery_report = stored.split_off(names.len());
     let has_faults = history.entries().iter().any(|entry| matches!(entry.event, history::Event::Inject(_)));
+    // Within `with_nodes`, nodes are printed with the names that the definition gives them.
     with_nodes(&definition.application().roles.names(), || {
         let mut reports = Vec::new();
         for (check, stored) in checks.iter().zip(stored) {
@@ -132,31 +147,35 @@ pub fn conclude(
             }
             reports.push(report);
         }
-        reports.extend(implied);
+        reports.extend(recovery_report);
         reports
     })
 }
 
-/// What the checks need that run when the system has stopped.
+/// The inputs of the checks that run after the system has stopped.
 struct Conclusion<'c> {
     definition: &'c Description,
     run: &'c RunDirectory,
     history: &'c History,
+    /// The values of the placeholders in the commands of checks.
     variables: Variables,
     budget: &'c Budget,
     stop: &'c AtomicBool,
 }
 
 impl Conclusion<'_> {
-    /// Returns the report of a check, or why it could not look. `stored` is its report in the run directory.
+    /// Returns the report of a check, or the reason why the check could not be evaluated. `stored` is the
+    /// report that `checks.json` has for the check.
     fn report(&self, check: &Check, stored: Report) -> Result<Report, String> {
         let Conclusion { definition, run, history, budget, .. } = *self;
         match &check.method {
+            // These checks need the running system, so only their stored reports are available.
             _ if check.is_live() => Ok(stored),
             Method::Progress(..) | Method::Replicas(_) | Method::TestCommands { .. } | Method::Scenario => {
                 Ok(stored)
             }
-            // The data of a valid run is deleted after its checks.
+            // The data directories of a valid run are deleted after its checks. A check that reads them
+            // cannot be repeated, so its stored report stands.
             _ if stored.verdict == Verdict::Valid && look::empty_data(check, &self.variables).is_some() => {
                 Ok(stored)
             }
@@ -180,6 +199,7 @@ impl Conclusion<'_> {
         }
     }
 
+    /// Runs the command of a check on the history of the run, and turns its output into a report.
     fn report_of_command(&self, check: &Check) -> Result<Report, String> {
         let output = match self.look(check, self.history)? {
             Look::Holds => {
@@ -190,9 +210,10 @@ impl Conclusion<'_> {
             Look::Violated(output) => output,
         };
 
-        // An output that also comes for an empty history is no violation. That test is useless for a command
-        // that reads the data of nodes, because an empty history does not take the operations out of the
-        // data.
+        // The output may be only a table header or a message of success. To find out, the command runs again
+        // on an empty history: if it prints the same apart from numbers, the output shows no violation. This
+        // is skipped for a command that reads the data directory of a node, because the data still has the
+        // effects of the operations.
         if look::data_owners(check, &self.variables).is_empty()
             && let Look::Violated(without_operations) = self.look(check, &History::new())?
             && let Some(why) = look::is_usual(&output, &without_operations)
@@ -212,6 +233,8 @@ impl Conclusion<'_> {
 
 /// Returns whether the command of a check names a path in the run directory.
 fn names_run_directory(check: &Check, definition: &Description) -> bool {
+    // The command is rendered for two made-up run directories. The results differ only if it uses the
+    // directory.
     let [in_one_run, in_another] = ["/a", "/b"].map(|run| {
         let variables = placeholders(definition, 0).in_run(Path::new(run));
         variables.render_check(&check.command, Some(Path::new("history")))
@@ -219,21 +242,24 @@ fn names_run_directory(check: &Check, definition: &Description) -> bool {
     in_one_run != in_another
 }
 
-/// Returns whether a command may rely on the end of a run: on final reads, on repairs, or on files that the
-/// nodes were still writing. Otherwise it gets only what a run with a shorter time limit could have given it.
+/// Returns whether the command of a check may assume that the run has ended normally: that the final reads
+/// were made, the faults were repaired, or the nodes have finished writing their files. Such a command cannot
+/// check a run that ended early. To any other command, that run looks like one with a shorter time limit.
 fn may_need_end(check: &Check, definition: &Description, history: &History) -> bool {
     let command = check.command.concat();
+    // The words "history" and "faults" are searched to find the placeholders for these two files.
     let reads_only_operations =
         command.contains("history") && !command.contains("faults") && !names_run_directory(check, definition);
 
-    // All built-in workloads have final reads.
+    // All built-in workloads have final reads. `is_own` is true for a custom operation.
     let workloads = Rules::of(definition).unwrap_or_default().workloads;
     let has_final_reads = history.ops().any(|op| !op.call.is_own())
         || workloads.iter().any(|(name, workload)| check.applies_to(name) && workload.has_final_operations());
     has_final_reads || !reads_only_operations
 }
 
-/// Adds to the `reports` of a run those that say whether it has tested enough.
+/// Completes the `reports` of a run with reports on whether the run has tested enough: whether its faults
+/// took effect, whether the steps of its scenario happened, and whether each claim of a pass has evidence.
 pub fn with_coverage(
     mut reports: Vec<Report>,
     run: &RunDirectory,
@@ -243,7 +269,7 @@ pub fn with_coverage(
     for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
         checkers::internal::blame_old_data(&mut anomaly.story);
     }
-    reports.extend(of_faults(test, history));
+    reports.extend(fault_reports(test, history));
     match test.spec() {
         Some(spec) if spec.scenario.is_some() => {
             let stored = files::optional(files::read(&run.path, scenario::FILE)).unwrap_or_default();
@@ -261,15 +287,16 @@ pub fn with_coverage(
     reports
 }
 
-/// Returns the reports that only some runs have: whether the faults took effect, and whether hardly any
-/// operation of a real system has succeeded under them.
-fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
+/// Returns the reports that only some runs have: whether the faults took effect, and whether almost all
+/// operations of a real system have failed under the faults.
+fn fault_reports(test: &TestFile, history: &History) -> Vec<Report> {
     let mut reports = Vec::new();
+    // Each custom fault must take effect.
     if !test.application.faults.is_empty() {
         reports.push(fault_coverage(&test.application.faults, history));
     }
 
-    // Of the default faults, any may find nothing to hit, but not all.
+    // A single default fault may find nothing to hit, but at least one fault must take effect.
     let has_default_faults = test.nemesis_optional
         && test.spec().is_some_and(|spec| spec.allow_missing && spec.operations.is_none())
         && !test.swarm;
@@ -285,8 +312,8 @@ fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
         reports.push(report);
     }
 
-    // Simulated runs are harsh on purpose and count by the thousand. Custom operations have their own
-    // checker.
+    // A run in which almost no operation has succeeded is undecided. Simulated runs are exempt, because they
+    // are harsh on purpose and there are thousands of them. Custom operations have a separate checker.
     let is_simulated = test.target == "sim" && !test.simulated_servers
         || test.workload.starts_with(workloads::maelstrom::PREFIX);
     if !is_simulated
@@ -298,8 +325,8 @@ fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
     reports
 }
 
-/// Reports whether each of these kinds of faults took effect. The checker `coverage` knows only the basic
-/// kinds.
+/// Reports whether each kind of fault in `names` took effect; `None` if there are no names. This complements
+/// the checker `coverage`, which handles only the basic kinds of faults.
 pub fn of_named_faults(names: &[String], history: &History) -> Option<Report> {
     if names.is_empty() {
         return None;
@@ -312,25 +339,26 @@ fn fault_coverage(names: &[String], history: &History) -> Report {
     OwnFaultCoverage(names.to_vec()).check(history, &unlimited)
 }
 
-/// Returns the report of a check that could not look.
+/// Returns the report, with the verdict unknown, of a check that could not be evaluated.
 fn undecided(check: &Check, why: &str) -> Report {
     Report::unknown(&check.name, format!("could not look: {why} (the check is in {})", check.place))
 }
 
-/// Gives a report and its anomalies the name of the rule, by which `shrink` and `sweep` tell anomalies apart.
+/// Gives a report and its anomalies the name of the check. `shrink` and `sweep` distinguish anomalies by
+/// name.
 fn renamed(report: Report, name: &str) -> Report {
     let anomalies =
         report.anomalies.into_iter().map(|anomaly| Anomaly { name: name.to_owned(), ..anomaly }).collect();
     Report { checker: name.to_owned(), anomalies, ..report }
 }
 
-/// Checks the history of a recorded run with the checkers that `spec` selects. `of_checks` are the reports
-/// of the checks of its definition.
+/// Checks the history of a recorded run with the checkers that `spec` selects. The analysis also includes
+/// `check_reports`, the reports of the custom checks.
 ///
 /// # Errors
 /// If there is no such workload, or it does not support the consistency model.
 pub fn analyze_with(
-    of_checks: Vec<Report>,
+    check_reports: Vec<Report>,
     run: &RunDirectory,
     test: &TestFile,
     spec: &CheckSpec,
@@ -342,7 +370,7 @@ pub fn analyze_with(
         _ => spec.workload()?,
     };
     Ok(with_nodes(&test.application.nodes, || {
-        let reports = [of_checks, analyze::reports(history, &workload, spec, budget)].concat();
+        let reports = [check_reports, analyze::reports(history, &workload, spec, budget)].concat();
         Analysis::new(history, with_coverage(reports, run, test, history))
     }))
 }

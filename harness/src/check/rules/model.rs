@@ -1,5 +1,12 @@
-//! Checks linearizability against a model in any language: a program that gets a state and an operation, and
-//! returns the next states.
+//! Checks linearizability against a model that the user has written in any language.
+//!
+//! The model is a child process. For each step of the search it reads one line of JSON with a state and an
+//! operation, such as `{"state":null,"f":"add","value":1,"type":"ok","result":1}`. It answers with one line:
+//! the JSON list of the possible next states, which is empty if the step is impossible. The initial state is
+//! `null`, and an operation with an unknown result has the type `info`.
+//!
+//! Answers are cached. With `partition_by`, the operations are split into independent objects, and each
+//! object is searched separately.
 
 use super::look;
 use super::operations::{argument, as_json};
@@ -18,7 +25,7 @@ use systems::{Variables, command};
 
 /// The length of the longest line of a model, in bytes.
 const MAX_LINE: u64 = 16 << 20;
-/// The size of the remembered steps at which they are forgotten, in bytes.
+/// The size in bytes at which the cache of answers is cleared.
 const MAX_REMEMBERED: usize = 256 << 20;
 
 /// The operations that a model gets.
@@ -46,7 +53,7 @@ impl Debug for Text {
 struct Input {
     /// How explanations show it.
     text: String,
-    /// Its members in the JSON object that the model gets.
+    /// The fields `f`, `value` and perhaps `key` of the request to the model, as JSON without the braces.
     fields: String,
 }
 
@@ -65,7 +72,7 @@ struct Model {
     remembered: HashMap<String, Vec<Text>>,
     /// The size of `remembered`, in bytes.
     size: usize,
-    /// After an error, no result of the search means anything.
+    /// The first error of the model. After it, the result of the search is meaningless.
     error: Option<String>,
 }
 
@@ -142,7 +149,7 @@ pub fn check(
         return Err("the model has no standard input".to_owned());
     };
 
-    // The model may block either pipe, so another thread uses them.
+    // The model may block either pipe, so another thread does the I/O, and this thread can time out.
     let (requests, to_model) = mpsc::channel();
     let (from_model, responses) = mpsc::channel();
     thread::spawn(move || relay(to_model, input, output, &from_model));

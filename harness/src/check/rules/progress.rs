@@ -1,7 +1,11 @@
-//! Checks that each node of a role works again after the faults: its log must get a certain line while the
-//! load goes on.
+//! Progress checks: each node of a role must work again after the faults, which a line in its log must show.
+//! Other checks miss a worker that is running but takes no jobs, as long as another worker does its work.
 //!
-//! A worker that lives but takes no jobs breaks no rule about data as long as another one does its work.
+//! When all faults are repaired, a *wait* begins, during which the load goes on and the logs are read. A node
+//! that logs a matching line has worked. A node that is silent for the time `within` is *stuck* if the load
+//! must have given it work, and otherwise *idle*; the module `load` decides that. A stuck node is an anomaly,
+//! and an idle node leaves the check undecided. The wait is extended if more load can still settle the
+//! question.
 
 use super::load::{Load, LoadMeter, Silence, SuiteRuns};
 use super::{finding, undecided};
@@ -26,7 +30,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 pub struct ProgressChecks {
     rules: Vec<Rule>,
     load: LoadMeter,
-    /// Whether the operations are given, so that none is left for a wait after the time limit.
+    /// Whether the run repeats a fixed list of operations, so that none is left for a wait after the time
+    /// limit.
     has_given_operations: bool,
     has_had_fault: bool,
     /// The wait since the last fault, if it has begun.
@@ -274,7 +279,8 @@ impl ProgressChecks {
     }
 }
 
-/// Returns what the silence of a node shows, when it has `waited` so long and must work `within` this time.
+/// Returns the state of a node that has been silent for the time `waited`, and must work `within` the given
+/// time.
 fn assess(
     node: NodeId,
     silence: &Silence<'_>,
@@ -289,6 +295,7 @@ fn assess(
         return State::Idle(format!("no line in the log of {node} has ever matched"));
     }
 
+    // If the load was too small so far, keep waiting as long as it may become large enough within `limit`.
     let limit = within.saturating_mul(PATIENCE);
     let of_operations = silence.doubt_of_operations(1.0);
     let of_suites = silence.doubt_of_suites();

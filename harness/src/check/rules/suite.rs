@@ -1,4 +1,12 @@
-//! Decides whether a suite that has passed has tested anything.
+//! Decides whether a test suite that has exited with 0 has really tested the system under faults.
+//!
+//! One execution of the suite is a *pass*. A successful pass proves nothing in three cases:
+//!
+//! * It ran no test, because all tests were skipped or cached ([`ran_no_test`]).
+//! * Tests have failed, but a pipe or a script has dropped the exit code ([`hides_failure`]).
+//! * No pass was in contact with the nodes during a fault ([`missed_the_faults`]).
+//!
+//! The first two cases are recognised by the summary lines of common test runners.
 
 pub mod ending;
 pub mod failures;
@@ -18,12 +26,12 @@ use std::time::Duration;
 /// faults take no time.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
-/// Returns a pattern that matches any of these, in any line of an output.
+/// Compiles the alternatives into one regex. `^` and `$` match at each line, and classes are ASCII only.
 fn any_of(patterns: &[&str]) -> Regex {
     Regex::new(&format!("(?m-u){}", patterns.join("|"))).expect("the patterns are constant")
 }
 
-/// Returns the first group that has matched, of a pattern whose alternatives have a group each.
+/// Returns the first capture group that has matched. It is for a regex with one group in each alternative.
 pub(crate) fn first_group<'t>(captures: Captures<'t>) -> Option<Match<'t>> {
     captures.iter().skip(1).flatten().next()
 }
@@ -147,7 +155,8 @@ pub struct Pass {
 }
 
 impl Pass {
-    /// Returns until when it may have worked with the nodes; `None` if it certainly did not.
+    /// Returns the latest time at which the pass may have been in contact with a node; `None` if it certainly
+    /// had no contact.
     fn last_contact(&self, faults: &[&FaultAttempt], nodes: &[NodeId]) -> Option<Time> {
         match self.answer {
             Answer::At(time) => Some(time),
@@ -173,8 +182,8 @@ impl Pass {
     }
 }
 
-/// Returns why these passes show nothing about the system under faults. With `is_shared`, answers may have
-/// been for others.
+/// Returns a message if these passes show nothing about the system under faults. `is_shared` means that the
+/// observed answers of nodes may have been meant for other clients or nodes.
 pub fn missed_the_faults(
     passes: &[Pass],
     faults: &[FaultAttempt],
@@ -185,6 +194,7 @@ pub fn missed_the_faults(
     let first = faults.iter().map(|fault| fault.at).min()?;
     let last = faults.iter().map(|fault| fault.until.map_or(Time::NEVER, |until| until + AFTERMATH)).max()?;
 
+    // An idle pass has succeeded without any contact with the nodes.
     let idle = passes.iter().find(|pass| pass.last_contact(&faults, nodes).is_none());
     for pass in passes {
         let Some(contact) = pass.last_contact(&faults, nodes) else { continue };

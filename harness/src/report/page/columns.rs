@@ -1,4 +1,8 @@
 //! Packs operations and messages into columns of numbers, which a browser reads without parsing.
+//!
+//! A column is an array of little-endian `u32`, with one number for each operation or message. Times are
+//! counted in *ticks*, whose length is chosen so that the whole [`Window`] fits into 32 bits. A start time is
+//! stored as the difference to the previous one. The layout must match the code in `page.js`.
 
 use crate::store::observations::Message;
 use checkers::{Anomaly, Report};
@@ -38,10 +42,18 @@ pub struct Window {
 /// page.
 #[derive(Debug, Default)]
 pub struct Columns {
-    /// Per operation: ticks since the previous one began, duration, process, first event, last event, object,
-    /// node and status.
+    /// The columns of operations:
+    ///
+    /// * the ticks since the previous operation began;
+    /// * the duration in ticks;
+    /// * the process;
+    /// * the number of the invocation event;
+    /// * the number of the completion event;
+    /// * the key;
+    /// * `node << 2 | status`, where the status is 0 for ok, 1 for fail and 2 for unknown.
     operations: [Vec<u32>; 7],
-    /// Per message: ticks since the previous one was sent, duration, and sender, receiver and kind.
+    /// The columns of messages: the ticks since the previous message was sent, the duration, and `sender |
+    /// receiver << 8 | kind << 16`.
     messages: [Vec<u32>; 3],
     /// Per operation: process, node, call and result.
     text: String,
@@ -82,7 +94,8 @@ impl Window {
         let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
         let end = invocation_time(history, operations.end).unwrap_or(last).max(begin);
 
-        // The longest time must fit into a column; 71 minutes are the limit for microseconds.
+        // The longest time must fit into a `u32`. A tick is a nanosecond if that is possible, and a
+        // microsecond for up to 71 minutes. Beyond that, it is as long as necessary.
         let length = end.0 - begin.0;
         let tick = if length < u64::from(NONE) { 1 } else { (length / u64::from(NONE - 1) + 1).max(1_000) };
         // Formats without times number the events instead.
@@ -172,6 +185,7 @@ impl Columns {
             column.push(value);
         }
 
+        // The node 0 stands for an operation without a node.
         if op.node != NodeId(0) {
             self.nodes.insert(op.node);
         }

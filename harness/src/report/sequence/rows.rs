@@ -1,5 +1,9 @@
 //! Turns the selected entries of a trace into the rows of a diagram, with the clients, faults and leaders
 //! between them.
+//!
+//! Equal rows are joined, so that a broadcast takes one row. A diagram that is longer than a screen is
+//! shortened in up to three steps: Paxos ballots that proposed nothing are removed, then the least active
+//! nodes that the anomaly does not involve (the *bystanders*), and at last the rows in the middle.
 
 use super::subject::{Served, Subject};
 use super::{CLIENTS, Row, RowKind, cut};
@@ -17,7 +21,8 @@ const SCREEN: usize = 30;
 const MAX_ROWS: usize = 44;
 /// The number of nodes that a long diagram keeps, unless the anomaly has more.
 const KEPT_NODES: usize = 3;
-/// A message that takes longer says when it arrives, since arrows are drawn where messages are sent.
+/// Arrows are drawn at the time of sending, so a message that takes longer than this is labelled with its
+/// arrival time. Rows that are further apart than this are not joined.
 const LATE: Duration = Duration::from_millis(50);
 
 /// Returns the rows, and what they leave out.
@@ -39,7 +44,8 @@ pub fn of(subject: &Subject<'_>, selected: &[Traced], sources: Sources<'_>) -> (
     }
     let bystanders = bystanders(&rows, subject);
     if shown.len() > SCREEN && !bystanders.is_empty() {
-        // Whole nodes go, so that a record which is missing in the diagram was not written.
+        // Only whole nodes are removed. So if a node is shown without a record, it has not written that
+        // record.
         rows.retain(|row| !row.columns().any(|node| bystanders.contains(node)));
         shown = joined(with_surroundings(rows, subject, sources));
         omitted.push(format!("the messages and records of {}", bystanders.join(", ")));
@@ -137,7 +143,7 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     let period = first.time..=last.time;
     let faults = rows_of_faults(&rows, &period, subject, sources);
 
-    // Of the leaders between two rows, the last one acts in the next.
+    // Of several changes of leader between two rows, only the last is kept: that leader acts in the next row.
     let mut leaders: Vec<_> = sources.leaders().filter(|change| period.contains(&change.time)).collect();
     leaders.reverse();
     leaders.dedup_by_key(|change| gap_at(&rows, change.time));
@@ -237,8 +243,8 @@ fn can_join(above: &Row, row: &Row) -> bool {
     above.kind == row.kind && above.text == row.text && is_alike && row.time.since(above.time) <= LATE
 }
 
-/// Returns whether a row must not move up past the one `above`: a row for all nodes, one of its own node or
-/// of the clients, or what its receiver has done without it.
+/// Returns whether `row` must stay below the row `above`. That is so if `above` applies to all nodes,
+/// involves the clients or a node that acts in `row`, or is an action of a receiver of `row`.
 fn must_precede(above: &Row, row: &Row) -> bool {
     above.nodes.is_empty()
         || above.columns().any(|column| row.nodes.contains(column) || column == CLIENTS)

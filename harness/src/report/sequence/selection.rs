@@ -1,4 +1,12 @@
 //! Finds the entries of a trace that concern the subject of a diagram.
+//!
+//! A *trace* lists, as text, the messages that nodes have sent and the records that they have written. A
+//! *topic* is a set of words by which entries refer to the anomaly, such as the log index `8@` or the
+//! transaction `t5`. A *round* is a topic such as a term or a ballot, of which only the election is shown.
+//!
+//! The selection has the entries that mention a topic, without retries and routine messages. Replies seldom
+//! repeat the topic, so they are matched to their requests by node and time. Finally, the items of a batch
+//! that belong to other operations are replaced by `…`.
 
 use super::subject::{Subject, Topic};
 use cluster::internal::{Activity, Traced};
@@ -102,7 +110,7 @@ fn arrives_just_before(entry: &Traced, time: Time) -> bool {
     arrival <= time && time.since(arrival) < STEP
 }
 
-/// Returns the first word of an entry, in lower case and without hyphens.
+/// Returns the type of a message or record: its first word, in lower case and without hyphens.
 fn kind(entry: &Traced) -> String {
     entry.text.split(' ').next().unwrap_or_default().to_lowercase().replace('-', "")
 }
@@ -125,7 +133,7 @@ fn is_of_election(entry: &Traced) -> bool {
     }
 }
 
-/// Returns what stays the same when a message is sent again, perhaps with further entries.
+/// Returns the part of a message that stays the same in a retry, even if the retry has further log entries.
 fn gist(text: &str, topic: &Topic) -> String {
     let Some(list) = split_list(text) else { return text.to_owned() };
     let start = list.head.split([',', '=']).next().unwrap_or(list.head);

@@ -20,7 +20,7 @@ const SAMPLE_FOR_PAXOS: usize = 1_000;
 /// How many of the first entries show whether its nodes are Maelstrom nodes.
 const SAMPLE_FOR_MAELSTROM: usize = 100;
 
-/// Words that a message or a record must all have, in a period.
+/// A message or record concerns a topic if it has all of the `words`, and its time is in the `period`.
 #[derive(Debug, Clone)]
 pub struct Topic {
     pub words: Vec<String>,
@@ -37,6 +37,7 @@ pub struct Served<'h> {
     pub period: RangeInclusive<Time>,
 }
 
+/// What the diagram of an anomaly must show.
 pub struct Subject<'h> {
     pub anomaly: &'h Anomaly,
     pub ops: Vec<Served<'h>>,
@@ -65,6 +66,7 @@ impl Topic {
 
 /// Returns whether a text has a word, and not just a longer number or name with it.
 pub fn has_word(text: &str, word: &str) -> bool {
+    // A word such as `42@` is a prefix, which any text may follow.
     let is_open = !word.ends_with(char::is_alphanumeric);
     text.match_indices(word).any(|(at, _)| {
         let before = &text[..at];
@@ -191,6 +193,8 @@ fn of_explanation(story: &str, end: Time) -> Vec<Topic> {
         .expect("the pattern is constant")
     });
     let topics = NAMED.captures_iter(story).map(|found| {
+        // Translate to the notation of messages: `index 8` is `8@`, `slot 8` is `8:`, and `transaction 5` is
+        // `t5`. Terms, epochs, views and ballots such as `3.n2` are rounds.
         let (word, is_round) = match found.get(1).map(|noun| noun.as_str()) {
             Some("index") => (format!("{}@", &found[2]), false),
             Some("slot") => (format!("{}:", &found[2]), false),

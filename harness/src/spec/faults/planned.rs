@@ -1,4 +1,13 @@
 //! Draws the plan of a run from the faults that were requested and those that its cluster supports.
+//!
+//! [`FaultPlanner::plan`] first builds a *schedule*: the faults to draw from, with their interval and order.
+//! It checks the schedule against the cluster, and then draws the *plan*: the list of timed steps that inject
+//! and repair faults. If the user has given a plan, that plan is checked and used instead.
+//!
+//! With `--swarm`, the seed also chooses a subset of the faults, or a *theme*, which is a fixed set of faults
+//! that fit together. A *strike* is a fault that waits until a thread reaches a given place in a program. An
+//! *application* is a system with several roles and no documented guarantees. Note that a `Request` is a
+//! requested fault, whereas the fault `request` fails network requests.
 
 use super::requested::{RequestedFaults, faults_of_scenario, with_hint};
 use super::tolerated::{
@@ -21,7 +30,7 @@ use systems::internal::SystemSpec;
 
 /// The default average duration of a fault.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
-/// The same for a run in which only requests fail.
+/// The average duration of a fault in a run in which only network requests fail.
 const REQUESTS_INTERVAL: Duration = Duration::from_secs(1);
 /// The share of a swarm's runs that get all faults of their scenario.
 const WHOLE_SCENARIO_SHARE: f64 = 0.6;
@@ -47,9 +56,9 @@ pub struct PlannedFaults {
     pub optional: bool,
     /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
     pub extensible: Option<Schedule>,
-    /// How its faults follow each other.
+    /// How the faults follow each other.
     pub order: Order,
-    /// Whether [`PlannedFaults::meet_requests`] has moved some of them.
+    /// Whether [`PlannedFaults::meet_requests`] has moved faults of the plan.
     pub follows_requests: bool,
 }
 
@@ -63,9 +72,12 @@ pub struct FaultPlanner<'p> {
 }
 
 impl PlannedFaults {
-    /// Moves a fault of a drawn plan to a random one of the `requests` of each pass of a suite. A pass begins
-    /// after each `interval`, and may take only milliseconds of virtual time, so faults by the clock would
-    /// miss it.
+    /// Moves faults of a drawn plan so that they hit a test suite. An execution of the suite begins after
+    /// each `interval`, and may take only milliseconds of virtual time, so faults at random times would miss
+    /// it.
+    ///
+    /// `requests` are the times of the suite's network requests, in milliseconds since the beginning of an
+    /// execution. For each execution, the next fault is moved to a random one of these times.
     pub fn meet_requests(&mut self, requests: &[u64], interval: Duration, mut rng: Rng) {
         let steps = &mut self.plan.0;
         let mut begin = history::Time::ZERO;
@@ -95,8 +107,8 @@ impl PlannedFaults {
         }
     }
 
-    /// Returns when the faults that follow requests are over. With a long suite, that is after the time
-    /// limit.
+    /// Returns the time of the last step if faults were moved to requests, and otherwise zero. With a long
+    /// suite, that time is after the time limit.
     pub fn end_of_moved(&self) -> Duration {
         match self.plan.0.last() {
             Some(last) if self.follows_requests => last.at.since(history::Time::ZERO),
@@ -133,6 +145,7 @@ impl FaultPlanner<'_> {
             .map_err(|why| HarnessError::new("inject the requested faults", why))?;
         self.check_strikes()?;
 
+        // Remove the kinds that the target does not support. That is an error without `--allow-missing`.
         let mut kinds: BTreeSet<Kind> =
             schedule.requests().map(|request| request.intent.kind.clone()).collect();
         kinds.extend(given_steps.iter().map(|step| step.action.kind()));
@@ -326,7 +339,8 @@ impl FaultPlanner<'_> {
         faults
     }
 
-    /// Returns whether the seed of a swarm leaves all nodes of an application running.
+    /// Returns whether this run fails only network requests, and leaves all nodes of an application running.
+    /// Half of the seeds of a swarm do so.
     fn has_only_requests(self, requested: &RequestedFaults) -> bool {
         let has_turn = matches!(requested, RequestedFaults::Tolerated)
             && self.spec.seed.is_some_and(|seed| matches!(seed % 4, 1 | 2));
@@ -375,7 +389,8 @@ impl FaultPlanner<'_> {
         self.check_parts(&request.intent.kind, Some(&request.intent), request.when)
     }
 
-    /// Checks what requests and the steps of plans have in common.
+    /// Checks that the system and the target support the kind, the trigger `when` and the link ends of a
+    /// fault. Both requested faults and the steps of a given plan have these parts.
     fn check_parts(self, kind: &Kind, intent: Option<&Intent>, when: Option<Trigger>) -> Result<(), String> {
         // Only the spellings of older files can name a fault that the definition lacks.
         if kind.is_own() && !self.system.application().own.faults().contains_key(kind.name()) {
@@ -466,8 +481,8 @@ fn repairs(step: &Step, kind: &Kind) -> bool {
     step.action.is_repair() && step.action.kind() == *kind
 }
 
-/// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes
-/// by itself.
+/// Returns the schedule for extending the main phase, in which the faults that have not taken effect yet are
+/// tried again.
 fn for_extension(mut schedule: Schedule) -> Schedule {
     schedule.faults.append(&mut schedule.last);
     // In a plan, `paced` keeps faults from overlapping.

@@ -1,4 +1,9 @@
 //! Decides whether a system has promised to recover by itself from the faults of a run.
+//!
+//! The *promise* is the list of faults that the system documents to tolerate, or that its scenario lists. A
+//! fault of the run is covered if the list has its kind, its variant is not harsher, and no more nodes are
+//! down at once than the list allows. For example, `kill:minority` does not cover two overlapping kills in a
+//! cluster of three nodes.
 
 use super::tolerated::documented_faults;
 use crate::spec::preset;
@@ -14,7 +19,8 @@ use systems::internal::SystemSpec;
 /// After these faults, a system that keeps its data safe may still wait for an operator, or for its clock.
 const LASTING: [FaultKind; 4] = [FaultKind::Damage, FaultKind::Disk, FaultKind::Members, FaultKind::Clock];
 
-/// Returns the first fault of a history from which a system of so many nodes need not recover.
+/// Describes the first fault of a history from which the system need not recover. `nodes` is the size of the
+/// cluster.
 pub fn beyond_promise(
     history: &History,
     system: &SystemSpec,

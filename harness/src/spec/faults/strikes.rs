@@ -1,4 +1,9 @@
-//! The strikes of a test: as `--strike` gives them, as a world takes them, and as a history records them.
+//! Converts strikes between three forms: the text of `--strike`, the [`Ambush`] that the simulator takes, and
+//! the events of a history.
+//!
+//! A *strike* is a fault that waits, from a given time on, until a thread reaches a *place* in a program, as
+//! in `2.5s:kill:held=150ms@function:flush`. A *hold* only stops the thread there for a while. A *hit* is the
+//! moment at which a strike meets its place; the history records it as a fault of the kind `HOLD`.
 
 use super::registry;
 use crate::spec::TestSpec;
@@ -12,11 +17,12 @@ use systems::internal::SystemSpec;
 /// The value of `--strike` for a run without strikes that otherwise equals a run with them.
 pub const NONE: &str = "none";
 
-/// Returns whether a search leaves this seed to the swarm. It does so with a third of them, in case its
-/// guidance is wrong. The others have fewer faults of their own, because strikes need servers that run and
-/// have work.
+/// Returns whether a guided search leaves this seed to the unguided swarm. It does so with a third of the
+/// seeds, in case its guidance is wrong. The other seeds get fewer ordinary faults, because strikes need
+/// servers that are running and have work.
 pub fn is_blind(seed: u64) -> bool {
-    // Multiples of the golden ratio spread them evenly, also over shards and over workloads that take turns.
+    // Fibonacci hashing: the constant is 2^64 divided by the golden ratio. Unlike `seed % 3`, it spreads the
+    // chosen seeds evenly over shards and over workloads that take turns.
     seed.wrapping_sub(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) < u64::MAX / 3
 }
 
@@ -34,7 +40,7 @@ pub(super) fn refused(why: impl std::fmt::Display) -> HarnessError {
     HarnessError::new("use --strike", why)
 }
 
-/// Returns a strike as a simulated world takes it.
+/// Converts a strike into the form that the simulator takes.
 pub fn ambush(strike: &Strike) -> Ambush {
     Ambush {
         from: strike.from,
@@ -58,7 +64,7 @@ pub fn of_hold(fault: &Fault) -> Option<(&str, &str, NodeId)> {
     Some((strike, place, *hold.nodes.first()?))
 }
 
-/// Returns the strikes that have hit servers in a run, each with its time and the very place that it has met.
+/// Returns the time, the text of the strike and the exact place of each hit in a history.
 pub fn of_hits(history: &History) -> impl Iterator<Item = (Time, String, String)> {
     history.entries().iter().filter_map(|entry| {
         let Event::Inject(fault) = &entry.event else { return None };
@@ -68,7 +74,7 @@ pub fn of_hits(history: &History) -> impl Iterator<Item = (Time, String, String)
     })
 }
 
-/// Returns the strikes that repeat these hits.
+/// Returns the strikes that repeat the hits of a history, each at the exact place of its hit.
 pub fn recorded(history: &History) -> Vec<Strike> {
     of_hits(history).filter_map(|(_, strike, place)| at_place(&strike, &place)).collect()
 }

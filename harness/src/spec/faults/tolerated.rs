@@ -1,5 +1,9 @@
 //! The faults that are chosen for the user: those that a system documents to tolerate, as far as its cluster
 //! can have them.
+//!
+//! A definition lists these faults in `[guarantees]`. A system with several roles and no such guarantees is
+//! called an *application*, and also gets faults of network requests and connections. If a definition names
+//! its timeouts, partitions, pauses and late replies get durations close to these timeouts.
 
 use super::registry;
 use super::requested::with_hint;
@@ -25,8 +29,8 @@ pub(super) fn is_default(kind: &Kind) -> bool {
     kind.basic().is_some_and(|kind| DEFAULT_FAULTS.contains(&kind))
 }
 
-/// What every application meets besides: a request is lost, or it has taken effect and its reply is lost or
-/// late.
+/// The additional faults of every application: a request is lost, its reply is lost or late, or connections
+/// are reset.
 const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:lose:writes=true:share=20%:lasting=2s,\
     request:delay-reply:share=4%:lasting=10s,connection:reset:all";
 
@@ -108,13 +112,13 @@ fn parse_documented(list: &str, system: &SystemSpec) -> Result<Selection, Harnes
     })
 }
 
-/// Returns whether a kind is that of the faults that Kubernetes offers.
+/// Returns whether a kind is `pod`, the fault that only Kubernetes offers.
 pub(super) fn replaces_pods(kind: &Kind) -> bool {
     *kind == Kind::built_in("pod")
 }
 
-/// Returns a fault of pods for each kill of a system that does not name such faults itself. To Kubernetes
-/// they are routine.
+/// Returns a `pod` fault for each documented kill, unless the system documents `pod` faults itself. On
+/// Kubernetes, the replacement of a pod is routine.
 fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
     let pod = Kind::built_in("pod");
     if support.check(&pod).is_err() || documented.iter().any(|fault| replaces_pods(&fault.intent.kind)) {

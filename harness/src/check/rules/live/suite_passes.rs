@@ -1,4 +1,12 @@
-//! Runs a test suite: twice without faults, again and again under them, and after the repair until it passes.
+//! Runs a test suite on the thread of its check. One execution of the suite is a *pass*.
+//!
+//! * Two passes without faults give the *baseline*: how long a pass takes, and which tests fail anyway.
+//! * Under faults the suite is repeated, and each failed pass is recorded in the [`SuiteLog`].
+//! * After the repair the suite is retried a few times, with growing pauses, until it succeeds.
+//!
+//! A *runner* is a suite with the output of a known test framework, such as pytest. Any other suite is a
+//! *script*. A *control run* has no faults, but kills the suite at given moments. It shows whether a test
+//! fails only because of data that an interrupted pass has left behind.
 
 use super::super::answers::{self, Answer};
 use super::super::clock::Period;
@@ -39,6 +47,8 @@ const MAX_OUTPUTS: usize = 20;
 const MAX_OUTPUT: usize = 8 << 20;
 
 impl Watch {
+    /// Runs all passes. Sends the result of the baseline passes to `report`, and the result of the whole run
+    /// at the end. A message on `repaired` means that all faults are repaired.
     pub(super) fn run_suite(mut self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
         let mut trial = Looks::default();
         match self.check.suite.baseline.clone() {
@@ -54,6 +64,7 @@ impl Watch {
         self.jobs.fetch_add(1, Ordering::Relaxed);
         let _ended = report.send(trial);
 
+        // Shorten the timeout, so that a hanging pass is noticed. `is_inside` is true in the simulator.
         if self.check.expects_recovery {
             let usual = Duration::from_millis(looks.suite.baseline.milliseconds);
             // In virtual time, a long pass mostly sleeps, and no load makes that slower.
@@ -66,11 +77,11 @@ impl Watch {
         }
         let is_repaired = match &self.check.suite.control {
             Some(control) => {
-                // The run that this one controls has also begun with whole passes, and the first pass may set
+                // Begin with a complete pass, as the original run did, because the first pass may set
                 // something up.
                 if self.pass(&mut looks, self.check.timeout).is_some() {
-                    // The damage of that run has reached this one, for example through a file outside the
-                    // nodes.
+                    // The damage of the original run has reached the control run, for example through a file
+                    // outside the nodes.
                     looks.error = Some("it fails before any interruption".to_owned());
                 } else {
                     for moment in &control.interruptions {
@@ -108,6 +119,7 @@ impl Watch {
                 usual = Some(trial.ending);
             }
             trial.suite.baseline.milliseconds = begin.elapsed().as_millis() as u64;
+            // The simulator reports when the pass made its requests, so that faults can be aimed at them.
             if trial.is_runner
                 && is_inside()
                 && let Ok(world::Answer::Moments(moments)) = world::Request::Requests(begin.elapsed()).send()
@@ -116,6 +128,7 @@ impl Watch {
                     moments.iter().map(|moment| moment.as_millis() as u64).collect();
             }
 
+            // Named tests may fail without faults if other tests pass. Any other failure fails the trial.
             match failed {
                 Some(pass) if pass.has_successes && pass.failures[0].test != UNNAMED => {
                     failing.extend(pass.failures.into_iter().flat_map(|failure| failure.full_names));
@@ -207,6 +220,8 @@ impl Watch {
         let repair = Instant::now();
         for number in 0..tries {
             let begin = Instant::now();
+            // The pauses grow linearly. The values of `number` add up to `tries * (tries - 1) / 2`, so the
+            // pauses add up to `within`.
             let pause = self.check.within * 2 * number / (tries * (tries - 1));
             while begin.elapsed() < pause && !is_control && !self.abort.load(Ordering::Relaxed) {
                 sleep(PAUSE);
@@ -233,7 +248,8 @@ impl Watch {
                 continue;
             };
 
-            // Waiting brings no node back. But the first pass may also have met stale connections.
+            // If a node is still down, further tries are pointless once a pass hangs or fails like the pass
+            // before it. One failure is not enough, because the first pass may have met stale connections.
             let is_repeated = number > 0
                 && looks.suite.failed.last().is_some_and(|last| last.failures.len() == failed.failures.len());
             let has_hung = failed.end.since(failed.begin) >= self.check.timeout;

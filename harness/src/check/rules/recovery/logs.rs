@@ -1,4 +1,6 @@
-//! Finds the lines that a node logs again and again.
+//! Finds the failures that a node logs again and again, which show that it is stuck in a retry loop. Only the
+//! end of the log is read. Lines are compared by their *pattern*, which leaves out all words with digits,
+//! such as times and ids.
 
 use crate::store::files;
 use crate::store::node_logs::sizes::{LogSizes, folder};
@@ -12,7 +14,7 @@ const TAIL: u64 = 64 << 10;
 const LONGEST_LINE: usize = 400;
 /// How many words of a line its pattern has.
 const PATTERN_WORDS: usize = 20;
-/// A loop has made two rounds within so many lines.
+/// A line counts as repeated if its pattern occurs twice among this many last lines.
 const LAST_LINES: usize = 24;
 /// Parts of the words with which programs report a failed attempt.
 const OF_FAILURES: [&str; 9] =
@@ -67,7 +69,7 @@ impl<'r> Log<'r> {
         Log { run, node, from: 0 }
     }
 
-    /// Returns the part that is not written yet.
+    /// Returns the part of the log that will be written from now on.
     pub fn at_end(self) -> Log<'r> {
         Log { from: self.open().map_or(0, |(_, size)| size), ..self }
     }

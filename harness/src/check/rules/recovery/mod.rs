@@ -81,9 +81,11 @@ impl RecoveryCheck<'_> {
     ) -> Option<Report> {
         let begin = self.history.began(Phase::Final)?;
         let mut stalls = self.suspects(cluster);
-        // The final reads may have used up the patience, but a log has not been watched meanwhile.
+        // The final reads count towards the patience. But the logs were not watched during them, so the
+        // patience for retries counts from now.
         let watched = cluster.now();
         loop {
+            // Keep only the stalls that are not over yet.
             stalls.retain_mut(|stall| match stall {
                 Stall::NotReady(node) => !cluster.serving().contains(node),
                 Stall::Failing(service) => !prober.works(service, cluster),
@@ -248,8 +250,8 @@ pub fn retried_line(report: &Report) -> Option<&str> {
     rest.lines().next()
 }
 
-/// Returns whether one of so many nodes has logged such a line in the second half of a run, when its start
-/// was long over.
+/// Returns whether any of the `nodes` nodes has logged a line like `line` in the second half of a run, when
+/// its start was long over.
 pub fn is_logged_late(line: &str, run: &Path, history: &History, nodes: u16) -> bool {
     let (Some(first), Some(last)) = (history.entries().first(), history.entries().last()) else {
         return false;

@@ -1,4 +1,9 @@
 //! Finds the kinds of operations that have stopped working, and tries them again.
+//!
+//! Operations are grouped into *classes*, such as reads and writes. A class is suspect if it has worked
+//! during the run, but its last operation has failed. A [`Service`] is such a class together with the nodes
+//! through which it fails. The [`Prober`] repeats the last successful call of a service as a new client, with
+//! new values, to see whether the service works again. These calls are not part of the history.
 
 use cluster::ClusterEvent;
 use cluster::internal::Cluster;
@@ -193,6 +198,7 @@ impl Prober {
 
     /// Returns whether a service works. One that cannot be tried counts as working.
     pub fn works(&mut self, service: &mut Service, cluster: &mut dyn Cluster) -> bool {
+        // If only some of the nodes are tried, a node that answers "not leader" is working too.
         let may_refer = service.nodes.len() < cluster.client_nodes().len();
         for node in service.nodes.clone() {
             self.values.renew(&mut service.call);

@@ -1,5 +1,8 @@
-//! Reads how many tests a runner has executed, and what else a pass has printed. Both show failures that have
-//! no name.
+//! Summarises one execution of a test suite (a *pass*) as an [`Ending`]: its exit code, the numbers of
+//! executed and failed tests, and hashes of the lines before and after the report of the test runner.
+//!
+//! Comparing an ending with the ending of a pass without faults reveals problems that name no failed test.
+//! For example, tests may have been skipped, or another step of a script may have failed.
 
 use super::failures::{self, last_line};
 use super::{any_of, first_group};
@@ -27,7 +30,7 @@ static SUMMARY: LazyLock<Regex> = LazyLock::new(|| {
     ])
 });
 
-/// A number with a word, in any of the orders that summaries have.
+/// A count in a summary: either the number comes first (`3 passed`), or the word (`failures=1`, `Errors: 1`).
 static COUNT: LazyLock<Regex> = LazyLock::new(|| {
     any_of(&[r"(\d+) (?:subtests? )?([a-z]+)", r"((?:expected )?[A-Za-z]+)(?:=|: | )(\d+)"])
 });
@@ -66,7 +69,7 @@ pub fn read(code: u32, output: &str) -> Ending {
             continue;
         }
 
-        // unittest, Maven and RSpec give a total, which has the failed and the skipped tests.
+        // unittest, Maven and RSpec print a total that includes the failed and the skipped tests.
         let has_total = ["Ran ", "OK", "FAILED", "Tests run"].iter().any(|start| line.starts_with(start))
             || line.contains(" example");
         for (word, count) in counts(line) {
@@ -115,7 +118,8 @@ fn counts(line: &str) -> Vec<(String, u32)> {
     counts
 }
 
-/// Returns how many tests the line of progress shows as passed or failed.
+/// Counts the executed tests in progress lines such as `..s.F`: `.` is a pass, `F` a failure, and `E` an
+/// error.
 pub fn marks_of_executed_tests(output: &str) -> u32 {
     let marks = PROGRESS.captures_iter(output).filter_map(|line| line.get(1));
     let executed = marks.flat_map(|marks| marks.as_str().chars()).filter(|mark| ".FE".contains(*mark));
@@ -131,7 +135,8 @@ fn single_results(output: &str) -> u32 {
     u32::try_from(of_go + of_tap).unwrap_or(u32::MAX)
 }
 
-/// Returns a hash that depends neither on the numbers in these lines nor on their order. It is never 0.
+/// Returns a hash that depends neither on the numbers in these lines nor on their order. It is never 0, which
+/// [`Ending`] reserves for lines that vary without faults.
 fn hash_of_lines(text: &str) -> u32 {
     let lines: BTreeSet<String> = text.lines().map(|line| masked(line, &[])).collect();
     let lines: Vec<String> = lines.into_iter().filter(|line| !line.is_empty()).collect();

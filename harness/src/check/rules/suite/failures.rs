@@ -1,4 +1,10 @@
 //! Reads from the output of a test runner which tests have failed, how, and where.
+//!
+//! Each supported runner has two regexes in `RUNNERS`. One finds the lines that report a failed test. The
+//! other finds the headings that split the output into a section for each test. The section of a failed test
+//! is its traceback, from which the *kind* of the failure is derived, such as `KeyError at test_t.py:4`. Two
+//! failures with the same test and kind count as the same failure. If no runner matches, the whole output is
+//! one failure with the name [`UNNAMED`].
 
 use super::names::{self, FullNames, Reported};
 use super::{first_group, plain};
@@ -10,7 +16,8 @@ use std::sync::LazyLock;
 
 /// The name of the test if the output names none.
 pub const UNNAMED: &str = "the command fails";
-/// What all errors of connections are called. Which of them a fault causes, and where, is chance.
+/// The common kind of all connection errors. They are not distinguished, because it is random which error a
+/// fault causes, and in which line.
 pub const CONNECTION_ERROR: &str = "a connection error";
 /// How many lines of the beginning and of the end of a traceback are shown.
 const FIRST_LINES: usize = 14;
@@ -39,7 +46,7 @@ impl Failure {
         Failure {
             test: UNNAMED.to_owned(),
             full_names: BTreeSet::new(),
-            // None, one and many are different mistakes.
+            // Numbers are masked, except for 0 and 1: a count of none, one or many points to different bugs.
             kind: masked(last_line(output), &["0", "1"]).chars().take(LONGEST_LINE).collect(),
             traceback: excerpt(output, 0, FIRST_LINES + LAST_LINES),
         }
@@ -50,12 +57,13 @@ impl Failure {
         self.test == other.test && self.kind == other.kind
     }
 
-    /// Returns whether these full names include all of this failure. One without a name is never among them.
+    /// Returns whether `full_names` includes every full name of this failure. It is false for an unnamed
+    /// failure.
     pub fn is_among(&self, full_names: &BTreeSet<String>) -> bool {
         !self.full_names.is_empty() && self.full_names.is_subset(full_names)
     }
 
-    /// Returns the words of its error message without numbers, except for the statuses of HTTP's errors.
+    /// Returns the words of the error message. Numbers are left out, except for HTTP error statuses.
     pub fn message_words(&self) -> BTreeSet<&str> {
         let message = exception(&self.traceback).map_or(&*self.traceback, |(_, message)| message);
         let words = message.split(|character: char| !character.is_alphanumeric());
@@ -76,7 +84,8 @@ impl Failure {
 struct Runner {
     /// A line that reports a failure.
     failed: Regex,
-    /// A line after which the output of one test follows. Without the group, it only ends such an output.
+    /// A line that begins the output of one test. A match without the capture group only ends the previous
+    /// section.
     heading: Regex,
     full_names: FullNames,
 }
@@ -207,7 +216,8 @@ pub fn start_of_first(output: &str) -> Option<usize> {
     }
 }
 
-/// Returns the sections of a test and of its subtests; `None` if it has none.
+/// Returns the joined sections of a test and of its subtests; `None` if it has none. `short` is the name of
+/// the test without its `file`.
 fn traceback(sections: &[Section<'_>], reported: &Reported<'_>, file: &str, short: &str) -> Option<String> {
     let has_subtests = reported.line.starts_with("SUBFAILED");
     let mut texts = Vec::new();
@@ -226,8 +236,8 @@ fn traceback(sections: &[Section<'_>], reported: &Reported<'_>, file: &str, shor
     if texts.is_empty() { None } else { Some(texts.concat()) }
 }
 
-/// Returns what an output without sections has about the failure that this `line` reports, which has this
-/// `index` among `count` failures.
+/// Builds a traceback for a failure that has no section in the output. `line` is the line that reports the
+/// failure, and `index` is its position among all `count` failures.
 fn without_section(output: &str, line: &str, index: usize, count: usize) -> String {
     // `pytest --tb=line` has one such line for each failure, in their order.
     static ONE_LINE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[^ \n]+\.py:[0-9]+: .*$"));
@@ -302,13 +312,16 @@ fn is_connection_error(text: &str) -> bool {
 /// Returns the type of the last exception in a traceback, and the rest of its line.
 fn exception(traceback: &str) -> Option<(&str, &str)> {
     static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| {
+        // `name` matches any class name, and `usual` one that ends in `Error` or `Exception`. pytest begins
+        // the lines of an exception with `E`.
         let name = r"(?:[a-z_0-9]+\.)*([A-Z][A-Za-z0-9]*)";
         let usual = r"(?:[a-z_0-9]+\.)*((?:[A-Z][A-Za-z0-9]*)?(?:Error|Exception))";
         pattern(&format!(
             r"^E +(assert) |^E +{name}:|(?:^|^E +|^    | - |name: '){usual}(?:[:']|$)| - (assert) "
         ))
     });
-    // The databases of Python add lines such as `DETAIL:` to their messages.
+    // Names without a lower-case letter are skipped: Python's database drivers add lines such as `DETAIL:` to
+    // their messages.
     let names = EXCEPTION.captures_iter(traceback).filter_map(first_group);
     let last = names.filter(|name| name.as_str().contains(char::is_lowercase)).last()?;
     let name = if last.as_str() == "assert" { "AssertionError" } else { last.as_str() };
@@ -337,8 +350,8 @@ fn kind(traceback: &str, file_of_test: &str) -> String {
         locations.retain(|location| location.is_in_tests(file_of_test));
     }
 
-    // Both ends count, because an assertion in a helper is another failure for each line of the test that
-    // calls it.
+    // The first and the last location both count: an assertion in a helper is a different failure for each
+    // line of the test that calls the helper.
     let (Some(first), Some(last)) = (locations.first(), locations.last()) else { return name.to_owned() };
     let first = first.short();
     let last = last.short();
@@ -370,7 +383,7 @@ impl Location<'_> {
     }
 }
 
-/// Returns so many of the first and of the last lines of a text that are not empty.
+/// Returns the `first` and the `last` non-empty lines of a text, with a note on how many are left out.
 fn excerpt(text: &str, first: usize, last: usize) -> String {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     let mut lines: Vec<String> =

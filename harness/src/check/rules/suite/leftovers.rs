@@ -1,6 +1,9 @@
-//! Decides whether a test fails for ever only because an interrupted pass has left data behind, for example
-//! between creating a row and deleting it. Only a control run can show that: it has no faults, but kills the
-//! suite.
+//! Decides whether a test keeps failing only because an interrupted pass (one execution of the suite) has
+//! left data behind, for example between creating a row and deleting it. That is no bug of the system.
+//!
+//! Only a *control run* can show that: it injects no faults, but kills the suite at chosen moments. A test
+//! that then fails in the same way is a *leftover*, and is set aside. A test for which the evidence is weaker
+//! is *doubtful*: it is no anomaly, but the run is not valid either.
 
 use super::failures::{self, Failure};
 use super::log::{FailedPass, SuiteLog};
@@ -10,7 +13,7 @@ use std::time::Duration;
 /// The largest number of passes that one control run interrupts.
 const MAX_INTERRUPTIONS: usize = 8;
 
-/// What a test says if the object that it wants to create is still there.
+/// Parts of the error messages of a test that tries to create an object which still exists.
 const OF_DUPLICATES: [&str; 7] = [
     "already exist",
     "duplicate key",
@@ -22,14 +25,14 @@ const OF_DUPLICATES: [&str; 7] = [
 ];
 
 impl SuiteLog {
-    /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server
-    /// unreachable.
+    /// Returns whether leftover data could explain a failure after the repair. Such data cannot explain a
+    /// connection error.
     pub fn may_have_leftovers(&self) -> bool {
         self.unexplained().any(|(_, failure)| !failure.is_of_connection())
     }
 
-    /// Returns the times after which the passes of each control run are killed. `is_exact` is whether the
-    /// target repeats its timing.
+    /// Plans up to two control runs. Returns a list for each, with the time after which each of its passes is
+    /// killed. `is_exact` is whether the target repeats its timing.
     pub fn controls(&self, faults: &[FaultAttempt], is_exact: bool) -> Vec<Vec<Duration>> {
         let mut faults: Vec<&FaultAttempt> = faults.iter().collect();
         faults.retain(|fault| fault.result != "skipped" && fault.label() != history::internal::HOLD);
@@ -55,7 +58,8 @@ impl SuiteLog {
             return if exact.is_empty() { Vec::new() } else { vec![exact] };
         }
 
-        // The second control tries other moments.
+        // The second control spreads its moments over the requests of a pass, or else evenly over its
+        // duration.
         let mut spread = self.baseline.requests.clone();
         if spread.is_empty() {
             let shares = 1..=MAX_INTERRUPTIONS as u64;

@@ -1,8 +1,13 @@
-//! The failed passes of a suite in one run, and the verdict that follows from them.
+//! The failed passes of a test suite in one run, and the verdict that follows from them. A *pass* is one
+//! execution of the suite.
 //!
-//! A failure either came during a fault, and the system then recovered, or it is still there after the
-//! repair. The name of its anomaly has all that distinguishes it from other failures: `TEST [KIND; WHEN]`.
-//! Users' known findings contain these names.
+//! A failure either came during a fault, and the system then recovered, or it is *lasting*: still there after
+//! the repair. Two groups of tests are *set aside*, so that their failures do not count: tests that also fail
+//! without faults, and *leftovers*, which fail on data that an interrupted pass has left behind. A *control
+//! run*, which kills the suite but injects no fault, identifies the leftovers.
+//!
+//! The name of an anomaly has all that distinguishes it from other failures: `TEST [KIND; WHEN]`. Users'
+//! lists of known findings contain these names.
 
 use super::super::clock::Period;
 use super::super::finding::{anomaly, faults_between};
@@ -42,7 +47,7 @@ pub struct SuiteLog {
     pub is_still_failing: bool,
     /// The full names of the tests that fail because of what an interrupted pass has left behind.
     pub leftovers: BTreeSet<String>,
-    /// The tests that may fail for that reason too, although no control run has shown it.
+    /// The tests that may also fail because of leftover data, although no control run has shown it.
     #[serde(default)]
     pub doubtful: BTreeSet<String>,
     /// The tests that the runner has named as passed in both passes without faults.
@@ -56,7 +61,7 @@ pub struct SuiteLog {
 /// A pass after the repair that has no failure that counts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RecoveryPass {
-    /// How long after the first pass after the repair it has begun.
+    /// The time from the repair to the beginning of this pass.
     pub delay_ms: u64,
     /// Its number among the passes after the repair, from 1.
     pub number: u32,
@@ -222,8 +227,8 @@ impl SuiteLog {
         self.baseline.failing.iter().chain(&self.leftovers).any(|full_name| contains_name(full_name, test))
     }
 
-    /// Returns why a pass with this ending does not show that all tests pass again, although it names no
-    /// further failure.
+    /// Returns a message if a pass with this `ending` does not prove a recovery although it names no new
+    /// failure, for example because it has executed fewer tests than the passes without faults.
     pub fn shortfall(&self, ending: Ending) -> Option<String> {
         let usual = self.baseline.ending?;
         if ending.executed < usual.executed {
@@ -352,7 +357,8 @@ impl SuiteLog {
         format!("; --expect recovery excuses {first}{others}, so look for wrong results in {FOLDER}/")
     }
 
-    /// Returns an anomaly for each failure that is gone in the last pass, unless an earlier one is like it.
+    /// Returns one anomaly for each distinct failure (by test and kind) that no longer occurs in the last
+    /// pass.
     fn anomalies_during_faults(&self, history: &History) -> Vec<Anomaly> {
         let mut named = BTreeSet::new();
         if let Some(last) = self.last_if_failing() {

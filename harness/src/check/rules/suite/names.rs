@@ -6,7 +6,8 @@ use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-/// The line with which a runner reports a failure, in its whole output.
+/// The `line` with which a runner reports that `test` has failed, and the output `before` and `after` that
+/// line.
 pub struct Reported<'o> {
     pub test: &'o str,
     pub before: &'o str,
@@ -58,8 +59,8 @@ pub fn of_go(Reported { test, after, .. }: &Reported<'_>) -> Vec<String> {
     names.map(|name| package.map_or(name.to_owned(), |package| format!("{package}.{name}"))).collect()
 }
 
-/// Cargo names each test program on the other stream, so the programs are counted instead. The output of each
-/// begins with a line such as `running 3 tests`.
+/// Cargo prints the names of test binaries to stderr, apart from their output, so the binaries are numbered
+/// instead. The output of each begins with a line such as `running 3 tests`.
 pub fn of_cargo(Reported { test, before, .. }: &Reported<'_>) -> Vec<String> {
     static RUNNING: LazyLock<Regex> = LazyLock::new(|| pattern(r"^running [0-9]+ tests?$"));
     match RUNNING.find_iter(before).count() {

@@ -1,5 +1,12 @@
-//! Runs the test commands of Antithesis in simulated containers: one to prepare, many under faults, and one
-//! after the repairs.
+//! Runs the test commands of an Antithesis test template in simulated containers.
+//!
+//! The prefix of a file name gives the kind of a command (see `template`). One `first_` command prepares the
+//! system. Then the *drivers*, which are the workload, run under faults. After the repairs, one `eventually_`
+//! or `finally_` command checks the result. An exit code other than 0 is a violation, unless the command was
+//! killed or could not start.
+//!
+//! The supervisor of each container takes commands through files in a folder. This module writes `N.start` to
+//! start a command and `N.kill` to end it; the supervisor answers with `N.log` and `N.exit`.
 
 mod template;
 
@@ -24,10 +31,10 @@ use template::{Command, Kind, Template};
 
 /// The exit code of a shell that has found no program.
 const NOT_FOUND: u8 = 127;
-/// The probability that commands begin after an interval.
+/// The probability that new commands begin after each polling interval.
 const CHANCE_TO_BEGIN: f64 = 0.12;
 
-/// The commands under faults. No further one begins when this is dropped.
+/// The handle of the thread that runs commands under faults. No further command begins after it is dropped.
 pub struct TestCommands {
     check: Check,
     /// The thread drives the commands until this is dropped.
@@ -53,13 +60,13 @@ struct Runs {
 /// A command that has not ended yet.
 struct Started {
     command: Command,
-    /// The file that has started it. Those with its output and its exit code differ only in the extension.
+    /// The file `N.start` that has started the command.
     file: PathBuf,
     begin: Time,
 }
 
 enum Failure {
-    /// The command with this name has failed, with this end of its output.
+    /// The command `name` has failed. `output` has its exit status and its last lines.
     Violated {
         name: String,
         output: String,
@@ -333,6 +340,8 @@ impl Runs {
 
     /// Ends the drivers, and runs a last command. Returns its name.
     fn end(&mut self, check: &Check, stop: &AtomicBool) -> Result<Option<String>, Failure> {
+        // A `finally_` command requires that all drivers have ended by themselves. An `eventually_` command
+        // runs after they were killed.
         let mut last = self.template.draw(&[Kind::Eventually, Kind::Finally]);
         if last.as_ref().is_some_and(|command| command.kind == Kind::Finally) {
             self.await_all(check.timeout, stop)?;

@@ -1,4 +1,9 @@
 //! The test commands that containers have, and which of them may run together.
+//!
+//! As in Antithesis, a *template* is a directory of executables, and the prefix of each file name gives its
+//! [`Kind`]. Each run uses one template. The *drivers* are the workload: parallel drivers may overlap with
+//! each other, a serial driver overlaps with no other driver, and a singleton driver is the only driver of
+//! its run. `anytime_` commands may run beside any driver.
 
 use history::Rng;
 use std::collections::BTreeMap;
