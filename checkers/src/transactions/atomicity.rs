@@ -18,8 +18,12 @@
 //! own node's log lacks (*forgotten prepare*), and a commit that was applied twice, or committed twice
 //! because its client retried (*duplicate effect*).
 //!
-//! If the ledger of a node was not read to its end, missing records are not held against it, and the verdict
-//! is unknown. Wall clocks decide nothing: within one log, the order of the records counts.
+//! An *attempt* is one run of the commit protocol for a transaction; a retry is a new attempt. The checker
+//! groups the records by attempt and checks each attempt separately. A transaction is identified by the first
+//! value that it writes. A node is *in doubt* from its yes vote until its decision.
+//!
+//! If the ledger of a node was not read to its end, a record that it lacks is no anomaly, and the verdict is
+//! unknown. Wall clocks decide nothing: within one log, the order of the records counts.
 
 use crate::explanation::hints;
 use crate::faults::{fault_spans, settled};
@@ -47,12 +51,14 @@ pub struct Atomicity {
 /// that the client got.
 #[derive(Default)]
 struct Attempt<'r> {
+    /// The nodes that the coordinator named when it began the attempt.
     participants: BTreeSet<NodeId>,
+    /// The records of all nodes. The records of each node are in the order of its log.
     steps: Vec<&'r Record>,
-    /// Whether the client got the result committed; `None` if the outcome is unknown.
-    client: Option<bool>,
-    /// The events of the client's call, and the last read of a ledger with one of its records. Only that read
-    /// makes an anomaly visible.
+    /// The result that the client got: true for committed, false for aborted, `None` if it is unknown.
+    client_saw_commit: Option<bool>,
+    /// The events that an anomaly cites: the client's invocation and completion, and the last ledger read
+    /// that returned a record of the transaction. The history shows the anomaly only from that read on.
     events: Vec<usize>,
     /// When the client invoked the transaction.
     began: Option<Time>,
@@ -69,26 +75,30 @@ type AttemptId = (Value, u64);
 /// and work off their backlog. A transaction that aborts in this time is no anomaly.
 pub const SETTLING: Duration = Duration::from_secs(5);
 
-/// From how many milliseconds on a vote in doubt counts as blocked.
+/// A node that is in doubt for more than this many milliseconds counts as blocked in the measurements.
 const BLOCKED_MS: u64 = 1000;
 
 /// The records of the nodes, and which logs were read to their end.
 struct NodeLogs<'r> {
     records: Vec<&'r Record>,
-    /// When each complete log was last read; `None` if the records were given, not read by clients.
+    /// For each node with a ledger that was read completely, when the last read of its end was invoked. This
+    /// is `None` if the history has no ledger reads: then the given records count as complete logs.
     read_at: Option<BTreeMap<NodeId, Time>>,
-    /// For each transaction, the end of the last read that has returned one of its records.
+    /// For each transaction, the event that completed the last ledger read with one of its records.
     last_reads: BTreeMap<Value, usize>,
 }
 
 /// The end of a ledger, as a read has reported it.
 struct LedgerEnd {
+    /// The number of records in the ledger.
     length: u64,
     read_at: Time,
 }
 
 impl<'r> NodeLogs<'r> {
+    /// Combines the `given` records with the pages of ledgers that clients read in the `history`.
     fn collect(given: &'r [Record], history: &'r History) -> NodeLogs<'r> {
+        // Pages may overlap, so the records of each node are stored by their position in its ledger.
         let mut ledgers: BTreeMap<NodeId, BTreeMap<u64, &Record>> = BTreeMap::new();
         let mut ends: BTreeMap<NodeId, LedgerEnd> = BTreeMap::new();
         let mut has_ledgers = false;
@@ -108,6 +118,7 @@ impl<'r> NodeLogs<'r> {
             }
         }
 
+        // A ledger is complete if its end was read and no page before the end is missing.
         let mut read_at = BTreeMap::new();
         for (node, end) in ends {
             let known = ledgers.get(&node).map_or(0, BTreeMap::len) as u64;
@@ -157,11 +168,12 @@ impl Checker for AtomicityWithAborts {
 }
 
 impl Atomicity {
-    /// Checks a history in which transactions may abort during these time spans.
+    /// Checks a history. AC4 is not checked for transactions that overlap one of the `disturbances`, which
+    /// are time spans given by their start and end.
     fn report_with(&self, history: &History, disturbances: &[(Time, Time)]) -> Report {
         let logs = NodeLogs::collect(&self.records, history);
         let attempts = attempts(&logs, history);
-        let mut anomalies = lost(&logs, &attempts, history);
+        let mut anomalies = lost_commits(&logs, &attempts, history);
         let settled = settled(history, self.grace);
         for ((txn, _), attempt) in &attempts {
             let mut report = |name: &str, explanation: String| {
@@ -183,11 +195,12 @@ impl Atomicity {
         }
         anomalies.extend(committed_twice(&attempts));
 
+        // Without an anomaly, the verdict is still unknown if the logs show too little.
         let committed =
             attempts.values().filter(|attempt| !attempt.nodes(&Step::Committed).is_empty()).count();
-        let open: usize = attempts.values().map(|attempt| attempt.undecided().len()).sum();
+        let undecided_votes: usize = attempts.values().map(|attempt| attempt.undecided().len()).sum();
         let unread: BTreeSet<NodeId> = attempts.values().flat_map(|attempt| attempt.unread(&logs)).collect();
-        let unknown_reason = match (committed, open) {
+        let unknown_reason = match (committed, undecided_votes) {
             (0, _) => Some(hints::too_little("no transaction was seen to commit")),
             _ if !unread.is_empty() => Some(hints::ends_early(format!(
                 "the transaction log of {} was not read to its end",
@@ -203,7 +216,7 @@ impl Atomicity {
         let report = Report::conclude(self.name(), anomalies, unknown_reason, summary)
             .measure("transactions", attempts.len())
             .measure("committed", committed)
-            .measure("votes undecided at the end", open)
+            .measure("votes undecided at the end", undecided_votes)
             .with_results(history);
 
         let mut times_in_doubt: Vec<u64> = attempts.values().flat_map(Attempt::times_in_doubt).collect();
@@ -248,7 +261,7 @@ pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
 }
 
 /// Returns the first value that a transaction writes, if any: it identifies the transaction.
-fn written(call: &Call) -> Option<Value> {
+fn txn_id(call: &Call) -> Option<Value> {
     let Call::Txn { mops } = call else { return None };
     mops.iter().find_map(|mop| match mop {
         Mop::Write { value, .. } | Mop::Append { value, .. } => Some(*value),
@@ -272,13 +285,14 @@ fn attempts<'r>(logs: &NodeLogs<'r>, history: &History) -> BTreeMap<AttemptId, A
         attempt.steps.push(record);
     }
 
+    // The client does not know about attempts, so its call is added to every attempt at its transaction.
     let entries = history.entries();
     for op in history.ops() {
-        let Some(txn) = written(op.call) else { continue };
+        let Some(txn) = txn_id(op.call) else { continue };
         for ((_, number), attempt) in attempts.range_mut((txn, 0)..=(txn, u64::MAX)) {
             attempt.began = Some(entries[op.invoked].time);
             attempt.ended = op.completed.map(|at| entries[at].time);
-            attempt.client = match op.outcome {
+            attempt.client_saw_commit = match op.outcome {
                 Outcome::Ok(_) => Some(true),
                 Outcome::Fail(_) => Some(false),
                 Outcome::Unknown(_) => None,
@@ -292,19 +306,25 @@ fn attempts<'r>(logs: &NodeLogs<'r>, history: &History) -> BTreeMap<AttemptId, A
     attempts
 }
 
-/// Returns transactions that were acknowledged as committed and are in no log.
-fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, history: &History) -> Vec<Anomaly> {
+/// Returns an AC1 anomaly for each transaction that was acknowledged as committed and is in no log. This is
+/// checked only if the ledgers of all nodes that clients contacted were read completely.
+fn lost_commits(
+    logs: &NodeLogs<'_>,
+    attempts: &BTreeMap<AttemptId, Attempt<'_>>,
+    history: &History,
+) -> Vec<Anomaly> {
     let Some(read_at) = &logs.read_at else { return Vec::new() };
     let nodes: BTreeSet<NodeId> = history.ops().map(|op| op.node).collect();
     if !nodes.iter().all(|node| read_at.contains_key(node)) {
         return Vec::new();
     }
-    // The nodes of an object are known only from the records of transactions that changed it. A node that no
-    // client contacted and whose ledger was not read may have the record.
-    let read_objects: BTreeSet<Key> = history
+    // The record may also be on a node that no client contacted and whose ledger was not read. So an object
+    // counts only if some logged transaction on it names its participants, and the ledgers of all these
+    // participants were read completely.
+    let covered_objects: BTreeSet<Key> = history
         .ops()
         .filter(|op| {
-            let Some(txn) = written(op.call) else { return false };
+            let Some(txn) = txn_id(op.call) else { return false };
             attempts
                 .range((txn, 0)..=(txn, u64::MAX))
                 .any(|(_, attempt)| !attempt.participants.is_empty() && attempt.unread(logs).is_empty())
@@ -315,15 +335,15 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
 
     let mut anomalies = Vec::new();
     for op in history.ops() {
-        let Some(txn) = written(op.call) else { continue };
-        if !op.outcome.is_ok() || !op.call.keys().all(|key| read_objects.contains(&key)) {
+        let Some(txn) = txn_id(op.call) else { continue };
+        if !op.outcome.is_ok() || !op.call.keys().all(|key| covered_objects.contains(&key)) {
             continue;
         }
         // A transaction that began while the last ledgers were being read may be in none of them.
-        let after_txn =
+        let all_read_afterwards =
             read_at.values().all(|read_at| *read_at > history.entries()[op.completed.unwrap_or(0)].time);
-        let known = attempts.range((txn, 0)..=(txn, u64::MAX)).next().is_some();
-        if after_txn && !known {
+        let is_logged = attempts.range((txn, 0)..=(txn, u64::MAX)).next().is_some();
+        if all_read_afterwards && !is_logged {
             let explanation =
                 format!("Transaction {txn}: its client got the result committed, but no log contains it.");
             anomalies.push(Anomaly::new("AC1", None, explanation, [op.invoked].into_iter().chain(last_read)));
@@ -360,11 +380,12 @@ fn had_time(logs: &NodeLogs<'_>, history: &History, settled: Option<Time>, node:
 
 /// Returns the time spans in which a fault was in force or its effects might have lasted.
 fn disturbances(history: &History, settling: Duration) -> Vec<(Time, Time)> {
-    let ordered = fault_spans(history);
+    let spans = fault_spans(history);
     // A fault that was skipped before it was requested was never attempted.
-    let ordered = ordered.iter().filter(|span| span.result.is_none_or(|(at, _)| at > span.requested_at));
-    let faults =
-        ordered.map(|span| (history.entries()[span.requested_at].time, span.effects_end(history) + settling));
+    let attempted = spans.iter().filter(|span| span.result.is_none_or(|(at, _)| at > span.requested_at));
+    let faults = attempted
+        .map(|span| (history.entries()[span.requested_at].time, span.effects_end(history) + settling));
+    // An unexpected exit of a node disturbs the rest of the run.
     let exits = history.entries().iter().filter(|entry| matches!(entry.event, Event::Died { .. }));
     faults.chain(exits.map(|entry| (entry.time, Time::NEVER))).collect()
 }
@@ -397,7 +418,8 @@ impl Attempt<'_> {
         self.participants.iter().copied().filter(|node| !logs.is_complete(*node)).collect()
     }
 
-    /// Returns what each node decided, for anomalies in which the decisions contradict one another.
+    /// Returns a text that lists the steps of each node, to be appended to the explanation of a violation of
+    /// `rule`. It is empty unless the rule is about decisions that contradict one another.
     fn decisions(&self, rule: &str) -> String {
         if !matches!(rule, "AC1" | "AC2" | "NB") {
             return String::new();
@@ -415,7 +437,8 @@ impl Attempt<'_> {
                 Step::Committed => "committed".to_owned(),
                 Step::Aborted => "aborted".to_owned(),
             };
-            // Times are those of the nodes' own clocks, which restarts and clock faults change.
+            // The times are left out: they come from the nodes' clocks, which restarts and clock faults
+            // change.
             parts.entry(record.node).or_default().push(steps);
         }
         parts.into_iter().map(|(node, steps)| format!(" {node}: {}.", steps.join(", "))).collect()
@@ -430,7 +453,7 @@ impl Attempt<'_> {
         {
             report("AC1", format!("{yes} committed and {no} aborted."));
         }
-        match self.client {
+        match self.client_saw_commit {
             Some(true) if committed.is_empty() && !aborted.is_empty() && !self.other_attempt_committed => {
                 report(
                     "AC1",
@@ -445,6 +468,7 @@ impl Attempt<'_> {
             }
             _ => {}
         }
+        // A participant that lost its yes vote, and has not committed, lacks a transaction that others have.
         let forgot: BTreeSet<NodeId> = self.forgotten(logs).difference(&committed).copied().collect();
         if !committed.is_empty() && !forgot.is_empty() {
             report(
@@ -575,6 +599,7 @@ impl Attempt<'_> {
     }
 }
 
+/// Lists nodes for a sentence, with commas and a final "and".
 fn names(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     match names.split_last() {

@@ -34,14 +34,20 @@ pub(crate) fn mask_of(kinds: &[u32]) -> u32 {
     kinds.iter().fold(1 << kind::CONTINUATION, |mask, kind| mask | 1 << kind)
 }
 
-/// The largest number of vertices that a graph can have.
+/// The number of low bits of a packed edge that contain its [`kind`]. The other bits contain its target.
+const KIND_BITS: u32 = 3;
+
+/// Selects the [`kind`] of a packed edge.
+const KIND_MASK: u32 = (1 << KIND_BITS) - 1;
+
+/// The largest number of vertices that a graph can have: a target and a [`kind`] must fit into 32 bits.
 pub(crate) const MAX_VERTICES: usize = 1 << 29;
 
 /// A directed graph with a [`kind`] for each edge. It is stored in compressed sparse rows: the edges of one
 /// vertex after those of another.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Graph {
-    /// Where the edges of each vertex begin in `edges`, and one more.
+    /// The edges of vertex `v` are `edges[row[v]..row[v + 1]]`.
     row: Vec<u32>,
     /// The edges, packed like [`Edge::to`].
     edges: Vec<u32>,
@@ -68,18 +74,20 @@ pub(crate) struct Edge {
 impl Edge {
     /// Creates an edge of this [`kind`] from one vertex to another.
     pub fn new(from: u32, to: u32, kind: u32) -> Edge {
-        Edge { from, to: to << 3 | kind }
+        Edge { from, to: to << KIND_BITS | kind }
     }
 
     /// Returns the source, the target and the [`kind`] of the edge.
     pub fn ends(self) -> (u32, u32, u32) {
-        (self.from, self.to >> 3, self.to & 7)
+        (self.from, self.to >> KIND_BITS, self.to & KIND_MASK)
     }
 }
 
 impl Graph {
     /// Builds the graph with `vertices` vertices and these edges, in time linear in both.
     pub fn new(vertices: usize, edges: &[Edge]) -> Graph {
+        // This is a counting sort by source. The edges of `v` are counted in `row[v + 2]`, so after the
+        // prefix sums `row[v + 1]` is where they begin. Inserting them advances it to where they end.
         let mut row = vec![0u32; vertices + 2];
         for edge in edges {
             row[edge.from as usize + 2] += 1;
@@ -106,7 +114,7 @@ impl Graph {
     pub fn out(&self, vertex: u32) -> impl DoubleEndedIterator<Item = (u32, u32)> + '_ {
         let from = self.row[vertex as usize] as usize;
         let to = self.row[vertex as usize + 1] as usize;
-        self.edges[from..to].iter().map(|edge| (edge >> 3, edge & 7))
+        self.edges[from..to].iter().map(|edge| (edge >> KIND_BITS, edge & KIND_MASK))
     }
 
     /// Returns the strongly connected components, using only edges whose kind is in `mask` (see [`mask_of`]).
@@ -124,8 +132,8 @@ impl Graph {
         while at < end {
             let edge = self.edges[at as usize];
             at += 1;
-            if mask >> (edge & 7) & 1 == 1 {
-                return Some((edge >> 3, at));
+            if mask >> (edge & KIND_MASK) & 1 == 1 {
+                return Some((edge >> KIND_BITS, at));
             }
         }
         None
@@ -146,11 +154,12 @@ impl Graph {
     /// Like [`Graph::step`], for a vertex of the doubled graph.
     fn doubled_step(&self, vertex: u32, mut at: u32, mask: u32) -> Option<(u32, u32)> {
         let end = self.row[vertex as usize / 2 + 1];
+        // The layer is 1 if the vertex was reached by a read-write edge.
         let layer = vertex & 1;
         while at < end {
             let edge = self.edges[at as usize];
-            let to = edge >> 3;
-            let kind = edge & 7;
+            let to = edge >> KIND_BITS;
+            let kind = edge & KIND_MASK;
             at += 1;
             if mask >> kind & 1 == 0 {
                 continue;
@@ -168,6 +177,7 @@ impl Graph {
     /// Returns the part of this graph that lies on cycles: the vertices of `components` with more than one
     /// vertex, and the edges inside them.
     pub fn cyclic_part(&self, components: &Components) -> CyclicPart {
+        // Give new numbers to the vertices that lie on cycles.
         let mut new = vec![u32::MAX; self.len()];
         let mut original = Vec::new();
         for (vertex, component) in components.of.iter().enumerate() {
@@ -177,16 +187,18 @@ impl Graph {
             }
         }
 
+        // Copy the edges that stay inside a component.
         let mut row = Vec::with_capacity(original.len() + 1);
         let mut edges = Vec::new();
         row.push(0);
         for vertex in &original {
             let component = components.of[*vertex as usize];
             let inside = self.out(*vertex).filter(|(to, _)| components.of[*to as usize] == component);
-            edges.extend(inside.map(|(to, kind)| new[to as usize] << 3 | kind));
+            edges.extend(inside.map(|(to, kind)| new[to as usize] << KIND_BITS | kind));
             row.push(edges.len() as u32);
         }
 
+        // Number the remaining components without gaps.
         let mut new_components = vec![u32::MAX; components.sizes.len()];
         let mut count = 0;
         let mut component = Vec::with_capacity(original.len());
@@ -216,7 +228,8 @@ pub(crate) struct CyclicPart {
     pub components: usize,
 }
 
-/// Larger than the number of any vertex whose component is incomplete.
+/// The search marks the vertices of the complete component `c` with `DONE - c`. These marks are larger than
+/// all visit numbers, so an edge into a complete component never lowers a low-link.
 const DONE: u32 = u32::MAX;
 
 /// A vertex on the current path of the depth-first search.
@@ -236,8 +249,8 @@ fn components(
     first: impl Fn(u32) -> u32,
     step: impl Fn(u32, u32) -> Option<(u32, u32)>,
 ) -> Components {
-    // Until its component is complete, the lowest number that a vertex reaches; then DONE minus its
-    // component.
+    // The low-link of each vertex: 0 before its visit, then the lowest visit number that it reaches, and
+    // `DONE - c` once its component `c` is complete.
     let mut low = vec![0u32; vertices];
     let mut sizes: Vec<u32> = Vec::new();
     let mut frames: Vec<Frame> = Vec::new();

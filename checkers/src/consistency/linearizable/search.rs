@@ -19,6 +19,11 @@
 //! effect matters. So the first search ignores that they take effect only once, and needs as few
 //! configurations as if there were none. Its negative result is exact, and so is a positive one if the order
 //! that it found uses each of them only once. Otherwise, a second search keeps the limits.
+//!
+//! Terms: an *item* is an operation, and it is *unknown* if it never returned. A *class* contains the unknown
+//! items with equal actions. Every other item occupies a *slot* while it is open. The *lane* of an item is
+//! its slot or its class. A search is *limited* if each unknown item takes effect at most once. An event is
+//! stored as `2 * item` for an invocation, and as `2 * item + 1` for a return.
 
 use super::configuration_set::ConfigurationSet;
 use super::frontier::{Refutation, refute};
@@ -97,16 +102,17 @@ impl<'a> PreparedSearch<'a> {
 
     /// Searches until there is a result, or until the search must stop for a [`StopReason`].
     pub fn search(&self) -> SearchResult {
-        // Most histories are easy.
+        // Most histories are easy, so a search with few configurations comes first.
         let limited = !self.relaxable();
         let ended = AtomicBool::new(false);
         let easy = self.attempt(limited, EASY + 2 * self.input.items.len(), &ended);
-        // Only an order that breaks the limits was found: there is nothing to refute without them.
+        // If that search found an order that breaks the limits, no search without them can show a violation.
         let limited = limited || easy.is_none();
         if let Some(result) = easy.filter(|result| !result.is_out_of(StopReason::Memory)) {
             return result;
         }
-        // For the others, no strategy is always the best. The first result ends all.
+        // No strategy is the best for all hard histories. After a short plain search, several searches run
+        // side by side, and the first result stops the others.
         let PreparedSearch { input, shared } = self;
         if let Some(order) = plain::order(input, shared, PLAIN, &ended) {
             return SearchResult::Order(order);
@@ -173,13 +179,13 @@ impl<'a> PreparedSearch<'a> {
         self.input.model.bounded || self.input.classes.is_empty()
     }
 
-    /// Runs one search, with or without the limits. Returns `None` if it found an order that breaks the
-    /// limits.
+    /// Runs one search that enters at most `most` configurations, and stops when `ended` is set. If it is not
+    /// `limited`, it may find an order that uses an unknown operation too often, and then returns `None`.
     fn attempt(&self, limited: bool, most: usize, ended: &AtomicBool) -> Option<SearchResult> {
         let limits = Limits { limited, most, ended };
         let mut search = Search::new(&self.input, self.shared, limits);
         match search.run() {
-            Ok(true) if search.over == 0 => Some(SearchResult::Order(search.order())),
+            Ok(true) if search.overuses == 0 => Some(SearchResult::Order(search.order())),
             Ok(true) => None,
             Ok(false) => Some(SearchResult::NoOrder { stuck: self.input.position(search.furthest) }),
             Err(stop) => Some(SearchResult::OutOfBudget {
@@ -264,13 +270,14 @@ struct Step {
     next: usize,
 }
 
+/// The state of one depth-first search over configurations.
 struct Search<'a> {
     states: StateCache<'a>,
     input: &'a SearchInput<'a>,
     shared: &'a SharedBudget,
     limits: Limits<'a>,
     /// The number of times that an unknown operation took effect more often than it was invoked.
-    over: usize,
+    overuses: usize,
     /// The classes of unknown operations that depend on the state.
     observing: Vec<usize>,
     // The fields from here to `state` are the current configuration.
@@ -315,13 +322,14 @@ impl<'a> Search<'a> {
             let first = input.classes[*class][0];
             !input.model.overwrites(input.items[first as usize].action)
         });
+        // This is the number of words that `describe` writes for a configuration.
         let stride = 1 + words + if limits.limited { classes.div_ceil(2) } else { 0 };
         Search {
             states: StateCache::new(&input.model, shared),
             input,
             shared,
             limits,
-            over: 0,
+            overuses: 0,
             observing: observing.collect(),
             cursor: 0,
             open: vec![0; input.slots],
@@ -368,6 +376,7 @@ impl<'a> Search<'a> {
             }
             rounds = rounds.wrapping_add(1);
             crate::budget::spend(1);
+            // Try the next alternative of the last step, or backtrack if none is left.
             let Some(step) = self.steps.last_mut() else { return Ok(false) };
             let Some(choice) = self.choices.get(step.next).copied() else {
                 if !step.only {
@@ -410,6 +419,7 @@ impl<'a> Search<'a> {
         if self.steps.is_empty() {
             return;
         }
+        // Reverse what `walk` did for each event: reopen the calls that returned, and forget invocations.
         while self.cursor > step.cursor as usize {
             self.cursor -= 1;
             let event = self.input.events[self.cursor];
@@ -436,18 +446,19 @@ impl<'a> Search<'a> {
             self.taken[lane / 64] ^= 1 << (lane % 64);
         } else if on {
             if self.used[lane] >= self.invoked[lane] {
-                self.over += 1;
+                self.overuses += 1;
             }
             self.used[lane] += 1;
         } else {
             self.used[lane] -= 1;
             if self.used[lane] >= self.invoked[lane] {
-                self.over -= 1;
+                self.overuses -= 1;
             }
         }
     }
 
-    /// Goes on to the next return of an operation that has not taken effect.
+    /// Advances the cursor to the next return of an operation that has not taken effect. On the way, an
+    /// invocation fills its slot or counts towards its class, and a return frees its slot.
     fn walk(&mut self) {
         while let Some(event) = self.input.events.get(self.cursor) {
             let item = event / 2;
@@ -469,7 +480,7 @@ impl<'a> Search<'a> {
         self.furthest = self.furthest.max(self.cursor);
     }
 
-    /// Returns whether to enter this configuration, which is new.
+    /// Returns whether the current configuration is new and must be explored.
     fn enter(&mut self) -> Result<bool, StopReason> {
         let enter = if self.may_revisit() {
             self.describe();
@@ -525,6 +536,7 @@ impl<'a> Search<'a> {
             let mut left = busy & !taken;
             while left != 0 {
                 waiting.push(self.open[64 * word + left.trailing_zeros() as usize]);
+                // Clear the lowest bit that is set.
                 left &= left - 1;
             }
         }
@@ -555,6 +567,7 @@ impl<'a> Search<'a> {
         self.scratch = next;
     }
 
+    /// Returns the number of the action of an item. Equal actions have the same number.
     fn kind(&self, item: u32) -> u32 {
         self.input.items[item as usize].action
     }
@@ -613,6 +626,7 @@ impl<'a> Search<'a> {
         if waiting.iter().any(|other| self.states.depends_on_state(after, self.kind(*other))) {
             return true;
         }
+        // The next operation may be unknown too, even one of the same class if the class has another left.
         let another = !self.limits.limited || self.left(self.input.lanes[item as usize] as usize) > 1;
         (0..self.observing.len()).any(|at| {
             let other = self.next(self.observing[at]);

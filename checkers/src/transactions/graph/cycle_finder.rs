@@ -1,4 +1,13 @@
 //! Finds short cycles of dependent transactions, as evidence for each class of cycles in a history.
+//!
+//! The module `cycles` has already decided which class of cycles a strongly connected component contains.
+//! This module takes the edges of the kind that the class needs (`ww` for G0, `wr` for G1c, else `rw`), and
+//! searches breadth-first from the target of each back to its source.
+//!
+//! The search runs on *nodes*: each vertex `v` has the two nodes `2v` and `2v + 1`, so `node / 2` is the
+//! vertex and `node & 1` is called the layer. Only G-nonadjacent uses layer 1, to record that the last edge
+//! was `rw` and that the next one must not be. *Auxiliary* vertices stand for no transaction (see
+//! [`kind::CONTINUATION`]) and do not count towards the length of a cycle.
 
 use super::cycles::{CycleFinding, mask};
 use super::{Components, CyclicPart, Edge, kind};
@@ -36,7 +45,7 @@ struct CachedComponents {
 /// Finds short cycles of transactions in a dependency graph.
 pub(crate) struct CycleFinder<'t> {
     cyclic: &'t CyclicPart,
-    /// Where the vertices of each component begin in `members`, and one more.
+    /// The vertices of component `c` are `members[starts[c]..starts[c + 1]]`.
     starts: Vec<u32>,
     /// The vertices of each component, ascending.
     members: Vec<u32>,
@@ -50,6 +59,7 @@ pub(crate) struct CycleFinder<'t> {
 impl<'t> CycleFinder<'t> {
     /// Prepares the search in the part of a dependency graph that lies on cycles.
     pub fn new(cyclic: &'t CyclicPart) -> CycleFinder<'t> {
+        // Sort the vertices by component, with the same counting sort as in `Graph::new`.
         let mut starts = vec![0; cyclic.components + 2];
         for component in &cyclic.component {
             starts[*component as usize + 2] += 1;
@@ -85,6 +95,7 @@ impl<'t> CycleFinder<'t> {
         };
         for edge in self.candidates(finding, wanted) {
             let shortest = best.as_ref().map_or(u32::MAX, |best| best.len() as u32);
+            // No cycle has fewer than two transactions.
             if shortest == 2 || steps == 0 {
                 break;
             }
@@ -156,7 +167,8 @@ impl<'t> CycleFinder<'t> {
         candidates
     }
 
-    /// Returns the shortest cycle through an edge, if it has fewer than `shortest` transactions.
+    /// Returns the shortest cycle through an edge, if it has fewer than `shortest` transactions. Each edge
+    /// that the search examines is subtracted from `steps`, and the search gives up at 0.
     fn cycle(
         &mut self,
         finding: &CycleFinding,
@@ -166,6 +178,7 @@ impl<'t> CycleFinder<'t> {
     ) -> Option<Cycle> {
         let (from, to, first) = edge.ends();
         let doubled = finding.class == Class::GNonadjacent;
+        // The given edge is the only `rw` edge of a G-single cycle, so the path back must have none.
         let mask = match finding.class {
             Class::GSingle => mask(Class::G1c, finding.order),
             class => mask(class, finding.order),
@@ -180,6 +193,7 @@ impl<'t> CycleFinder<'t> {
             Visit { search: self.search, distance: 1, previous: start, edge_kind: first };
         while let Some(at) = queue.pop_front() {
             let distance = self.reached[at as usize].distance;
+            // The path ends at the source, unless closing the cycle would put two `rw` edges in a row.
             if at / 2 == from && (at & 1 == 0 || first != kind::RW) {
                 return Some(self.back(at, start, from, first));
             }
@@ -212,7 +226,8 @@ impl<'t> CycleFinder<'t> {
         None
     }
 
-    /// Follows a search back from its end to its beginning, and returns the path in forward order.
+    /// Returns the cycle that the last search found: the edge of kind `first` that leaves the vertex `from`,
+    /// and then the path from the node `start` to the node `end`.
     fn back(&self, end: u32, start: u32, from: u32, first: u32) -> Cycle {
         let mut cycle = Vec::new();
         let mut at = end;
@@ -226,8 +241,8 @@ impl<'t> CycleFinder<'t> {
         cycle
     }
 
-    /// Returns the cycle by the transactions' own numbers, without auxiliary vertices, beginning with the
-    /// first transaction.
+    /// Removes the auxiliary vertices from a cycle, and translates the others to their numbers in the whole
+    /// graph. The result begins with the transaction that has the lowest number.
     fn without_auxiliary(&self, cycle: Cycle) -> Cycle {
         let txns = cycle.iter().filter(|(_, kind)| *kind != kind::CONTINUATION);
         let mut txns: Cycle =

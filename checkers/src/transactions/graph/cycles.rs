@@ -1,12 +1,26 @@
-//! Decides which classes of cycles (G0, G1c, and so on) a dependency graph contains, in linear time and
-//! without finding a single cycle.
+//! Decides which classes of cycles a dependency graph contains, without listing the cycles.
+//!
+//! The vertices are transactions, and the edges are write-write (`ww`), write-read (`wr`) and read-write
+//! (`rw`) dependencies. Each strongly connected component gets the worst [`Class`] of its cycles. From the
+//! mildest class to the worst, the tests are:
+//!
+//! * G2-item: the edges of all three kinds form a cycle.
+//! * G-nonadjacent: the doubled graph has a cycle. In that graph no `rw` edge can follow another (see
+//!   [`Graph::doubled_components`]).
+//! * G-single: the target of an `rw` edge leads back to its source without another `rw` edge.
+//! * G1c: the `ww` and `wr` edges form a cycle.
+//! * G0: the `ww` edges form a cycle.
+//!
+//! G-single needs a search with a limited number of steps. Each other test computes strongly connected
+//! components once, in linear time. The tests are repeated with the edges of process order and of real time.
 
 use super::{Components, CyclicPart, Graph, kind, mask_of};
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 
 /// The most edges that the search may follow to distinguish G-single from G-nonadjacent. No verdict depends
-/// on it: the levels that forbid only the former have a rule of visibility.
-const STEPS: usize = 50_000_000;
+/// on this limit: the levels that forbid G-single but allow G-nonadjacent are decided by the module
+/// `visibility`.
+const MAX_G_SINGLE_STEPS: usize = 50_000_000;
 
 /// The worst class of cycles in one strongly connected component of a dependency graph, if the edges that
 /// `order` adds may be part of the cycles.
@@ -47,11 +61,12 @@ pub(crate) fn classify(cyclic: &CyclicPart) -> Vec<CycleFinding> {
     for order in Order::ALL {
         for finding in worst_classes(cyclic, order) {
             let worst = &mut worst[finding.component as usize];
-            let what = Phenomenon::Cycle(finding.class, order);
-            let says_more =
-                worst.is_none_or(|worst| what.refutes().iter().any(|model| !worst.forbidden_by(*model)));
-            if says_more {
-                *worst = Some(what);
+            let cycle = Phenomenon::Cycle(finding.class, order);
+            // A further finding is kept only if it rules out a model that the previous finding allows.
+            let refutes_more =
+                worst.is_none_or(|worst| cycle.refutes().iter().any(|model| !worst.forbidden_by(*model)));
+            if refutes_more {
+                *worst = Some(cycle);
                 findings.push(finding);
             }
         }
@@ -60,7 +75,8 @@ pub(crate) fn classify(cyclic: &CyclicPart) -> Vec<CycleFinding> {
     findings
 }
 
-/// Records `class` in `found` for each component that has a vertex on a cycle. Returns whether there is one.
+/// Sets `found` to `class` for each component that has a vertex for which `is_on_cycle` is true. Returns
+/// whether any component has such a vertex.
 fn mark(
     found: &mut [Option<Class>],
     cyclic: &CyclicPart,
@@ -75,7 +91,7 @@ fn mark(
     any
 }
 
-/// Returns the worst class of each component for one order.
+/// Returns the worst class of cycles in each component, if the cycles may use the edges of `order`.
 fn worst_classes(cyclic: &CyclicPart, order: Order) -> Vec<CycleFinding> {
     let graph = &cyclic.graph;
     let mut found: Vec<Option<Class>> = vec![None; cyclic.components];
@@ -84,20 +100,23 @@ fn worst_classes(cyclic: &CyclicPart, order: Order) -> Vec<CycleFinding> {
         return Vec::new();
     }
 
-    // Each worse class needs a cycle of the class before it.
+    // The tests go from milder to worse classes, and `mark` overwrites the milder class. A cycle of a worse
+    // class also passes the milder tests, so a test is skipped if the previous one found nothing.
     let doubled = graph.doubled_components(mask(Class::GNonadjacent, order));
     let has_nonadjacent = mark(&mut found, cyclic, Class::GNonadjacent, |vertex| {
         doubled.is_on_cycle(2 * vertex) || doubled.is_on_cycle(2 * vertex + 1)
     });
-    let mut g_singles = GSingleSearch { steps: STEPS, hints: vec![None; cyclic.components] };
+    let mut g_singles =
+        GSingleSearch { steps_left: MAX_G_SINGLE_STEPS, hints: vec![None; cyclic.components] };
     if has_nonadjacent {
-        let data = graph.components(mask(Class::G1c, order));
-        if mark(&mut found, cyclic, Class::G1c, |vertex| data.is_on_cycle(vertex)) {
+        let without_rw = graph.components(mask(Class::G1c, order));
+        if mark(&mut found, cyclic, Class::G1c, |vertex| without_rw.is_on_cycle(vertex)) {
             let writes = graph.components(mask(Class::G0, order));
             mark(&mut found, cyclic, Class::G0, |vertex| writes.is_on_cycle(vertex));
         }
+        // G-single is milder than G1c, so only the components that are still G-nonadjacent are searched.
         let wanted: Vec<bool> = found.iter().map(|class| *class == Some(Class::GNonadjacent)).collect();
-        g_singles.search(cyclic, &doubled, &data, mask(Class::G1c, order), &wanted);
+        g_singles.search(cyclic, &doubled, &without_rw, mask(Class::G1c, order), &wanted);
     }
 
     let mut findings = Vec::new();
@@ -114,23 +133,29 @@ fn worst_classes(cyclic: &CyclicPart, order: Order) -> Vec<CycleFinding> {
 /// The search for cycles with exactly one `rw` edge.
 struct GSingleSearch {
     /// The number of edges that may still be followed.
-    steps: usize,
+    steps_left: usize,
     /// For each component, the source and the target of the `rw` edge of such a cycle, if one was found.
     hints: Vec<Option<(u32, u32)>>,
 }
 
 impl GSingleSearch {
-    /// Looks for such a cycle in every wanted component. There the edges of `mask` form no cycle, so only
-    /// vertices that lie between the ends of an `rw` edge in their order can lead back.
+    /// Looks for a cycle with exactly one `rw` edge in each component for which `wanted` is true.
+    ///
+    /// For each `rw` edge, a depth-first search tries to get from its target back to its source along the
+    /// edges of `mask`, which excludes `rw`. These edges form no cycle in a wanted component, so the numbers
+    /// in `without_rw` are a reverse topological order: every edge leads to a lower number. The search
+    /// therefore skips all vertices with a lower number than the source. `doubled` contains the components of
+    /// the doubled graph.
     fn search(
         &mut self,
         cyclic: &CyclicPart,
         doubled: &Components,
-        data: &Components,
+        without_rw: &Components,
         mask: u32,
         wanted: &[bool],
     ) {
         let graph = &cyclic.graph;
+        // Each search marks the vertices that it visits with a new stamp, so `seen` is never cleared.
         let mut seen = vec![0u32; graph.len()];
         let mut stamp = 0;
         let mut stack = Vec::new();
@@ -140,12 +165,14 @@ impl GSingleSearch {
                 continue;
             }
             for to in rw_targets(graph, from) {
+                // Skip the edge if it is on no cycle of the doubled graph, where it leads from `2 * from` to
+                // `2 * to + 1`, or if the topological order excludes a path back.
                 if doubled.of[2 * from as usize] != doubled.of[2 * to as usize + 1]
-                    || data.of[to as usize] < data.of[from as usize]
+                    || without_rw.of[to as usize] < without_rw.of[from as usize]
                 {
                     continue;
                 }
-                if self.steps == 0 {
+                if self.steps_left == 0 {
                     break;
                 }
                 stamp += 1;
@@ -156,9 +183,9 @@ impl GSingleSearch {
                         break;
                     }
                     for (next, kind) in graph.out(vertex) {
-                        self.steps = self.steps.saturating_sub(1);
-                        let ahead = data.of[next as usize] >= data.of[from as usize];
-                        if mask >> kind & 1 == 1 && ahead && seen[next as usize] != stamp {
+                        self.steps_left = self.steps_left.saturating_sub(1);
+                        let may_lead_back = without_rw.of[next as usize] >= without_rw.of[from as usize];
+                        if mask >> kind & 1 == 1 && may_lead_back && seen[next as usize] != stamp {
                             seen[next as usize] = stamp;
                             stack.push(next);
                         }

@@ -1,4 +1,10 @@
 //! Edges from one vertex to every transaction of a set except itself, in linear space.
+//!
+//! If each of m transactions comes before each of n others, direct edges would number m × n. Instead, the n
+//! *members* get two chains of auxiliary vertices, which stand for no transaction. The vertex `up[i]` leads
+//! to member `i` and all later members, and `down[i]` to member `i` and all earlier ones. A transaction
+//! outside the set needs one edge, to `up[0]`. Member `i` needs two, to `up[i + 1]` and `down[i - 1]`, and so
+//! gets no path to itself, which would be a false cycle.
 
 use super::{Edge, kind};
 

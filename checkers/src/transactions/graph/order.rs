@@ -17,7 +17,7 @@ pub(crate) fn add_order_edges(
     mut vertices: u32,
     edges: &mut Vec<Edge>,
 ) -> u32 {
-    let begin = vertices;
+    let first_moment = vertices;
     let mut completions = table.completions().iter().peekable();
     let mut last = vec![NEVER; table.processes()];
     for txn in (0..table.len() as u32).filter(|txn| committed[*txn as usize]) {
@@ -28,13 +28,14 @@ pub(crate) fn add_order_edges(
             vertices = moment + 1;
         }
         let is_used = vertices > moment;
-        if is_used && moment > begin {
+        if is_used && moment > first_moment {
             edges.push(Edge::new(moment - 1, moment, kind::CONTINUATION));
         }
-        if vertices > begin {
+        if vertices > first_moment {
             edges.push(Edge::new(vertices - 1, txn, kind::CONTINUATION));
         }
 
+        // Process order links each `ok` transaction to the next committed one of its process.
         let last = &mut last[table.process(txn) as usize];
         if *last != NEVER {
             edges.push(Edge::new(*last, txn, kind::PROCESS));

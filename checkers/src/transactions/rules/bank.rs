@@ -24,11 +24,11 @@ const MAX_CANDIDATES: usize = 3;
 /// Checks that transfers between bank accounts never change the total balance.
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
-    /// The expected sum of all balances. If this is `None`, the sum before the first transfer is expected, or
-    /// if that was not read, the earliest sum that lasted.
+    /// The expected sum of all balances. If this is `None`, the sum that was read before the first transfer
+    /// is expected. Without such a read, the initial sum is estimated from the later reads.
     pub total: Option<i64>,
-    /// The accounts that every read must return. If this is `None`, a read may return those of the first
-    /// read, and those that a transfer has named.
+    /// The accounts that every read must return. If this is `None`, a read may return the accounts of the
+    /// first read, and any account that a transfer named before the read completed.
     pub accounts: Option<BTreeSet<Key>>,
     /// Whether balances may be negative. If not, a negative balance is an anomaly.
     pub overdraft: bool,
@@ -57,7 +57,8 @@ impl Checker for Bank {
         "bank"
     }
 
-    /// Two reads that disagree will always disagree, whichever of them is taken for the first.
+    /// A violation is final: of two reads with different totals one is wrong, whichever total later events
+    /// show to be the initial one.
     fn supports_online(&self) -> bool {
         true
     }
@@ -74,8 +75,9 @@ fn severity(anomaly: &Anomaly) -> usize {
 }
 
 impl Bank {
-    /// Checks the total of every read. If the accounts are `fixed`, also checks which accounts it returns.
-    fn check_total(&self, history: &History, fixed: bool) -> Report {
+    /// Checks the balances of every read. With `checks_accounts`, also checks that the read returns only
+    /// known accounts, each with a balance.
+    fn check_total(&self, history: &History, checks_accounts: bool) -> Report {
         let reads: Vec<Read<'_>> = history
             .ops()
             .filter_map(|op| match op.outcome {
@@ -83,33 +85,30 @@ impl Bank {
                 _ => None,
             })
             .collect();
-        let Some((_, first)) = reads.iter().min_by_key(|(op, _)| op.completed) else {
+        let Some((_, first_balances)) = reads.iter().min_by_key(|(op, _)| op.completed) else {
             return Report::unknown(self.name(), hints::too_little("no read of all balances succeeded"));
         };
         let total = self.total.map_or_else(|| initial_total(history, &reads), i128::from);
-        let named = named_accounts(history, first);
+        let named_at = named_accounts(history, first_balances);
         let mut anomalies = Vec::new();
         let mut wrong_totals = 0;
-        for (op, all) in &reads {
+        for (op, balances) in &reads {
             // If only the total counts, an account without a balance is like one that was left out.
-            let counted: Vec<_> =
-                all.iter().copied().filter(|(_, balance)| fixed || *balance != NO_BALANCE).collect();
-            let found = self.anomalies_of(
-                &counted,
-                total,
-                |key| match &self.accounts {
-                    Some(accounts) => accounts.contains(key),
-                    None => !fixed || named.get(key).is_some_and(|since| Some(*since) < op.completed),
-                },
-                |difference| {
-                    wrong_totals += 1;
-                    if wrong_totals > EXPLAINED {
-                        String::new()
-                    } else {
-                        half_visible(history, op, difference)
-                    }
-                },
-            );
+            let counted: Vec<_> = balances
+                .iter()
+                .copied()
+                .filter(|(_, balance)| checks_accounts || *balance != NO_BALANCE)
+                .collect();
+            let is_account = |key: &Key| match &self.accounts {
+                Some(accounts) => accounts.contains(key),
+                None => !checks_accounts || named_at.get(key).is_some_and(|at| Some(*at) < op.completed),
+            };
+            // Each hint takes a pass over the history, so only the first wrong totals get one.
+            let hint = |difference: i128| {
+                wrong_totals += 1;
+                if wrong_totals > EXPLAINED { String::new() } else { half_visible(history, op, difference) }
+            };
+            let found = self.anomalies_of(&counted, total, is_account, hint);
             for (name, explanation) in found {
                 anomalies.push(Anomaly::new(
                     name,
@@ -134,8 +133,8 @@ impl Bank {
     }
 }
 
-/// Returns the accounts of the first read and of all transfers, each with the event from which on it may
-/// exist.
+/// Returns each account with the index of the event after which it may exist: 0 for the accounts of the
+/// `first` read, and otherwise the invocation of the first transfer that names it.
 fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usize> {
     let mut accounts: BTreeMap<Key, usize> = first.iter().map(|(key, _)| (*key, 0)).collect();
     for op in history.ops() {
@@ -161,9 +160,11 @@ struct SeenTotal {
     transfers: usize,
 }
 
-/// Returns the total with which the accounts began. A read can be wrong for a moment, if it sees half of a
-/// transfer, and all later ones can be wrong for good, if money is lost. So neither the first nor the most
-/// frequent total is always right.
+/// Estimates the total with which the accounts began.
+///
+/// The first total may be wrong, because a read can see half of a transfer. The most frequent total may be
+/// wrong too, because after money is lost all later reads agree on the wrong total. For example, with `t` for
+/// a transfer, the result is 60 both for the reads `t 53 t 60 t 60` and for `t 60 t 60 t 53 53 53`.
 fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
     let transfers: Vec<usize> =
         history.ops().filter(|op| is_transfer(op) && !op.outcome.is_fail()).map(|op| op.invoked).collect();
@@ -176,13 +177,16 @@ fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
         });
     }
 
+    // Reads that ended before any transfer began cannot have been affected by one.
     let mut untouched = totals.iter().filter(|seen| seen.transfers == 0).peekable();
     if untouched.peek().is_some() {
         return most_frequent(untouched.map(|seen| seen.total));
     }
+    // Otherwise start with the most frequent total, and go back to earlier totals as long as they lasted.
     let mut total = most_frequent(totals.iter().map(|seen| seen.total));
     loop {
-        // A total that was there before counts if it outlasted the beginning of a transfer.
+        // `earlier` is the most frequent total before the first read of `total`. It lasted if a transfer
+        // began between two of its reads. If it did not, or if there is no earlier read, `total` stays.
         let before = totals.iter().take_while(|seen| seen.total != total);
         let earlier = most_frequent(before.clone().map(|seen| seen.total));
         let transfer_counts = before.filter(|seen| seen.total == earlier).map(|seen| seen.transfers);
@@ -195,6 +199,7 @@ fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
 
 /// Returns the most frequent total, or the first of several equally frequent.
 fn most_frequent(totals: impl Iterator<Item = i128>) -> i128 {
+    // Each total has its count and its first position, which is reversed so that the earliest wins a tie.
     let mut seen: BTreeMap<i128, (usize, Reverse<usize>)> = BTreeMap::new();
     for (place, total) in totals.enumerate() {
         let (count, _) = seen.entry(total).or_insert((0, Reverse(place)));
@@ -237,6 +242,8 @@ impl Bank {
                     .push(("negative balance", format!("A read returned a balance of {balance} for {key}.")));
             }
         }
+        // The total is compared only if the read returned the right accounts: otherwise a wrong total would
+        // report the same problem again.
         if let Some(missing) = self.accounts.iter().flatten().find(|key| !shown.contains(*key)) {
             found.push(("missing account", format!("A read did not return {missing}.")));
         } else if found.iter().all(|(name, _)| *name == "negative balance") && sum(all) != total {
@@ -248,7 +255,9 @@ impl Bank {
     }
 }
 
-/// Describes the transfers that explain a difference if only one of their halves was visible.
+/// Returns the end of a sentence that names the transfers which may have caused a wrong total: they move
+/// exactly the `difference`, and may have been in progress during the `read`. The read may have seen their
+/// withdrawal without their deposit, or the reverse. The result is empty if there is no such transfer.
 fn half_visible(history: &History, read: &Op<'_>, difference: i128) -> String {
     let end = read.completed.unwrap_or(read.invoked);
     let mut found = Vec::new();

@@ -1,5 +1,9 @@
 //! Guesses an order in which the transactions may have run, for histories with times that do not show it. The
 //! search for an order of versions starts from this guess.
+//!
+//! The guess is a topological sort of the known dependencies that also simulates the objects. A transaction
+//! that would replace a version which others have still to read is *parked*. If only parked transactions are
+//! left, the one with the least rank is *forced* to run anyway. Nothing is ever undone.
 
 use super::version_index::VersionIndex;
 use crate::transactions::direct_anomalies::NONE;
@@ -22,8 +26,8 @@ pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &Vers
 
     let free = (0..vertices as u32).filter(|vertex| waits[*vertex as usize] == 0);
     let mut ready: BinaryHeap<_> = free.map(|vertex| ranked(rank, vertex)).collect();
-    // Transactions that wait only for the readers of a version; they are tried again when one of those has
-    // run.
+    // The parked transactions wait only for the readers of a version. `waiting_for` lists them by that
+    // version, and they are tried again when it has at most one reader left.
     let mut parked: BinaryHeap<Reverse<(u64, u32)>> = BinaryHeap::new();
     let mut waiting_for: Vec<Vec<u32>> = vec![Vec::new(); index.object.len()];
     let mut places = vec![u32::MAX; vertices];
@@ -106,6 +110,7 @@ impl CurrentVersions<'_> {
         let reads = self.index.reads.row(txn);
         let held = self.index.changes(txn).map(|(_, object)| self.held[object as usize]);
         let mut held = held.filter(|version| *version != NONE);
+        // If the transaction reads the version itself, it does not wait for that read.
         held.find(|version| self.left[*version as usize] > u32::from(reads.contains(version)))
     }
 

@@ -3,6 +3,10 @@
 //! If an order leaves a forbidden cycle, at least one of the choices on it is wrong, which is a clause for a
 //! SAT solver. The solver proposes other choices, until no cycle is left or the clauses contradict each
 //! other. Only choices that lay on a cycle become variables; all others stay as they were guessed.
+//!
+//! A *group* contains the versions of one object, and a [`Choice`] says that one of them comes before
+//! another. The order of a pair is *known* if the history shows it, *derived* if the module `saturate` proved
+//! it, and *certain* in both cases. The *guessed* order sorts the versions by their presumed times.
 
 use super::polygraph::{Choice, VersionGroup};
 use super::saturate::ForbiddenCycle;
@@ -135,6 +139,7 @@ impl<'g> OrderChooser<'g> {
         mut evaluate: impl FnMut(&[Vec<u32>]) -> Result<A, Vec<Vec<Choice>>>,
     ) -> Searched<A> {
         let mut orders = vec![Vec::new(); self.groups.len()];
+        // The stale groups must be ordered again: at first all, later only the groups that have variables.
         let mut stale: Vec<u32> = (0..self.groups.len() as u32).collect();
         while !budget.is_over() {
             let mut contradictory = false;
@@ -186,6 +191,7 @@ impl<'g> OrderChooser<'g> {
                 chosen.entry(guessed.group).or_default().push(pair);
                 variable
             });
+            // The literal is true if the choice is not made. A true variable means the opposite of the guess.
             clause.push(Lit::new(variable, as_guessed));
         }
         self.solver.add_clause_reuse(&mut clause);
@@ -211,6 +217,7 @@ impl<'g> OrderChooser<'g> {
             }
         }
 
+        // Sort topologically. Of the versions that can come next, take the one with the earliest guess.
         let Precedence { after, mut waits } = precedence;
         let free = (0..count as u32).filter(|place| waits[*place as usize] == 0);
         let mut ready: BinaryHeap<_> = free.map(|place| Reverse(guess(group, place))).collect();

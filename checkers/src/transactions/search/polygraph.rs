@@ -10,6 +10,9 @@
 //!
 //! A positive answer comes with an order, which is then executed. The cycles of a negative answer are checked
 //! by [`refutation`](super::refutation), which also removes those that are not needed.
+//!
+//! A *polygraph* is Papadimitriou's name for the input: a graph of known dependencies, together with pairs of
+//! alternative edges. Here each alternative is a [`Choice`]: one version of an object comes before another.
 
 use super::order_chooser::{OrderChooser, Searched};
 use super::refutation;
@@ -25,9 +28,9 @@ use rustc_hash::FxHashMap;
 /// The most cycles that are looked for in each component before the solver runs again.
 const MAX_CYCLES: usize = 64;
 
-/// The most bytes of the matrix with which consequences are derived, if a quarter of the memory budget is not
-/// less.
-const BYTES: usize = 1 << 29;
+/// The largest size of the reachability matrix with which orders are derived. The matrix is also limited to a
+/// quarter of the memory budget.
+const MAX_MATRIX_BYTES: usize = 1 << 29;
 
 /// The versions of one object, for which the search has to find an order.
 #[derive(Debug, Clone, Default)]
@@ -105,13 +108,16 @@ impl<'p> Polygraph<'p> {
     /// [`PolygraphResult::LimitReached`] if the time of `budget` is used up before.
     pub fn solve(self, budget: &Budget) -> PolygraphResult {
         let mut chooser = OrderChooser::new(self.groups);
+        // First try the order that the times suggest.
         let Some(orders) = chooser.first_guess() else { return PolygraphResult::CheckerBug };
         match self.evaluate(&orders) {
             Ok(answer) => return answer,
             Err(cycles) if cycles.is_empty() => return PolygraphResult::LimitReached { choices: 0 },
             Err(_) => {}
         }
-        let limit = budget.at_most(budget.left() / 2, BYTES.min(budget.bytes / 4));
+
+        // Derive the orders that are forced, in at most half of the remaining time.
+        let limit = budget.at_most(budget.left() / 2, MAX_MATRIX_BYTES.min(budget.bytes / 4));
         let saturated =
             Saturated::of(self.vertices, self.edges, self.groups, self.cycle_rule(), limit.bytes, &|| {
                 limit.is_over()
@@ -123,6 +129,7 @@ impl<'p> Polygraph<'p> {
             chooser.add_derived(saturated.derived_orders.keys().copied());
         }
 
+        // Try other orders. Each forbidden cycle rules out the combination of choices on which it depends.
         let mut refuted = Vec::new();
         let searched = chooser.search(budget, |orders| {
             let cycles = match self.evaluate(orders) {
@@ -145,7 +152,8 @@ impl<'p> Polygraph<'p> {
         }
     }
 
-    /// Returns the cycles that rule out every order, if those in `all` and those of the derived orders do.
+    /// Builds the negative answer: a verified set of cycles that rules out every order. It is selected from
+    /// `all`, the cycles that the search met, and from the cycles that justify the derived orders.
     fn refute(
         &self,
         chooser: OrderChooser<'_>,
@@ -157,7 +165,8 @@ impl<'p> Polygraph<'p> {
         if let Some(saturated) = saturated {
             let wanted = all.iter().chain(&chooser.version_cycles).flat_map(|one| &one.choices).copied();
             let wanted: Vec<Choice> = wanted.filter(|choice| chooser.is_derived(*choice)).collect();
-            // The contradiction may have been found at the end of the budget.
+            // The contradiction may have been found at the end of the budget, so its evidence gets at least
+            // two seconds.
             let limit = Budget::new(budget.left().max(std::time::Duration::from_secs(2)), budget.bytes);
             let Some(mut reasons) = saturated.reasons(wanted, &|| limit.is_over()) else {
                 return PolygraphResult::LimitReached { choices: chooser.choices() };
@@ -209,6 +218,7 @@ impl<'p> Polygraph<'p> {
             return self.find_snapshots(&edges);
         }
 
+        // A serial execution allows no cycle. Snapshot isolation allows those with two `rw` edges in a row.
         let cyclic = graph.cyclic_part(&all);
         let with_snapshots = self.execution == ExecutionKind::Snapshots;
         let class = if with_snapshots { Class::GNonadjacent } else { Class::G2Item };
@@ -252,7 +262,8 @@ impl<'p> Polygraph<'p> {
     /// Returns, for each edge that is not known, the pair of versions that must be in order for it.
     fn edge_choices(&self, orders: &[Vec<u32>]) -> EdgeChoices {
         let mut edge_choices = EdgeChoices::default();
-        // An edge that is also known depends on no choice.
+        // The first pass adds the edges of the chosen pairs. The second removes the edges that a pair of
+        // known order also causes, because they depend on no choice.
         for known in [false, true] {
             for (number, (group, order)) in self.groups.iter().zip(orders).enumerate() {
                 for pair in order.windows(2) {

@@ -9,6 +9,10 @@
 //! follows from all of them, so nothing wrong is derived, but something may be missed. With real time that is
 //! rare: transactions that are far apart have a known order, and only those close to each other depend on
 //! what is unknown.
+//!
+//! A [`Choice`] is one order of two versions. It is *open* while neither it nor its opposite closes a cycle.
+//! A *round* computes the matrix once and tests all open choices of the window. Paths consist of *nodes*, two
+//! for each vertex (see [`CycleRule::next_node`]): `node / 2` is the vertex, and `node & 1` is the *layer*.
 
 use super::polygraph::{Choice, VersionGroup};
 use crate::transactions::graph::cycle_finder::Cycle;
@@ -17,7 +21,7 @@ use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 
 /// The most pairs of versions that are examined.
-const PAIRS: usize = 4_000_000;
+const MAX_PAIRS: usize = 4_000_000;
 
 /// The number of vertices in a window, if the matrix of the whole history is too large.
 const WINDOW: usize = 1 << 13;
@@ -108,7 +112,7 @@ pub(crate) struct Saturated<'g> {
 impl<'g> Saturated<'g> {
     /// Derives which orders of versions follow from the `known` dependencies, since the model forbids cycles
     /// by `rule`. Uses a matrix of at most `bytes` bytes. When `over` returns true, it returns what was
-    /// derived so far. Returns `None` if more than [`PAIRS`] pairs of versions would have to be examined.
+    /// derived so far. Returns `None` if more than [`MAX_PAIRS`] pairs of versions would have to be examined.
     pub fn of(
         vertices: usize,
         known: &'g [Edge],
@@ -129,12 +133,14 @@ impl<'g> Saturated<'g> {
         let graph = Graph::new(vertices, known);
         // If the known dependencies already contain a cycle, the search will find it.
         let Some(nodes) = reverse_topological_order(&graph, rule) else { return Some(saturated) };
+        // `order` lists the vertices in topological order, and `place` is the position of each in it.
         let order: Vec<u32> = nodes.iter().rev().filter(|node| *node % 2 == 0).map(|node| node / 2).collect();
         let mut place = vec![0; vertices];
         for (vertex, at) in order.iter().zip(0..) {
             place[*vertex as usize] = at;
         }
 
+        // Shrink the window until its matrix fits. Each window starts half a window after the previous one.
         let mut size = vertices;
         while size > 2 && Reachability::bytes(size) > bytes {
             size = WINDOW.min(size / 2);
@@ -143,21 +149,22 @@ impl<'g> Saturated<'g> {
         let mut open = open_choices(groups, &place, half)?;
 
         let mut round = 0;
-        let mut earlier = 0;
+        let mut added_before_previous = 0;
         for number in 0..open.len() {
             let window = Window { place: &place, begin: number * half, len: 2 * half };
             let mut choices = std::mem::take(&mut open[number]);
             if let Some(next) = open.get_mut(number + 1) {
                 choices.extend(std::mem::take(next));
             }
-            // The windows before the last one have nothing in common with this one.
-            let begin = std::mem::replace(&mut earlier, saturated.added.len());
+            // Only the previous window overlaps this one, so edges that were derived before it are skipped.
+            let begin = std::mem::replace(&mut added_before_previous, saturated.added.len());
             if choices.is_empty() {
                 continue;
             }
+            // Derive orders until a round finds no new one.
             loop {
                 let inside = window.graph(&order, &graph, &saturated.added[begin..]);
-                // The search will find this cycle too.
+                // If the derived edges close a cycle, the search for an order will find it too.
                 let Some(reach) = Reachability::of(&inside, window, rule) else { return Some(saturated) };
                 let before = saturated.derived_orders.len();
                 choices.retain(|choice| saturated.is_open(*choice, round, &reach));
@@ -169,6 +176,7 @@ impl<'g> Saturated<'g> {
                     break;
                 }
             }
+            // The open choices of the second half are tested again in the next window.
             if let Some(next) = open.get_mut(number + 1) {
                 choices.retain(|choice| first_place(groups, &place, *choice) >= window.begin + half);
                 *next = choices;
@@ -195,9 +203,9 @@ impl<'g> Saturated<'g> {
             (true, false) => choice.opposite(),
             (false, true) => choice,
         };
-        let news = self.edges(certain).filter(|edge| !reach.implies(*edge, self.rule));
-        let news: Vec<_> = news.map(|edge| DerivedEdge { edge, choice: certain, round }).collect();
-        self.added.extend(news);
+        let new_edges = self.edges(certain).filter(|edge| !reach.implies(*edge, self.rule));
+        let new_edges: Vec<_> = new_edges.map(|edge| DerivedEdge { edge, choice: certain, round }).collect();
+        self.added.extend(new_edges);
         self.derived_orders.insert(certain, round);
         false
     }
@@ -235,6 +243,8 @@ impl<'g> Saturated<'g> {
             last = last.max(round);
         }
         let mut reasons = Vec::new();
+        // An order depends only on earlier rounds, so going backwards also reaches the orders that are added
+        // to `wanted` on the way.
         for round in (0..=last).rev() {
             let mut now: Vec<Choice> =
                 wanted.iter().filter(|(_, found)| **found == round).map(|(choice, _)| *choice).collect();
@@ -259,6 +269,7 @@ impl<'g> Saturated<'g> {
                     continue;
                 };
                 let mut choices: Vec<Choice> = Vec::new();
+                // Edge 0 comes from the opposite order itself. The other edges may depend on derived orders.
                 for place in 1..cycle.len() {
                     let (from, kind) = cycle[place];
                     let (to, _) = cycle[(place + 1) % cycle.len()];
@@ -308,14 +319,17 @@ impl<'g> Saturated<'g> {
 }
 
 impl CycleRule {
-    /// Whether an edge of this kind may leave `from` once `node` is reached.
+    /// Returns whether a path that has reached `node` closes a cycle that began with an edge of this `kind`
+    /// from the vertex `from`. An `rw` edge cannot leave layer 1.
     fn ends(self, node: u32, from: u32, kind: u32) -> bool {
         node / 2 == from && (node & 1 == 0 || kind != kind::RW)
     }
 }
 
-/// Returns the pairs of versions whose writers are at most two halves of a window apart, by the half in which
-/// the first writer is. Returns `None` if there are too many.
+/// Returns the pairs of versions that fit into one window. The topological order is cut into blocks of `half`
+/// vertices, and the writers of a pair must be in the same block or in neighbouring blocks. The result has a
+/// list for each block, with the pairs whose first writer is in it. Returns `None` if there are too many
+/// pairs.
 fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<Vec<Vec<Choice>>> {
     let mut open = vec![Vec::new(); place.len().div_ceil(half)];
     let mut count = 0;
@@ -334,7 +348,7 @@ fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<V
                 later: *one.max(other),
             }));
             count += open[first].len() - before;
-            if count > PAIRS {
+            if count > MAX_PAIRS {
                 return None;
             }
         }
@@ -389,18 +403,21 @@ impl Window<'_> {
 /// The nodes of a window that each of its nodes reaches.
 struct Reachability<'p> {
     window: Window<'p>,
+    /// The number of words in a row of `bits`.
     words: usize,
+    /// The matrix: a row for each node, with a bit for each node that it reaches.
     bits: Vec<u64>,
 }
 
 impl<'p> Reachability<'p> {
-    /// Returns the number of bytes for so many vertices.
+    /// Returns the size in bytes of the matrix for a window of this many vertices.
     fn bytes(vertices: usize) -> usize {
         let nodes = 2 * vertices;
         nodes.div_ceil(64) * 8 * nodes
     }
 
-    /// Returns `None` if there is a cycle.
+    /// Computes the transitive closure of `graph`, the part inside `window`. Returns `None` if it has a
+    /// cycle.
     fn of(graph: &Graph, window: Window<'p>, rule: CycleRule) -> Option<Reachability<'p>> {
         let nodes = 2 * graph.len();
         let order = reverse_topological_order(graph, rule)?;
@@ -455,19 +472,20 @@ impl<'p> Reachability<'p> {
 /// Returns all nodes, each after those that it leads to; `None` if there is a cycle.
 fn reverse_topological_order(graph: &Graph, rule: CycleRule) -> Option<Vec<u32>> {
     let nodes = 2 * graph.len() as u32;
-    let mut waits = vec![0u32; nodes as usize];
+    // This is Kahn's algorithm. The in-degree of a node counts only the edges from nodes not yet visited.
+    let mut in_degree = vec![0u32; nodes as usize];
     for node in 0..nodes {
         for (next, _) in rule.out(graph, node) {
-            waits[next as usize] += 1;
+            in_degree[next as usize] += 1;
         }
     }
-    let mut order: Vec<u32> = (0..nodes).filter(|node| waits[*node as usize] == 0).collect();
+    let mut order: Vec<u32> = (0..nodes).filter(|node| in_degree[*node as usize] == 0).collect();
     let mut at = 0;
     while let Some(node) = order.get(at).copied() {
         at += 1;
         for (next, _) in rule.out(graph, node) {
-            waits[next as usize] -= 1;
-            if waits[next as usize] == 0 {
+            in_degree[next as usize] -= 1;
+            if in_degree[next as usize] == 0 {
                 order.push(next);
             }
         }

@@ -9,6 +9,10 @@
 //! never far back, so this takes little longer than one execution. The number of steps is bounded.
 //!
 //! The caller verifies the order by executing it again. If no order is found, there may still be one.
+//!
+//! Terms: a transaction is *parked* while it waits for another. A [`Choice`] is the decision to run one
+//! writer of an object before another, and a [`Nogood`] is a rule that was learned from a conflict. A nogood
+//! becomes *void* when a choice on which it depends is undone.
 
 use super::version_index::{Rows, VersionIndex};
 use crate::Budget;
@@ -46,12 +50,13 @@ struct Choice {
     moment: Moment,
 }
 
-/// When something was chosen.
+/// The point of the execution at which a choice was made. Backtracking undoes everything from a moment on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Moment {
-    /// Twice the number of transactions that had run, plus one if the choice was made by running one.
+    /// `2n + 1` if the choice was made by running the transaction at position `n` of the order, and `2n` if
+    /// it was assumed just before that, while a conflict was resolved.
     half_steps: u32,
-    /// Orders the choices that were made between the same two transactions.
+    /// Orders the assumptions that have the same `half_steps`.
     serial: u32,
 }
 
@@ -118,13 +123,13 @@ struct Execution<'r> {
     deadline: Vec<u32>,
     /// The place of each transaction in `dues`.
     due_place: Vec<u32>,
-    /// How many of `dues` have run before the first that has not.
+    /// The length of the longest prefix of `dues` in which all transactions have run.
     dues_done: usize,
     /// The previous transaction in the session of each, if sessions are respected.
     previous: Vec<u32>,
     /// For each object, its writers by their deadlines.
     writers: Rows,
-    /// For each object, how many of its `writers` have run before the first that has not.
+    /// For each object, the length of a prefix of its `writers` in which all have run.
     replaced: Vec<u32>,
     /// For each version, the invocation of its last reader.
     last_read: Vec<u32>,
@@ -132,7 +137,7 @@ struct Execution<'r> {
     order: Vec<u32>,
     /// The place of each transaction in `order`, or [`NONE`].
     place: Vec<u32>,
-    /// The version that each object holds.
+    /// The current version of each object.
     held: Vec<u32>,
     /// For each version, the version that its object held before.
     before: Vec<u32>,
@@ -144,10 +149,10 @@ struct Execution<'r> {
     parked_on: Vec<u32>,
     /// The waiting transactions, and some that no longer wait.
     parked: Vec<u32>,
-    /// The head of the linked list of the transactions that wait for each transaction.
-    first: Vec<u32>,
-    /// The links of these lists.
-    next: Vec<u32>,
+    /// For each transaction, the head of the linked list of the transactions that are parked on it.
+    first_waiter: Vec<u32>,
+    /// For each parked transaction, the next one in the same list, or [`NONE`].
+    next_waiter: Vec<u32>,
     /// The nogoods of each transaction.
     nogoods: FxHashMap<u32, Vec<Nogood>>,
     /// The transactions with nogoods that become void when a choice is undone.
@@ -198,8 +203,8 @@ impl<'r> Execution<'r> {
             ready: BinaryHeap::new(),
             parked_on: vec![NONE; txns],
             parked: Vec::new(),
-            first: vec![NONE; txns],
-            next: vec![NONE; txns],
+            first_waiter: vec![NONE; txns],
+            next_waiter: vec![NONE; txns],
             nogoods: FxHashMap::default(),
             voidable: BinaryHeap::new(),
             nogood_count: 0,
@@ -216,13 +221,14 @@ impl<'r> Execution<'r> {
         self.dues.get(self.dues_done).map_or(NONE, |(txn, _)| *txn)
     }
 
-    /// Whether some other transaction must run before this one is invoked.
+    /// Returns whether real time forbids `txn` to run yet: the transaction that is due completed before `txn`
+    /// was invoked.
     fn is_early(&self, txn: u32) -> bool {
         let due = self.due();
         self.respects == Order::Realtime && due != NONE && self.table.completed(due) < self.table.invoked(txn)
     }
 
-    /// Makes those transactions ready that may run by now.
+    /// Moves transactions from `waiting` to the heap `ready`, up to the first that real time forbids to run.
     fn ready(&mut self, waiting: &mut std::iter::Peekable<impl Iterator<Item = u32>>) {
         while let Some(txn) = waiting.next_if(|txn| !self.is_early(*txn)) {
             self.push(txn);
@@ -233,10 +239,11 @@ impl<'r> Execution<'r> {
         self.ready.push(Reverse((self.deadline[txn as usize], txn)));
     }
 
+    /// Makes `txn` wait until `other` has run.
     fn park(&mut self, txn: u32, other: u32) {
         self.parked_on[txn as usize] = other;
         self.parked.push(txn);
-        self.next[txn as usize] = std::mem::replace(&mut self.first[other as usize], txn);
+        self.next_waiter[txn as usize] = std::mem::replace(&mut self.first_waiter[other as usize], txn);
     }
 
     /// Returns whether `other` is not `txn`, and has still to run.
@@ -269,6 +276,8 @@ impl<'r> Execution<'r> {
             }
         }
 
+        // A write waits for the readers of the version that it replaces. With real time, it also waits for
+        // the writers that must run before the last reader of the new version is invoked.
         for (version, object) in self.index.changes(txn) {
             let old = self.held[object as usize];
             if old != NONE && self.readers_left[old as usize] > 0 {
@@ -290,6 +299,7 @@ impl<'r> Execution<'r> {
         None
     }
 
+    /// Appends a transaction to the order, applies its writes, and wakes the transactions that wait for it.
     fn run(&mut self, txn: u32) {
         self.place[txn as usize] = self.order.len() as u32;
         self.order.push(txn);
@@ -302,11 +312,11 @@ impl<'r> Execution<'r> {
         for version in self.index.reads.row(txn) {
             self.readers_left[*version as usize] -= 1;
         }
-        let mut waiting = std::mem::replace(&mut self.first[txn as usize], NONE);
+        let mut waiting = std::mem::replace(&mut self.first_waiter[txn as usize], NONE);
         while waiting != NONE {
             self.parked_on[waiting as usize] = NONE;
             self.push(waiting);
-            waiting = self.next[waiting as usize];
+            waiting = self.next_waiter[waiting as usize];
         }
         let dues = self.dues[self.dues_done..].iter();
         self.dues_done += dues.take_while(|(due, _)| self.has_run(*due)).count();
@@ -314,6 +324,7 @@ impl<'r> Execution<'r> {
 
     /// Finds the transaction that ran too early, and backtracks to it. Returns false if there is none.
     fn resolve_conflict(&mut self) -> bool {
+        // Follow the waits from the transaction that is due until one repeats, which gives a cycle.
         let mut path: Vec<(u32, WaitReason)> = Vec::new();
         let mut visited: FxHashMap<u32, usize> = FxHashMap::default();
         let mut at = self.due();
@@ -322,7 +333,8 @@ impl<'r> Execution<'r> {
                 break *begin;
             }
             let Some((other, why)) = self.waits_for(at) else {
-                // The nogood for which it waited has become void.
+                // The nogood for which this transaction waited has become void. Undoing to a moment in the
+                // future undoes no transaction, and only wakes the parked ones.
                 self.undo(Moment { half_steps: u32::MAX, serial: 0 });
                 return true;
             };
@@ -331,14 +343,16 @@ impl<'r> Execution<'r> {
             at = other;
         };
 
+        // Reverse the latest choice on the cycle. The other choices become the reason of the new nogood.
         let mut choices = self.choices(&shortened(path.split_off(begin)));
         let Some(latest) = choices.iter().copied().max_by_key(|choice| choice.moment) else { return false };
         choices.retain(|choice| *choice != latest);
         self.nogood_count += 1;
         let Choice { writer: txn, replacer: other, moment } = latest;
-        // If a transaction ran too early for two others, it must wait for either of them: for this one,
-        // assuming that it need not wait for the other. If that assumption is wrong as well, it waits for the
-        // other.
+        // If `txn` ran too early for several transactions, it must wait for at least one of them. It now
+        // waits for `other`, under the assumption that it may still run before the rest. Clearing the lowest
+        // bit dates these assumptions just before `txn` ran, so they survive the undo and can be reversed
+        // later.
         for choice in choices.iter_mut().filter(|choice| choice.moment == moment) {
             choice.moment = Moment { half_steps: moment.half_steps & !1, serial: self.nogood_count };
         }
@@ -373,12 +387,13 @@ impl<'r> Execution<'r> {
         choices
     }
 
-    /// Backtracks to a moment.
+    /// Backtracks: wakes all parked transactions, undoes the transactions that ran from `moment` on, and
+    /// drops the nogoods that depend on a choice from `moment` on.
     fn undo(&mut self, moment: Moment) {
         for txn in std::mem::take(&mut self.parked) {
             let other = std::mem::replace(&mut self.parked_on[txn as usize], NONE);
             if other != NONE {
-                self.first[other as usize] = NONE;
+                self.first_waiter[other as usize] = NONE;
                 self.push(txn);
             }
         }
@@ -439,7 +454,8 @@ fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
     cycle
 }
 
-/// Returns the deadline of each transaction: its own, or that of a transaction that read from it, and so on.
+/// Returns the deadline of each transaction: the earliest in `dues` of the transaction itself and of all that
+/// read from it, directly or through other transactions.
 fn deadlines(txns: usize, index: &VersionIndex, dues: &[(u32, u32)]) -> Vec<u32> {
     let mut deadlines = vec![NEVER; txns];
     let mut stack = Vec::new();

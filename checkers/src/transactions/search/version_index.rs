@@ -5,6 +5,7 @@ use crate::transactions::direct_anomalies::NONE;
 /// Many lists of numbers, stored one after another in one vector. Each list is called a row.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Rows {
+    /// Row `r` is `items[starts[r]..starts[r + 1]]`.
     starts: Vec<u32>,
     items: Vec<u32>,
 }
@@ -12,6 +13,8 @@ pub(crate) struct Rows {
 impl Rows {
     /// Builds this many rows. Each pair contains the index of a row and a number to add to it.
     pub fn of(rows: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Rows {
+        // This is a counting sort. Row `r` is counted in `starts[r + 2]`, so after the prefix sums `starts[r
+        // + 1]` is where it begins. Inserting its items advances that to where it ends.
         let mut starts = vec![0u32; rows + 2];
         for (row, _) in pairs.clone() {
             starts[row as usize + 2] += 1;

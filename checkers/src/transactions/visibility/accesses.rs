@@ -1,5 +1,10 @@
 //! The versions that committed transactions read and wrote, in one form for lists and registers, and orders
 //! of them.
+//!
+//! An *object* is one list or register. The versions of all objects are numbered in one sequence, object
+//! after object. Within an object, the versions of known order come first, followed by the versions of
+//! unknown order. A [`VersionOrder`] permutes the latter. The *place* of a version is its number after that
+//! permutation.
 
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::search::polygraph::{Choice, Version, VersionGroup};
@@ -35,14 +40,14 @@ pub(crate) struct Accesses<'h> {
     pub are_lists: bool,
     /// The accesses, one transaction after another.
     pub all: Vec<Access>,
-    /// Where the accesses of each transaction begin in `all`, and one more.
+    /// The accesses of transaction `t` are `all[starts[t]..starts[t + 1]]`.
     pub starts: Vec<u32>,
     /// The writer of each version, one object after another.
     pub writers: Vec<u32>,
-    /// Where the versions of each object begin in `writers`, and one more.
+    /// The versions of object `k` have the numbers `base[k]..base[k + 1]`.
     pub base: Vec<u32>,
-    /// For each object, where the versions of unknown order begin. The others are in their order, and come
-    /// first.
+    /// For each object, the number of its first version of unknown order. The versions before that one are
+    /// numbered in the order in which they were written.
     pub unordered: Vec<u32>,
     /// Pairs among the versions of unknown order of which the first is known to be the earlier. Sorted.
     pub certain: Vec<(u32, u32)>,
@@ -112,7 +117,8 @@ impl VersionOrder {
         order
     }
 
-    /// Returns the end of the places that come before a written version.
+    /// Returns the exclusive end of the places that come before the version of `write`. If no order was
+    /// chosen for the object, only the versions of known order count as earlier.
     pub fn end_before(&self, accesses: &Accesses<'_>, write: Access) -> u32 {
         let place = self.place[write.version as usize];
         let is_chosen = self.group[write.key as usize] != NONE;

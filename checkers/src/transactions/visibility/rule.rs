@@ -1,4 +1,13 @@
-//! The definitions of the levels, as rules of what a read must see.
+//! Defines isolation levels as rules of visibility.
+//!
+//! A transaction *sees* another if the writes of the other are visible to it. Every transaction sees the
+//! writers of the values that it read. A [`Rule`] says which further transactions it sees, and what follows
+//! if a read *missed* a write, that is, returned an older version of the object. Normally a read must not
+//! miss a write that it sees. For example, under read atomic, a transaction that read `x` from T1 sees T1,
+//! and so must not read a version of `y` that T1 replaced.
+//!
+//! Each constant below is the rule of one level. It is written as its differences from another rule, which
+//! follows the `..`. The module `view_graph` turns a rule into a graph.
 
 use crate::transactions::Isolation;
 use crate::transactions::finding::Finding;
@@ -8,19 +17,22 @@ use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 /// What the reads of a transaction must see. It always sees the writers of what it read.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rule {
-    /// The anomaly that a violation of the rule is.
+    /// The anomaly that is reported if the rule is violated.
     pub finding: Finding,
-    /// Whether a transaction sees the earlier ones of its process.
+    /// Whether a transaction sees the earlier transactions of its process.
     pub sessions: bool,
-    /// Whether a transaction sees all that the transactions which it sees have seen.
+    /// Whether visibility is transitive: if T3 sees T2 and T2 sees T1, then T3 sees T1.
     pub transitive: bool,
     /// Whether a transaction sees the earlier writers of the objects that it writes.
     pub writes_see: bool,
-    /// Whether what a micro-operation sees binds only the later ones, instead of the whole transaction.
+    /// Whether the view of a transaction grows as it runs: what one micro-operation sees must be seen only by
+    /// the later micro-operations. If false, the whole transaction has one view.
     pub gradual: bool,
-    /// The reads that must come before the commits which they missed, in one order for all transactions.
+    /// The reads that get an anti-dependency (`rw`) edge: in one order of all transactions, each of these
+    /// reads must come before the commit of every write that it missed.
     pub ordered: Reads,
-    /// Whether the other reads must return all writes that are visible to them.
+    /// Whether the reads that `ordered` does not select are forbidden to miss a visible write. If false, they
+    /// may miss any write.
     pub others_see_all: bool,
 }
 
@@ -35,6 +47,7 @@ pub(super) enum Reads {
     All,
 }
 
+/// The base of all rules: a transaction sees only the writers of the values that it read.
 const DIRECT: Rule = Rule {
     finding: Finding::VanishedTransaction,
     sessions: false,
@@ -45,13 +58,14 @@ const DIRECT: Rule = Rule {
     others_see_all: true,
 };
 
-// Bailis and others (VLDB 2014), and Biswas and Enea (OOPSLA 2019). The two differ only in that the order of
-// commits of the latter contains session order, which is checked as G1c-process.
+// Monotonic atomic view is from Bailis and others (VLDB 2014), and the rule after it from Biswas and Enea
+// (OOPSLA 2019). The only difference is that Biswas and Enea require the order of commits to contain session
+// order. That is checked elsewhere, as the absence of G1c-process.
 const ATOMIC_VIEW: Rule = Rule { gradual: true, ..DIRECT };
 const MONOTONIC_READS: Rule =
     Rule { finding: Finding::Phenomenon(Phenomenon::NonMonotonicRead), ..ATOMIC_VIEW };
 
-// Cerone, Bernardi and Gotsman (CONCUR 2015), with session order.
+// The next four levels are from Cerone, Bernardi and Gotsman (CONCUR 2015), with session order.
 const READ_ATOMIC: Rule =
     Rule { finding: Finding::Phenomenon(Phenomenon::FracturedRead), sessions: true, ..DIRECT };
 const UPDATE_ATOMIC: Rule = Rule { finding: Finding::WriteConflict, writes_see: true, ..READ_ATOMIC };
@@ -60,7 +74,8 @@ const CAUSAL: Rule =
 const PREFIX: Rule =
     Rule { finding: Finding::Phenomenon(Phenomenon::NoPrefixes), ordered: Reads::All, ..CAUSAL };
 
-// Adya (1999): a transaction sees all on which it depends by `ww` and `wr`.
+// The remaining levels are from Adya (1999). A transaction sees every transaction on which it depends through
+// a path of write-write and write-read dependencies.
 const CONSISTENT_VIEW: Rule = Rule {
     finding: Finding::Phenomenon(Phenomenon::Cycle(Class::GSingle, Order::Plain)),
     transitive: true,
@@ -77,8 +92,11 @@ const UPDATES: Rule = Rule { finding: Finding::GUpdate, ordered: Reads::OfWriter
 const MONOTONIC_VIEW: Rule = Rule { finding: Finding::GMonotonic, gradual: true, ..CONSISTENT_VIEW };
 const SNAPSHOT_READS: Rule = Rule { finding: Finding::GMsr, ordered: Reads::All, ..MONOTONIC_VIEW };
 
-/// Returns the rule of a level, after weaker rules whose violations are easier to understand. Returns none if
-/// the absence of cycles or an execution decides the level.
+/// Returns the rules for a level, the weakest first. The last rule defines the level. The weaker rules only
+/// serve to report a violation as an anomaly that is easier to understand.
+///
+/// The result is empty for the levels that are decided without such a rule: by the absence of cycles of
+/// dependencies, or by finding an execution.
 pub(super) fn ladder(level: Level) -> &'static [Rule] {
     let model = match level {
         Level::MonotonicView => return &[MONOTONIC_VIEW],
@@ -93,7 +111,8 @@ pub(super) fn ladder(level: Level) -> &'static [Rule] {
         Isolation::Causal => &[MONOTONIC_READS, READ_ATOMIC, CAUSAL],
         Isolation::PrefixConsistency => &[MONOTONIC_READS, READ_ATOMIC, CAUSAL, PREFIX],
         Isolation::CursorStability => &[CURSOR],
-        // The three differ in how a database chooses versions and start times, which a history does not show.
+        // These three levels differ in how a database chooses versions and start times, which a history does
+        // not show.
         Isolation::ConsistentView
         | Isolation::ForwardConsistentView
         | Isolation::ParallelSnapshotIsolation => &[CONSISTENT_VIEW],

@@ -36,10 +36,17 @@ pub(super) struct ViewGraph<'g> {
 struct Layout {
     /// Whether there are chains of versions. If dependencies are transitive, the `ww` edges do their work.
     has_chains: bool,
+    /// The views: one for each access if the rule is gradual, else one for each transaction. A rule that is
+    /// not gradual and has no chains needs none, because the commit serves as the view.
     views: u32,
+    /// Vertex `up_to + p` is reached from the writer at place `p` of the version order, and from all earlier
+    /// writers of the same object.
     up_to: u32,
+    /// Vertex `from + p` leads to the writer at place `p`, and to all later writers of the same object.
     from: u32,
+    /// Vertex `sessions + t` is reached from transaction `t` and the earlier ones of its process.
     sessions: u32,
+    /// The number of vertices.
     end: u32,
 }
 
@@ -89,6 +96,7 @@ impl<'g> ViewGraph<'g> {
 
     /// Returns the kinds of edges that make writes visible, as a bit mask.
     pub fn visible_kinds(&self) -> u32 {
+        // All kinds count except `COMMIT`, and except `WW` if a writer does not see the earlier writers.
         !(1 << COMMIT | u32::from(!self.rule.writes_see) << kind::WW)
     }
 
@@ -134,6 +142,7 @@ impl<'g> ViewGraph<'g> {
         }
     }
 
+    /// Adds the edges of the chains `up_to` and `from` of each object (see [`Layout`]).
     fn link_chains(&self, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let Layout { up_to, from, .. } = self.layout;
         for places in self.accesses.base.windows(2) {
@@ -149,6 +158,7 @@ impl<'g> ViewGraph<'g> {
         }
     }
 
+    /// Makes the earlier `ok` transactions of each process visible to its later transactions.
     fn link_sessions(&self, edges: &mut Vec<Edge>) {
         let table = self.accesses.table;
         // For each process, the vertex that stands for its transactions so far.
@@ -174,6 +184,7 @@ impl<'g> ViewGraph<'g> {
         }
     }
 
+    /// Adds the edges of all accesses of a transaction, and the edge from its last view to its commit.
     fn link_txn(&mut self, txn: u32, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let span = self.accesses.span(txn);
         for index in span.clone() {
@@ -197,6 +208,8 @@ impl<'g> ViewGraph<'g> {
         }
     }
 
+    /// Orders a write after the earlier writers of its object. If the rule makes them visible, the edge leads
+    /// to the `view` of the write, and otherwise to its commit.
     fn link_write(&self, index: usize, view: u32, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let write = self.accesses.all[index];
         let end = order.end_before(self.accesses, write);
@@ -214,6 +227,8 @@ impl<'g> ViewGraph<'g> {
         }
     }
 
+    /// Makes the writer of the version that was read visible to the `view` of the read. The writes of later
+    /// versions, which the read missed, get an `rw` edge or a [`Miss`] if the rule requires that.
     fn link_read(&mut self, index: usize, view: u32, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let read = self.accesses.all[index];
         let Layout { has_chains, up_to, from, .. } = self.layout;

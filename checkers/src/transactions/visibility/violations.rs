@@ -1,5 +1,10 @@
 //! Finds the violations in a [`ViewGraph`]: cycles, and paths from missed writes to the reads that missed
 //! them.
+//!
+//! A read *missed* a write if it returned an older version. A path from that write to the view of the read
+//! means that the write was visible, which violates the rule. Cycles are looked for first. Only a graph
+//! without cycles is searched for such paths, because that search needs a topological order. A *place* is a
+//! position in that order. The graph stores its edges reversed, so all searches run backwards.
 
 use super::view_graph::ViewGraph;
 use crate::Budget;
@@ -21,7 +26,8 @@ type Visitor<'v> = dyn FnMut(Walk) -> bool + 'v;
 pub(super) fn find(graph: &ViewGraph<'_>, budget: &Budget, visit: &mut Visitor<'_>) -> bool {
     let components = graph.predecessors.components(u32::MAX);
     if components.is_acyclic() {
-        // The search numbers a vertex after its predecessors, and otherwise in the order of the invocations.
+        // The edges are reversed, so each vertex has a higher component number than its predecessors: the
+        // numbers are a topological order. Where the edges leave it open, it follows the invocations.
         visible_misses(graph, &components.of, budget, visit)
     } else {
         cycles(graph, &components, budget, visit)
@@ -100,6 +106,7 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
         if budget.is_over() {
             return false;
         }
+        // A batch has up to 128 missed writes. Each sets its own bit at its own place.
         let begin = batch[0][0].from;
         let end = batch.iter().copied().flatten().map(|miss| miss.to).max().unwrap_or(begin);
         reached.clear();
@@ -108,6 +115,7 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
             reached[(misses[0].from - begin) as usize] = 1 << bit;
         }
 
+        // Propagate the bits along the edges that make writes visible.
         for place in begin..=end {
             for (before, kind) in graph.predecessors.out(vertex_at[place as usize]) {
                 let before = rank[before as usize];
@@ -117,6 +125,7 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
             }
         }
 
+        // A view with the bit of a write that it missed is a violation. An `rw` edge closes the path.
         for (bit, misses) in batch.iter().enumerate() {
             for miss in misses.iter().filter(|miss| is_reached(&reached, begin, miss.to, bit)) {
                 let writes = vertex_at[miss.from as usize];
@@ -150,6 +159,8 @@ fn path(
     is_inside: &dyn Fn(u32) -> bool,
     limit: usize,
 ) -> Option<Walk> {
+    // The breadth-first search runs backwards from `to`. For each vertex found, `next` has the following
+    // vertex on the path and the kind of the edge to it.
     let mut next: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
     let mut queue = VecDeque::from([to]);
     while !next.contains_key(&from) {
