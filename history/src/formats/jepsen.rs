@@ -4,6 +4,10 @@
 //! `:info`. Operations of the nemesis are left out. The order of the records is the order of events. Their
 //! times are displayed, and are adjusted so that they never run backwards. What contradicts this reading is
 //! noted in [`Doubts`].
+//!
+//! [`RecordConverter`] turns the records into events. It buffers the first records until a survey of them
+//! shows the dialect: what the functions and values of this file mean (`dialect.rs`). After that, each record
+//! is converted as it arrives. Events that depend on the whole file are added at its end.
 
 pub(crate) mod calls;
 pub(crate) mod completions;

@@ -1,4 +1,9 @@
 //! Translates calls into the requests of Maelstrom's workloads, and replies into outcomes.
+//!
+//! Most calls are one request and one reply. The `kafka` workload needs state in the client, a [`Session`]:
+//! it keeps the next offset of each assigned log, and follows a `poll` that returned messages with a
+//! `commit_offsets`. An error reply is a definite failure only if its code is in [`DEFINITE`]. A reply that
+//! breaks the protocol is a `Breach`, which ends the run.
 
 use crate::message::Breach;
 use history::internal::CallView;

@@ -21,7 +21,9 @@ use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 8] = b"TRIBUNAL";
 const VERSION: u32 = 1;
+/// The length of the file's header: the magic bytes and the version.
 const HEADER: usize = 12;
+/// The length of what precedes the payload of an entry: its length and its checksum.
 const PREFIX: usize = 8;
 
 /// The reason why a node's write-ahead log cannot be used.

@@ -1,5 +1,8 @@
-//! The offered types that cannot grow, [`Definition`] and [`SystemSpec`], and the functions that take them.
-//! Each converts to a [`Description`] and calls that.
+//! The public types [`Definition`] and [`SystemSpec`], and the functions that take them.
+//!
+//! A new field or variant in these types would break programs that use them, so the crate works with
+//! [`Description`] internally. The functions here convert their arguments and delegate. Keys for which
+//! [`Definition`] has no field are recovered by parsing its source text again.
 
 use crate::description::sections::{
     ClientDefinition, ClusterDefinition, Guarantees, MembersDefinition, Process,

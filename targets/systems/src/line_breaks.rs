@@ -1,8 +1,9 @@
-//! Which line breaks of a template stay: all, except those of lines that have only tags such as
-//! `{% endif %}`.
+//! Keeps the line breaks of a template, except after lines that have only tags such as `{% endif %}`.
 //!
-//! Jinja drops either the break after each such tag or none. The first would join two lines of a script or
-//! configuration, and the second would end a command that goes on after `\`.
+//! Jinja drops either the line break after every such tag, or none. Dropping all would join two lines of a
+//! script or a configuration file. Dropping none would leave an empty line, which ends a shell command that
+//! continues after `\`. So templates are rendered with `trim_blocks`, and this module turns `%}` into `+%}`
+//! wherever the line break must stay.
 
 use regex::Regex;
 use std::sync::LazyLock;

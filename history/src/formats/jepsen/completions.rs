@@ -51,6 +51,9 @@ impl RecordConverter<'_> {
     /// Adds the deferred events to the history.
     pub(super) fn add_deferred(&mut self) -> Result<(), ReadError> {
         let Some(first) = self.late.first() else { return Ok(()) };
+        // Each event gets a sort key: a position in the file, from 1, and a time. An invocation takes the key
+        // of the previous completion of its process. The sort is stable, so the invocation follows that
+        // completion.
         let beginning = (0, first.time);
 
         let mut completed = FxHashMap::default();

@@ -93,7 +93,7 @@ impl ValueShapes {
     }
 }
 
-/// Whether invocations of reads name their object.
+/// Whether some invocations name their object (`yes`), and whether some do not (`no`). Both can be true.
 #[derive(Debug, Clone, Copy, Default)]
 struct ObjectNaming {
     yes: bool,
@@ -109,8 +109,11 @@ impl ObjectNaming {
 /// What the records read so far show about the dialect of the file.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
+    /// Whether some record names its process.
     processes: bool,
+    /// Whether there is an invocation.
     calls: bool,
+    /// Whether there is a completion.
     completions: bool,
     /// Whether there are operations other than transactions: Elle accepts files without invocations only for
     /// transactions.
@@ -118,22 +121,34 @@ pub(crate) struct Survey {
     reads: ValueShapes,
     writes: ValueShapes,
     gets: ValueShapes,
+    /// Whether the invocations of reads name their object.
     objects: ObjectNaming,
     /// Whether the values of additions are pairs.
     additions: ObjectNaming,
+    /// Whether the invocations of dequeues and drains name their queue.
     queues: ObjectNaming,
     versioned: bool,
     rows: bool,
+    /// Whether there is a `read-init`.
     initial: bool,
+    /// Whether there is an `add`.
     adds: bool,
+    /// Whether there is a `write`, `put`, `cas`, `append` or `delete`.
     changes: bool,
+    /// Whether there is a `cas`.
     swaps: bool,
+    /// Whether there is an increment or a decrement.
     counts: bool,
+    /// Whether there is a function that only sets have: `broadcast`, `remove` or `contains`.
     removes: bool,
     transfers: bool,
+    /// Whether a transaction appends.
     appends: bool,
+    /// Whether a transaction has a micro-operation other than a read or an append.
     registers: bool,
+    /// Whether the value of a micro-operation is a collection.
     lists: bool,
+    /// Whether there is an `append` outside of transactions.
     texts: bool,
     keyed_txns: bool,
     deletes: bool,
@@ -314,6 +329,8 @@ impl Survey {
         }
     }
 
+    /// Returns the kind of object. The functions that change it decide first, and then the shapes of the
+    /// results.
     fn object(&self, reads: Shapes, writes: Shapes) -> Object {
         if self.transfers {
             Object::Bank

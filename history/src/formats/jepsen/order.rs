@@ -11,6 +11,7 @@ pub(crate) struct IndexOrder {
     last: i64,
     /// The only process seen so far.
     process: Option<SourceProcess>,
+    /// Whether a second process has continued the ascending indexes, so that they count the whole file.
     several: bool,
     /// The last index of each process, once it is known that each process has its own count.
     each: Option<FxHashMap<SourceProcess, i64>>,
@@ -54,6 +55,7 @@ impl IndexOrder {
         Err(unordered(index))
     }
 
+    /// Checks an index in a file in which each process counts its own records, from the same first index.
     fn count(&mut self, index: i64, process: &SourceProcess) -> Result<(), String> {
         let (Some(each), Some(first)) = (&mut self.each, self.first) else { return Ok(()) };
         let expected = match each.get_mut(process) {

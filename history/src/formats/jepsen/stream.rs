@@ -93,6 +93,7 @@ impl Stream {
     fn is_read_by_each(&self, fetched: usize) -> bool {
         let counts: Vec<usize> = self.consumers.values().map(|consumer| consumer.messages().len()).collect();
         let deliveries: usize = counts.iter().sum();
+        // `deliveries - fetched` counts the repeated deliveries.
         2 * (deliveries - fetched) > deliveries - counts.into_iter().max().unwrap_or(0)
     }
 
@@ -105,7 +106,9 @@ impl Stream {
             only.entry(one.message).and_modify(|only| *only = None).or_insert(Some(one));
         }
 
-        // From when on a client may have got a message as an earlier process.
+        // After a call of unknown outcome, a client may continue as a new process, which does not fetch the
+        // client's earlier messages again. For each message, this is the earliest end of a consumer that got
+        // it.
         let mut inherited: FxHashMap<Value, usize> = FxHashMap::default();
         for consumer in self.consumers.values() {
             let Some(ended) = consumer.ended else { continue };
@@ -118,6 +121,9 @@ impl Stream {
         for (process, consumer) in &self.consumers {
             let got = consumer.messages();
             for stretch in &consumer.stretches {
+                // A message must be in this stretch if it was published entirely between `from`, the earliest
+                // acknowledgement of a message in the stretch, and `to`, the latest start of such a
+                // publication.
                 let calls = stretch.iter().filter_map(|message| *only.get(message)?);
                 let Some(from) = calls.clone().filter_map(|one| one.acked).min() else { continue };
                 let Some(to) = calls.map(|one| one.began).max() else { continue };

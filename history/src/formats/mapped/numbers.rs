@@ -29,6 +29,7 @@ fn plain(text: &str, mark: char) -> Option<String> {
     let (whole, fraction) = text.split_once(mark).map_or((text, None), |(whole, rest)| (whole, Some(rest)));
     let groups: Vec<&str> = whole.split(|c| c == other(mark) || SPACERS.contains(&c)).collect();
 
+    // Separators of thousands must divide the digits into proper groups.
     let are_thousands = match &groups[..] {
         // In India all groups but the last have two digits.
         [first, middle @ .., last] => {

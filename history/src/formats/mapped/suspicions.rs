@@ -1,7 +1,11 @@
 //! Finds the mappings that a file hints at without showing them, such as those with more parts of the key or
 //! more words for nil.
 //!
-//! Whether one of them is meant can be told only by checking the history with it.
+//! Only a check of the history with such a mapping can show whether the file means it.
+//!
+//! A [`Hint`] is one possible meaning of a field or a word. A [`Suspicion`] is the user's mapping with one or
+//! more hints applied, together with the `--map` option that selects it and the option that rules it out (the
+//! denial).
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};

@@ -92,9 +92,12 @@ pub(super) fn check(
         all.retain(|_, one| one.version > 0);
     }
 
+    // Check all operations, and then the writes alone. If the writes agree with each other, the field behaves
+    // like the version of a register.
     let found = violations(timeline, &all, |_| true);
     let writes_agree = violations(timeline, &all, |one| !one.is_read).is_empty();
     let mut of_clients = FxHashMap::default();
+    // A number that never changes within a client is more likely the version of the client's program.
     let is_of_program = !writes_agree
         && all.values().all(|one| *of_clients.entry(one.client).or_insert(one.version) == one.version)
         && of_clients.len() < all.len();
@@ -145,6 +148,8 @@ fn violations(
     all: &FxHashMap<usize, Versioned<'_>>,
     counts: impl Fn(&Versioned<'_>) -> bool,
 ) -> Vec<Violation> {
+    // `newest` holds, for each register, the completed operation with the highest version so far. `first`
+    // holds the first operation with each version of a register. Each invocation is compared with both.
     let mut newest: FxHashMap<usize, &Versioned<'_>> = FxHashMap::default();
     let mut first: FxHashMap<(usize, u64), &Versioned<'_>> = FxHashMap::default();
     let mut found = Vec::new();

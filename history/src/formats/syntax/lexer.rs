@@ -2,6 +2,14 @@
 //!
 //! One lexer reads both: it treats JSON as EDN in which colons are white space and strings are also keywords.
 //! The nodes of many records are stored on one [`Tape`], so that reading allocates memory for new names only.
+//!
+//! A form is any EDN or JSON value. The tape stores the nodes of a form in a flat array, in the order of the
+//! text. The node of a collection holds the position after its last item, so that it can be skipped in one
+//! step:
+//!
+//! ```text
+//! [1 [2] 3]   0: Items { next: 5 }   1: Int(1)   2: Items { next: 4 }   3: Int(2)   4: Int(3)
+//! ```
 
 use super::encoding::NOT_UTF8;
 use std::borrow::Cow;
@@ -424,7 +432,7 @@ impl<'t, 'n> Lexer<'t, 'n> {
         self.classes[byte as usize]
     }
 
-    /// Skips white space and comments.
+    /// Skips white space and comments, and returns the next byte without consuming it.
     fn blank(&mut self) -> Option<u8> {
         while let Some(byte) = self.text.get(self.at) {
             match byte {
@@ -467,6 +475,7 @@ impl<'t, 'n> Lexer<'t, 'n> {
             b'"' => self.string(),
             b'#' if self.syntax == Syntax::Edn => self.dispatch(depth),
             b'\\' if self.syntax == Syntax::Edn => self.character(),
+            // Clojure's metadata, as in `^:private form`, is dropped.
             b'^' if self.syntax == Syntax::Edn => {
                 self.at += 1;
                 self.discard(depth)?;
@@ -478,6 +487,7 @@ impl<'t, 'n> Lexer<'t, 'n> {
     }
 
     fn collection(&mut self, close: u8, map: bool, depth: usize) -> Result<(), LexError> {
+        // The collection's node is a placeholder until the position after its last item is known.
         let place = self.nodes.len();
         self.nodes.push(Node::Nil);
         self.at += 1;

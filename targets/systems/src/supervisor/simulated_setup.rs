@@ -6,8 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 use std::{env, fs, thread};
 
-/// Returns whether the node now has all that the command would have made. It must be the first command of the
-/// node.
+/// Requests the simulator to provide the result of the setup `command`. Returns true if it did, and false if
+/// the caller must run the command itself. The command must be the first one that the node runs.
 pub fn delegate(command: &Command, variables: &Variables) -> Result<bool, String> {
     // The simulator starts it through env(1), which would take such a name for a variable.
     let is_assignment = command.get_program().as_encoded_bytes().contains(&b'=');

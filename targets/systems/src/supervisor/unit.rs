@@ -129,8 +129,8 @@ impl SystemdUnit {
         command.spawn().map_err(|error| format!("cannot run `tribunal unit {name}`: {error}"))
     }
 
-    /// Waits until the last run of the service, which was killed, has ended. Before the first start, another
-    /// program must have started a service that runs, so it is not stopped.
+    /// Waits until the service has ended, and stops it if that takes too long. Before the first start, the
+    /// service is never stopped: if it runs then, another program has started it.
     fn wait_until_ended(&self, first: bool) -> Result<(), String> {
         let SystemdUnit(name) = self;
         let begin = Instant::now();
@@ -172,7 +172,7 @@ impl SystemdUnit {
         let log = JournalCopy::start("journalctl", name, io::stdout())?;
         let ended = self.start_and_wait();
         if ended.is_err() {
-            // It was stopped before, so this program has started it.
+            // The service was not running before, so stopping it undoes only this program's own start.
             let _stopped = systemctl(&["stop", name]);
         }
         sleep(END_DELAY);
@@ -185,7 +185,8 @@ impl SystemdUnit {
         let status: u8 = status
             .parse()
             .map_err(|_| format!("systemctl shows the exit status {status:?} of {name}, not a number"))?;
-        // The first kind is an exit, the others are signals (`si_code` of SIGCHLD).
+        // `ExecMainCode` is the `si_code` of SIGCHLD. The value 1 (`CLD_EXITED`) is an exit. Otherwise the
+        // status is a signal, which shells report as 128 plus its number.
         Ok(if kind == "1" { status } else { status.saturating_add(128) })
     }
 

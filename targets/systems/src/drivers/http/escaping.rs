@@ -1,5 +1,9 @@
 //! Puts the values of variables into a URL or a body so that the service receives them as the history records
 //! them.
+//!
+//! The right escaping depends on where a value lands, which is known only after rendering. So a template is
+//! first rendered with the character [`EDGE`] around each value. Then each marked value is escaped according
+//! to the text around it.
 
 use minijinja::{Environment, Error, Output, State, Value};
 
@@ -57,6 +61,7 @@ pub fn in_body(marked: &str) -> String {
     }
 
     with_values(marked, |before, value, _| {
+        // An odd number of unescaped quotes before the value means that it is inside a JSON string.
         let quotes = before.replace(r"\\", "").replace(r#"\""#, "").matches('"').count();
         if quotes.is_multiple_of(2) {
             return value.to_owned();

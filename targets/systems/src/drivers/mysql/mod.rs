@@ -1,4 +1,11 @@
 //! MySQL and MariaDB, by their own protocol.
+//!
+//! Registers, counters and lists are rows of the table `objects`, with the value as text. A list begins with
+//! `[` and has no closing bracket, so that an append is a concatenation. The elements of sets are rows of the
+//! table `elements`.
+//!
+//! An error of a commit counts as a definite failure only if its code is in [`NO_EFFECT`]. On Galera, a
+//! conflict also requires that the cluster's membership has not changed since the connection was opened.
 
 mod protocol;
 
@@ -162,6 +169,7 @@ impl Connection {
         };
         connection.query(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
         if options.sync_wait {
+            // The bit mask 15 selects all kinds of statements.
             connection.query("SET SESSION wsrep_sync_wait = 15").await?;
         }
         Ok(connection)
