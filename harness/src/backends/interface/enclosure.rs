@@ -1,4 +1,7 @@
 //! Targets that run a whole test inside themselves, with another process of this program.
+//!
+//! Such a target is an *enclosure*: a virtual machine, or the simulator of servers. The host plans the faults
+//! from the abilities of an [`Enclosure`], loads a [`Task`] into it, and runs the resulting [`Guest`].
 
 use crate::backends::Target;
 use cluster::internal::NamedFaults;
@@ -33,7 +36,7 @@ pub trait Enclosure {
     ) -> Result<Box<dyn Guest>, HarnessError>;
 }
 
-/// The places inside an enclosure.
+/// The target and the paths that the program inside an enclosure uses.
 pub struct Interior {
     /// Where the nodes run.
     pub on: Target,
@@ -57,8 +60,8 @@ pub struct Task<'t> {
     pub has_command: bool,
     /// Whether this process runs many similar tests, as for `shrink`.
     pub is_one_of_many: bool,
-    /// Whether an earlier run of its search has had the first start, and the passes of the suite without
-    /// faults.
+    /// Whether an earlier run of the same search has already covered the first start of the nodes, and has
+    /// run the test suite without faults.
     pub follows_first_run: bool,
     /// The seed of all randomness inside.
     pub seed: u64,

@@ -1,4 +1,8 @@
-//! Puts a blocking client of the user in the place of a system's own.
+//! Replaces the client of a system by a blocking client that the user has written in Rust.
+//!
+//! The harness calls clients asynchronously. So each connection gets a thread that runs the user's function,
+//! and exchanges calls and outcomes with the harness over channels. Everything else is delegated to the
+//! original system.
 
 use cluster::{
     Addresses, BoxFuture, Client, Connecting, Framing, MembershipInterface, NodeCommand, NodeConfig,

@@ -37,7 +37,8 @@ pub fn read(application: &Application) -> Result<Option<SimulatedProject>, Harne
     Ok(Some(SimulatedProject::new(selected, &application.roles).map_err(failed)?))
 }
 
-/// Returns the containers of a project, and the warnings for a run in which disks may fail or not.
+/// Returns the containers of a project, and warnings about them. `has_plain_disks` is true if no fault of the
+/// run needs disks that can lose data.
 ///
 /// # Errors
 /// If an image cannot be unpacked.

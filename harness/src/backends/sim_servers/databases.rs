@@ -1,7 +1,8 @@
-//! Saves the later runs of a search the initialisation of their databases, which can be half of a run.
+//! Caches the initialised volumes of databases, so that the later runs of a search skip the initialisation,
+//! which can take half of a run.
 //!
 //! Each database is started alone and stopped, with a fixed seed. Its volumes are then the same on any
-//! machine, so a run cannot tell whether they came from the cache.
+//! machine, so a run behaves the same whether or not they came from the cache.
 
 use crate::backends::nodes::program;
 use linux::virtual_time::containers::{Container, FIRST_VOLUMES, Mount};

@@ -1,4 +1,8 @@
-//! Executes the runs of a comparison, and keeps one for each cell.
+//! Executes the runs of a comparison.
+//!
+//! A *cell* is one system in one scenario. Its runs are executed one after the other, and measured. The first
+//! run with the worst verdict is kept as the example to which the page links. Runs with an anomaly or an
+//! error are kept too, and the others are deleted.
 
 use super::measure::{Metric, count_failures, is_answered, measure};
 use super::plan::ComparePlan;
@@ -179,7 +183,8 @@ impl Cell {
         self.untested = Some(error.why.clone());
     }
 
-    /// Adds the verdict of a run. Returns whether the cell now leads to this run.
+    /// Adds the verdict of a run. Returns whether the run is the worst so far, and so becomes the example of
+    /// the cell.
     fn add_verdict(&mut self, result: &RunResult) -> bool {
         let verdict = result.verdict();
         let is_worst = self.verdicts.iter().all(|other| *other < verdict);

@@ -1,5 +1,9 @@
 //! Chooses the runs of a comparison: the same target, workload and faults for all systems, as far as that is
 //! possible.
+//!
+//! A comparison is a table with a column for each system and a row for each scenario. A *cell* is one system
+//! in one scenario, and is measured in several runs with consecutive seeds. A scenario is a fixed sequence of
+//! faults, such as a crash of the leader, except for `RANDOM`, whose faults are drawn or given by the user.
 
 use super::column::Column;
 use super::common_faults::CommonFaults;
@@ -217,6 +221,8 @@ fn choose_clients(spec: &mut TestSpec, columns: &[PreparedColumn]) {
         && spec.concurrency.is_none()
         && spec.rate > 0.0
     {
+        // If every call hangs until its timeout, rate × timeout calls are open (Little's law). A fifth is
+        // added as a reserve.
         let clients = (1.2 * spec.rate * spec.timeout().as_secs_f64()).clamp(10.0, MAX_CLIENTS);
         spec.concurrency = Some(format!("{clients:.0}"));
     }

@@ -151,8 +151,8 @@ impl RepeatedRuns {
         }
     }
 
-    /// Returns whether there is nothing but one error, several times. Then it concerns all runs, as that of a
-    /// missing program.
+    /// Returns whether several runs have ended, all with the same error and none with a verdict. Such an
+    /// error, for example a missing program, would end the other runs too.
     fn all_fail_alike(&self) -> bool {
         let is_same = self.errors.windows(2).all(|pair| pair[0] == pair[1]);
         self.verdicts.is_empty() && self.errors.len() >= SAME_ERRORS && is_same

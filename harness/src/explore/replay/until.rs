@@ -83,8 +83,8 @@ impl StopEvent {
     }
 }
 
-/// Returns when a node reported to be the leader that was not among the last ones to do so. `leaders` has all
-/// changes, as in [`Observations::leaders`]. The first leaders of a run do not count.
+/// Returns each time at which a node became leader that was not among the previous leaders, with that node.
+/// `leaders` has all changes, as in [`Observations::leaders`]. The first leaders of a run do not count.
 fn new_leaders(leaders: &[(Time, Vec<NodeId>)]) -> Vec<(Time, NodeId)> {
     let known: Vec<_> = leaders.iter().filter(|(_, nodes)| !nodes.is_empty()).collect();
     let new = known.windows(2).filter_map(|pair| {

@@ -1,5 +1,9 @@
 //! The tests of a sweep: all combinations of seeds, systems, workloads and bugs, and the part of them for one
 //! machine.
+//!
+//! A test is a list of arguments for `tribunal`, and a *combination* is such a list without the seed. The
+//! tests are numbered seed by seed, with all combinations for each seed. A *shard* is the part for one
+//! machine: of `n` shards, shard `i` runs the tests whose number is `i` modulo `n`.
 
 use super::shard;
 use crate::spec::syntax::Syntax;
@@ -156,7 +160,7 @@ impl SweepPlan {
         last_seed: u64,
         syntax: &dyn Syntax,
     ) -> Result<(), HarnessError> {
-        // No machine runs more tests in a second. A longer list would only fill its memory.
+        // These rates are upper bounds for any machine. A longer list of seeds would only fill the memory.
         const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
         const SERVER_TESTS_PER_SECOND: u64 = 20;
         const MOST_TESTS: u64 = 1_000_000;

@@ -1,4 +1,8 @@
 //! The results of a sweep for people: as text, as a page, and for CI systems.
+//!
+//! A *finding* is a group of failed runs that probably show the same bug (see `findings`). A *known* finding
+//! has an entry in the user's file of known findings, and *excuses* the runs that it explains. For each new
+//! finding, the report proposes such an entry.
 
 use super::findings::known;
 use super::findings::{Finding, Smallest, State, Triage};

@@ -282,7 +282,7 @@ fn without_repeated_errors(lines: Vec<TestLine>) -> Vec<TestLine> {
     results
 }
 
-/// Returns the arguments of a test without its seed, which are the last two.
+/// Returns the arguments of a test without the last two, which are `--seed` and its value.
 pub fn combination(test: &[String]) -> &[String] {
     &test[..test.len().saturating_sub(2)]
 }
@@ -351,7 +351,8 @@ fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
     held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
 }
 
-/// Returns the command that repeats the first run of a group.
+/// Returns the command that repeats the first of these runs. If a search has added more to the test than a
+/// short list of strikes, that is a `tribunal replay` of the stored run.
 pub fn reproduce_command(runs: &[&TestLine]) -> String {
     const SHORT_LIST: usize = 3;
     let TestLine { test, strikes, subject, run, baseline, has_killed_first_start, .. } = runs[0];
@@ -366,7 +367,8 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
         _ => test.clone(),
     };
 
-    // The options that a sweep adds must not become arguments of a test suite.
+    // Move the options that a sweep has appended in front of `--`, so that they do not become arguments of
+    // the test suite.
     if let Some(at) = words.iter().position(|word| word == "--") {
         words[at..].rotate_left(combination(test).len().saturating_sub(at));
     }

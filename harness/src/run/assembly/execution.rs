@@ -32,14 +32,14 @@ use workloads::api::is_api;
 const HEAL_LIMIT: Duration = Duration::from_secs(15);
 const FINAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// Where a run records its events, and what follows it.
+/// Where a run records its events, and what observes or steers it from outside.
 pub struct Recording<'r> {
     pub events: &'r mut dyn EventStore,
     /// Receives the plan if it changes.
     pub directory: Option<&'r RunDirectory>,
     pub observer: &'r mut Observer,
     pub progress_line: Option<ProgressLine<'r>>,
-    /// Ends the main phase.
+    /// A flag that ends the main phase when it becomes true.
     pub stop_main: Option<Arc<AtomicBool>>,
     /// When the host copies the virtual machine in which this runs.
     pub copied_at: Option<Time>,

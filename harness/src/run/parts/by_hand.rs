@@ -4,6 +4,11 @@
 //!
 //! Tests send their faults as JSON, and these last as long as the connection
 //! (docs/reference/fault-socket.md).
+//!
+//! A *caller* is one connection to the socket. It sends one line, and receives one line of JSON for each
+//! result, and then `done`. The faults of a plain list stay until a caller sends `heal`. Those of a JSON
+//! request are *scoped*: they are repaired when the caller closes its end. The main loop polls the socket,
+//! and handles one request at a time.
 
 use crate::check::rules::environment;
 use crate::run::engine::{Notice, Part, State};
@@ -36,7 +41,7 @@ use systems::internal::SystemSpec;
 pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";
 /// The variable with the address of the socket.
 const SOCKET_VARIABLE: &str = "TRIBUNAL_SOCKET";
-/// The longest path that the address of a socket can have.
+/// The longest path of a Unix socket: `sun_path` has 108 bytes, including the final NUL.
 const LONGEST_ADDRESS: usize = 107;
 /// The longest request, in bytes.
 const LONGEST_REQUEST: u64 = 1 << 16;
@@ -87,7 +92,7 @@ impl Session {
             drop(starting);
             let _first = status.set(child.and_then(|mut child| child.wait()));
         }));
-        // From here on, `end_processes` finds it.
+        // Wait until the command was spawned, so that `end_processes` finds it from here on.
         let _closed = started.recv();
     }
 
@@ -201,9 +206,10 @@ pub struct ByHand {
     caller: Option<Caller>,
     /// The earlier callers whose faults last until they close their connections.
     earlier: Vec<Caller>,
-    /// The faults whose callers have left without a result, and the results since then that show no effect.
-    /// `heal` gets both.
+    /// The faults that had no result yet when their callers left. The next `heal` receives their results.
     waiting: Vec<Fault>,
+    /// The results of such faults that have arrived since, if they were skipped or doubtful. The next `heal`
+    /// receives them too.
     unreported: Vec<Response>,
     /// The kinds of the faults that last until `heal`.
     staying: BTreeSet<Kind>,
@@ -216,7 +222,7 @@ pub struct ByHand {
 struct Caller {
     stream: UnixStream,
     since: Instant,
-    /// Its faults that have no result yet.
+    /// The faults of this caller that have no result yet.
     open: Vec<Fault>,
     /// All of its faults.
     injected: Vec<internal::Fault>,
@@ -233,7 +239,8 @@ impl Caller {
         self.open.is_empty() || self.open.iter().all(needs_traffic) && has_waited
     }
 
-    /// Returns whether its faults are to be repaired. Whatever else it sends is skipped.
+    /// Returns whether a scoped caller has closed its connection, so that its faults must be repaired.
+    /// Anything else that it sends is discarded.
     fn has_left(&self) -> bool {
         if self.scope.is_none() {
             return false;
@@ -309,9 +316,10 @@ impl ByHand {
         self.session.status.get().is_some()
     }
 
-    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults
-    /// so far, and `is_applied` is whether all of them are in force.
+    /// Returns the steps of the next request, which are due at the time `at`. `injected` has the kinds of all
+    /// faults so far, and `is_applied` is whether the cluster has applied all requested faults.
     fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
+        // Finish the response to the current caller, once it has all results that it can get now.
         if let Some(mut caller) = self.caller.take_if(|caller| is_applied && caller.is_served()) {
             for fault in caller.open.clone() {
                 caller.send(&Response::Waiting { fault: self.named(&fault) });
@@ -331,8 +339,9 @@ impl ByHand {
             return Plan::default();
         }
 
-        if let Some(place) = self.earlier.iter().position(Caller::has_left) {
-            let mut caller = self.earlier.remove(place);
+        // Repair the faults of a scoped caller that has left, before accepting a new caller.
+        if let Some(index) = self.earlier.iter().position(Caller::has_left) {
+            let mut caller = self.earlier.remove(index);
             let kinds = caller.scope.take().into_iter().flatten();
             let repairs = kinds
                 .flat_map(|kind| self.repairs(&caller, kind))
@@ -347,8 +356,8 @@ impl ByHand {
         }
     }
 
-    /// Returns what ends the faults of one kind of a caller. Those of other callers stay, if the kind allows
-    /// that.
+    /// Returns the repairs for the faults of one kind that a caller has injected. The faults of other callers
+    /// stay in force, if faults of this kind can be repaired one by one.
     fn repairs(&self, caller: &Caller, kind: Kind) -> Vec<internal::Fault> {
         let mut scopes = self.earlier.iter().filter_map(|other| other.scope.as_ref());
         let has_others = self.staying.contains(&kind) || scopes.any(|kinds| kinds.contains(&kind));

@@ -10,7 +10,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 use systems::internal::SystemSpec;
 
-/// The directories whose contents a pod needs from its image.
+/// The directories that a pod needs from its image. A directory that is sent must not hide any of them.
 const OF_IMAGE: [&str; 12] = [
     "/bin",
     "/dev",
@@ -26,12 +26,13 @@ const OF_IMAGE: [&str; 12] = [
     pod::DIRECTORY,
 ];
 
-/// What a pod may do. Each includes those before it.
+/// The privileges of a pod. Each variant includes the earlier ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rights {
     #[default]
     None,
-    /// To run programs in virtual time, which takes system calls that the default profile of seccomp forbids.
+    /// The pod may run programs in virtual time. That needs system calls which the default seccomp profile
+    /// forbids.
     Tracing,
     Namespaces,
 }
@@ -69,6 +70,7 @@ impl Inputs {
         inputs.remarks =
             inputs.homes.iter().flat_map(|home| unsent::remarks(home, &inputs.files, store)).collect();
 
+        // Keep only the outermost directories.
         let mut directories = std::mem::take(&mut inputs.directories);
         directories.sort();
         directories.dedup_by(|inner, outer| inner.starts_with(outer));

@@ -1,5 +1,10 @@
 //! The two processes of Tribunal in a pod: the one that runs the tests of a part, and the one that
 //! `kubectl exec` starts for the controller. They share files, so the tests do not depend on the connection.
+//!
+//! The first process ([`Part`]) waits for `assignment.json`, runs the tests, appends their results to a file,
+//! and writes `end.json`. The second ([`connect`]) stores the assignment, and forwards the results and the
+//! end to the controller. Once the controller has confirmed them, it creates the file `released`, and the
+//! first process may exit.
 
 use super::messages::{self, Assignment, Report};
 use crate::explore::Listener;
