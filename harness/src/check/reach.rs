@@ -29,7 +29,7 @@ pub struct Reach {
 pub struct Setting<'s> {
     /// The names of the planned faults.
     pub planned: Vec<String>,
-    /// For each fault of the definition, the words that choose its nodes.
+    /// For each custom fault of the definition, the words that choose its nodes.
     pub own: BTreeMap<String, String>,
     pub roles: &'s Roles,
     /// Each change of the nodes that report to be leader, with its time.
@@ -50,9 +50,9 @@ fn trigger_of(event: &AwaitedEvent) -> String {
     }
 }
 
-/// Returns a count of zero for each of the `possible` kinds of nodes that a fault is meant for. A definition
-/// may aim its own fault at some of them, or at single nodes such as `n1`. Then it is no gap that the fault
-/// never met the others.
+/// Returns the initial counts of a fault: zero for each of the `possible` kinds of nodes that it is meant to
+/// hit. `words` choose the nodes of a custom fault. If they name some kinds, or single nodes such as `n1`,
+/// the other kinds are left out, so that they are not reported as missing.
 fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
     let words = words.iter().flat_map(|words| words.split([':', '+']));
     if words.clone().any(is_node) {
@@ -149,6 +149,8 @@ impl Reach {
             self.faults.insert(name.clone(), no_hits(&possible, setting.own.get(name)));
         }
 
+        // A trigger is recorded just before the request of its fault, and the result comes later. Only faults
+        // that took effect are counted.
         let mut trigger = None;
         let mut pending = Vec::new();
         for entry in history.entries() {
@@ -194,6 +196,7 @@ impl Reach {
             before = leaders;
         }
         in_turn.dedup();
+        // The first leader is no change.
         self.events.insert(LEADER_CHANGES.to_owned(), in_turn.len() as u64 - 1);
 
         let several = changes.iter().filter(|(_, leaders)| leaders.len() > 1).count();

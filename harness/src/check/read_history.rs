@@ -1,4 +1,6 @@
-//! Reads histories in any supported format.
+//! Opens history files of any supported format, and reads them within limits of time and memory. The format
+//! is detected from the first bytes, after decompression. [`scan_until`] streams the events, and
+//! [`read_with`] loads all of them.
 
 use crate::check::read_ahead;
 use crate::store::history_file::HistoryFile;
@@ -62,7 +64,7 @@ const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise tha
 /// checkers.
 pub const FREE_BYTES: usize = 16 << 20;
 
-/// The number of bytes between two looks at the clock.
+/// The number of bytes between two checks of the deadline.
 const CLOCK_INTERVAL: usize = 1 << 20;
 
 /// A source that fails after a time, because a pipe may never end, and a small compressed file can expand
@@ -70,7 +72,7 @@ const CLOCK_INTERVAL: usize = 1 << 20;
 pub struct Timed<S> {
     source: S,
     deadline: Option<Instant>,
-    /// The number of bytes until the next look at the clock.
+    /// The number of bytes until the next check of the deadline.
     left: usize,
 }
 

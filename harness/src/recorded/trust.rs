@@ -1,4 +1,8 @@
 //! Decides whether the programs that a recorded run or sweep names may be started.
+//!
+//! A run that was recorded elsewhere is a list of a stranger's commands. It may be repeated without asking if
+//! it uses only what is built into Tribunal. Any argument that can choose a program, an image, a host or a
+//! file needs the user's [`Consent`]. A setting that cannot do so, such as a number, is called *inert*.
 
 use crate::spec::{Setting, TestSpec, command, passwords};
 use crate::store::portable::{self, is_path};
@@ -59,7 +63,7 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
 
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
 fn is_inert(setting: &Setting, system: &str) -> bool {
-    // The definition of a stranger needs consent in any case, and is not read before.
+    // A stranger's definition needs consent in any case, and must not be read before that.
     !is_path(system) && systems::internal::find(system).is_ok_and(|system| is_inert_in(setting, &system))
 }
 

@@ -1,4 +1,8 @@
-//! Compose files as systems: the definition that stands for one.
+//! Lets a Docker Compose file be tested without a definition (the TOML file that describes a system).
+//!
+//! The container engine reads the Compose file. An [`Outline`] keeps the services that get faults, and
+//! generates the text of a definition in which each of these services is a role. That text is then parsed
+//! like any other definition. [`of_test`] also finds all other kinds of systems by their name or path.
 
 use super::TestSpec;
 use super::suite::InService;
@@ -51,6 +55,7 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = &*spec.system;
     let on = &spec.on;
+    // Inside the simulator, the generated definition is taken from the environment.
     if let Ok(text) = std::env::var(simulated::DEFINITION)
         && is_inside()
     {
@@ -102,12 +107,15 @@ fn of_file(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let mut outline = Outline::selecting(Path::new(system), &engine.command, &spec.services, suite.as_ref())?;
     let home = outline.files[0].parent().map(Path::to_owned);
 
+    // The target depends on the definition, so a first version is parsed to learn whether the run is
+    // simulated.
     let plain = parse(system, &outline.text(home.as_deref()), home.clone())?;
     let is_simulated = on.clone().for_system(&plain).properties().has_crash_points;
     let (clients, has_tests) =
         if is_simulated { simulated::clients(plain.application())? } else { Default::default() };
 
-    // Beside a suite, a service that is called `client` is rather a front end.
+    // Services that are clients get no faults. But if a suite provides the load, a service that is called
+    // `client` is probably a front end, and stays.
     let has_servers = outline.services.iter().any(|service| !clients.contains(&service.name));
     if has_servers && (has_tests || spec.command.is_empty()) {
         outline.services.retain(|service| !clients.contains(&service.name));
@@ -158,8 +166,8 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Returns the roles that the user neither builds nor mounts, if the system is a Compose file that also has
-/// others.
+/// Returns the services of a Compose file that run stock images: the user neither builds them nor mounts code
+/// into them. Returns none if all services are of that kind.
 pub fn stock_services(system: &SystemSpec) -> Vec<String> {
     let Ok(Some(project)) = simulated::read(system.application()) else { return Vec::new() };
     let custom_services = project.own_services();

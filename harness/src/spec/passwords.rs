@@ -1,5 +1,9 @@
 //! Hides passwords in command lines before they are stored or printed, and takes them from the environment
 //! when such a command line is used again.
+//!
+//! A secret is recognised by its name, such as `admin_password`, or as the password in a URL. It is replaced
+//! by `…`. The name also determines the variable: `--set admin_password=…` reads
+//! `TRIBUNAL_SET_ADMIN_PASSWORD`.
 
 use super::TestSpec;
 use crate::backends::interface::secret::{self, HIDDEN};
@@ -9,8 +13,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Range;
 
-/// How the environment variables for secrets in `--set`, in `--client-option` and in the command after `--`
-/// begin.
+/// The prefixes of the environment variables for secrets in `--set`, in `--client-option` and in the command
+/// after `--`.
 const SETTING_PREFIX: &str = "TRIBUNAL_SET";
 const CLIENT_PREFIX: &str = "TRIBUNAL_CLIENT";
 const COMMAND_PREFIX: &str = "TRIBUNAL_COMMAND";
@@ -183,8 +187,8 @@ fn is_name(text: &str) -> bool {
     text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
-/// Returns the secret of each word, if it has one. The words are those of a command of the user from the
-/// beginning if `is_command`, and otherwise after `--`.
+/// Returns the secret of each word, if it has one. `is_command` means that all words are the user's command.
+/// Otherwise that command begins after `--`.
 fn secrets_of(words: &[String], mut is_command: bool) -> Vec<Option<Found>> {
     let mut secrets = Vec::new();
     let mut previous = "";
@@ -235,6 +239,7 @@ pub fn secret_in(name: &str, value: &str) -> Option<Range<usize>> {
         return Some(0..value.len());
     }
 
+    // In `scheme://user:password@host/`, the password lies between the first `:` and the last `@`.
     let login = value.find("://")? + "://".len();
     let authority = value[login..].split(['/', ' ']).next()?;
     let start = authority.find(':')? + 1;

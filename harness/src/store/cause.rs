@@ -1,4 +1,8 @@
 //! `cause.json`: how likely the anomaly of a run was at several of its moments.
+//!
+//! A *branch* repeats the run up to a moment, and continues with other randomness. The share of the branches
+//! that have the anomaly estimates its probability at that moment. A sharp rise between two moments shows
+//! when the deciding event happened.
 
 use super::files;
 use history::Time;

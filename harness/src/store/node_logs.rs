@@ -1,5 +1,9 @@
 //! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on
 //! the clock of the history.
+//!
+//! A line gets the time of its timestamp, if it has one in a common notation. Otherwise it gets the time at
+//! which the log grew to include it, which the module `sizes` records during the run. Lines that appeared
+//! together with the line before them, as in a stack trace, keep the time of that line.
 
 pub(crate) mod sizes;
 

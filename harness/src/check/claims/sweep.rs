@@ -1,5 +1,5 @@
-//! The claims of many runs. A run may do without the evidence for a fault that only its seed has chosen, but
-//! not all of them.
+//! The claims of a sweep. A single run may lack the evidence for a fault that only its seed has chosen. But
+//! each kind of fault that took effect must have been tested in at least one run of the system.
 
 use super::run::{WITH_EVIDENCE, WITHOUT_EVIDENCE};
 use super::{Claims, NAME, measures};

@@ -7,9 +7,9 @@
 //! * Under faults, the check is repeated until it finds a violation.
 //! * After all faults are repaired, it is run again, and retried while its result can still change.
 //!
-//! The thread sends its results to [`LiveChecks`] twice: after the trial, and at the end. A check with `when
-//! = "eventually"` is evaluated only after the repairs. It also runs once at the beginning, and the output
-//! that it has then does not count as a violation later. The stages of a test suite are in `suite_passes`.
+//! The thread sends its results to [`LiveChecks`] twice: after the trial, and at the end. An `eventually`
+//! check is evaluated only after the repairs. It also runs once at the beginning, and the output that it has
+//! then does not count as a violation later. The stages of a test suite are in `suite_passes`.
 
 mod suite_passes;
 

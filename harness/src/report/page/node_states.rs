@@ -53,7 +53,7 @@ impl Involved {
     }
 
     /// Returns the state of each node. `leader` is the system's word for its leader, and `log` returns the
-    /// last lines of a node.
+    /// last log lines of a node.
     pub fn states(
         &self,
         seen: &Observations,

@@ -1,4 +1,7 @@
 //! The faults that the user has requested, before a cluster exists.
+//!
+//! They come from `--nemesis`, a nemesis file, a plan or a scenario. They are parsed early because they
+//! decide how the cluster is built, for example whether its disks can lose unsynced data.
 
 use super::registry;
 use crate::backends::interface::Disks;
@@ -13,13 +16,13 @@ use systems::internal::SystemSpec;
 /// The parsed form of [`Faults`].
 #[derive(Debug, Clone)]
 pub enum RequestedFaults {
-    /// The usual ones, as far as the system tolerates them.
+    /// The default faults, as far as the system tolerates them.
     Default,
-    /// Any that the system tolerates: the seed chooses among them.
+    /// Any faults that the system tolerates. The seed chooses among them.
     Tolerated,
-    /// Those of `--nemesis` or of a nemesis file.
+    /// The faults of `--nemesis` or of a nemesis file.
     Listed(Box<NemesisFile>),
-    /// Each with its time.
+    /// A fixed plan, in which each fault has its time.
     Plan(Plan),
 }
 
@@ -177,14 +180,14 @@ impl RequestedFaults {
         }
     }
 
-    /// Returns whether a fault may wait for a place.
+    /// Returns whether a fault may wait for a place in a program: a function, a system call or a log line.
     pub fn has_places(&self, spec: &TestSpec) -> bool {
         matches!(spec.first_start, Some(live::internal::FirstStart::Killed(_)))
             || !spec.strikes.is_empty()
             || self.awaits(|trigger| matches!(trigger, Trigger::Place(_)))
     }
 
-    /// Returns whether a fault waits for such a trigger.
+    /// Returns whether a fault waits for a trigger that `is_meant` accepts.
     fn awaits(&self, is_meant: fn(Trigger) -> bool) -> bool {
         match self {
             RequestedFaults::Listed(file) => {
