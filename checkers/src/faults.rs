@@ -27,7 +27,7 @@ pub struct FaultSpan<'h> {
     /// The repair, or the fault of the same kind that replaced this one: the event that requested it, and the
     /// event that reported it done. `None` if this fault was neither repaired nor replaced.
     pub ended: Option<(usize, usize)>,
-    /// The nodes and links that were neither repaired nor replaced. A node is a link to itself.
+    /// The nodes and links that were neither repaired nor replaced. A node is stored as a link to itself.
     remaining: BTreeSet<Link>,
 }
 
@@ -73,10 +73,11 @@ pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
                 requests.push(FaultSpan::requested(fault, index, None));
             }
             Event::Injected { fault, result } => {
-                // A custom fault is skipped at once, while an equal one is still in progress.
-                let is_last = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
+                // A result belongs to the oldest open request for an equal fault. The exception is a skipped
+                // custom fault: it is skipped at once while an equal one is in progress, so it is the newest.
+                let answers_newest = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
                 let mut equal = (0..open.len()).filter(|at| requests[open[*at]].fault == fault.as_ref());
-                let answered = if is_last { equal.next_back() } else { equal.next() };
+                let answered = if answers_newest { equal.next_back() } else { equal.next() };
                 let result = Some((index, result.as_ref()));
                 match answered {
                     Some(at) => requests[open.remove(at)].result = result,
@@ -122,7 +123,7 @@ pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     }
 }
 
-/// Whether a fault of this kind stops nodes. Starting a node ends both kinds.
+/// Returns whether a fault of this kind stops nodes. Starting a node ends a kill as well as a crash.
 fn stops_nodes(kind: &Kind) -> bool {
     matches!(kind, Kind::Basic(FaultKind::Kill | FaultKind::Crash))
 }
@@ -191,6 +192,8 @@ impl<'h> FaultSpan<'h> {
         };
 
         let kind = Kind::of(self.fault);
+        // `matters` says whether `later` can end this fault at all. `everywhere` says whether it then ends
+        // the whole fault, or only the nodes and links that it names.
         let (matters, everywhere) = match (Kind::repaired_by(later.fault), later.fault) {
             (Some(repaired), _) => (repaired == kind || (stops_nodes(&repaired) && stops_nodes(&kind)), true),
             (_, Fault::Members { .. }) if kind == FaultKind::Members => (true, true),

@@ -67,6 +67,7 @@ impl<G: Generator> Generator for TimeLimit<G> {
 /// A generator that makes the calls of another one at a limited rate. [`stagger`] creates it.
 pub struct Stagger<G> {
     inner: G,
+    /// The longest pause between two calls, which is twice the mean.
     longest: Duration,
     due: Option<Time>,
     rng: Rng,
@@ -112,8 +113,10 @@ pub struct UntilOk {
     open: BTreeMap<ProcessId, Attempts>,
     /// Calls that did not succeed; their pause begins with the next call to `next`, which receives the time.
     failed: Vec<Attempts>,
-    /// The worker that last made a first attempt.
+    /// The worker that last made a first attempt. It starts at `u32::MAX`, whose successor wraps to worker 0.
     last_worker: u32,
+    /// Whether a call has succeeded since the last use of `next`, which then moves `give_up` forward. It is
+    /// `true` at first, so that the first use sets `give_up`.
     succeeded: bool,
     give_up: Option<Time>,
 }
@@ -121,6 +124,7 @@ pub struct UntilOk {
 /// A call with its attempts so far.
 struct Attempts {
     call: Call,
+    /// The number of attempts so far.
     number: u32,
     /// The workers that have made an attempt since all of them had made one.
     tried: Vec<u32>,
@@ -181,6 +185,8 @@ impl UntilOk {
         None
     }
 
+    /// Schedules the next attempt of each failed call with exponential backoff, unless it has had all its
+    /// attempts.
     fn postpone_failed(&mut self, now: Time) {
         for call in self.failed.drain(..).filter(|call| call.number < TRIES) {
             let pause = (FIRST_PAUSE * 2u32.pow(call.number.min(10) - 1)).min(LONGEST_PAUSE);

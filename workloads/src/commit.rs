@@ -60,7 +60,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The time without a response after which a node's log is given up.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// Three for every two workers: transactions conflict on some keys, but seldom on all of them.
+/// With 15 keys, transactions conflict on some keys, but seldom on all of them.
 const KEYS: KeyUse = KeyUse { count: Some(15), calls: 256, ..KeyUse::DEFAULT };
 
 /// Returns whether the final phase reads the transaction logs at this level.
@@ -114,14 +114,17 @@ struct FinalReads {
 /// The progress of reading one node's log.
 #[derive(Default)]
 struct NodeLog {
+    /// The number of records that have been read. The next page begins after them.
     after: u64,
     done: bool,
+    /// Whether a request to the node is open.
     pending: bool,
     /// The earliest time of the next request.
     due: Time,
     /// Whether the last request failed; the pause begins with the next call to `next`, which receives the
     /// time.
     failed: bool,
+    /// The time from which a failed request ends the reading. Each page that arrives resets it.
     give_up: Option<Time>,
 }
 
@@ -166,6 +169,7 @@ impl Generator for FinalReads {
 }
 
 impl FinalReads {
+    /// Requests the next page of a node's transaction log (its *ledger*), or waits until a request is due.
     fn request_log(&mut self, context: &Context<'_>) -> GeneratorStep {
         let now = context.now;
         for ledger in self.ledgers.values_mut().filter(|ledger| !ledger.done) {

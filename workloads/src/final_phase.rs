@@ -64,6 +64,7 @@ const ROUNDS: u32 = 20;
 /// The minimum time between the starts of two rounds.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// The generator of [`read_until_agreed`].
 struct Agreement {
     read: fn(Key) -> Call,
     /// The keys without agreement so far.
@@ -71,6 +72,7 @@ struct Agreement {
     sums: Sums,
     /// The reads to make: the worker and the key.
     waiting: VecDeque<(u32, Key)>,
+    /// The key of each read that has not completed yet.
     open: BTreeMap<ProcessId, Key>,
     /// The results of this round; `None` for a read that did not succeed.
     results: BTreeMap<Key, Vec<Option<Reply>>>,
@@ -153,6 +155,7 @@ struct Sums {
     certain: BTreeMap<Key, i64>,
     /// The increments of unknown outcome.
     doubtful: BTreeMap<Key, Vec<i64>>,
+    /// The key and the amount of each increment that has not completed yet.
     open: BTreeMap<ProcessId, (Key, i64)>,
 }
 
@@ -174,7 +177,7 @@ impl Sums {
         }
     }
 
-    /// Whether this is a possible value of the counter, or not the result of a counter.
+    /// Returns whether the result is within the bounds of the counter. A result that is no count always is.
     fn allow(&self, key: Key, result: Option<&Reply>) -> bool {
         let Some(Reply::Count(count)) = result else { return true };
         let open = self.open.values().filter(|(other, _)| *other == key).map(|(_, by)| *by);

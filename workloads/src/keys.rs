@@ -107,6 +107,7 @@ impl KeyUse {
 pub(crate) struct Keys {
     plan: KeyUse,
     active: Vec<Active>,
+    /// The number of the next new key.
     next: u64,
 }
 
@@ -147,6 +148,7 @@ impl Keys {
         Some(self.take(rank))
     }
 
+    /// Returns a random index into `active`, which it first fills up to the wanted number of keys.
     fn rank(&mut self, workers: u32, rng: &mut Rng) -> usize {
         let wanted = self.plan.count.unwrap_or(workers.div_ceil(WORKERS_PER_KEY)).max(1) as usize;
         while self.active.len() < wanted {
@@ -156,6 +158,7 @@ impl Keys {
         self.plan.distribution.draw(self.active.len(), rng)
     }
 
+    /// Counts a call on the key with this rank, and returns the key. A key at a limit is replaced first.
     fn take(&mut self, rank: usize) -> Key {
         let chosen = &self.active[rank];
         if chosen.calls >= self.plan.calls.max(1) || chosen.unknowns >= self.plan.unknowns.max(1) {

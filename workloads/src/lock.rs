@@ -34,7 +34,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 pub(crate) const LEASE: Duration = Duration::from_millis(500);
 
 /// The rate of holders, out of a thousand, that pause until their lease has expired and for as long again.
-const PAUSES: u16 = 200;
+const PAUSE_PERMILLE: u16 = 200;
 
 fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let lease = Some(settings.lease.unwrap_or(LEASE)).filter(|lease| !lease.is_zero());
@@ -47,6 +47,7 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     (main, read_each(|key| Call::Read { key }))
 }
 
+/// Generates the calls of the main phase, and tracks which lock each client believes it holds.
 #[derive(Default)]
 struct Holders {
     /// The lease; `None` for locks that are held until they are released.
@@ -91,7 +92,7 @@ impl Holders {
     fn acquire(&mut self, process: ProcessId, inputs: &mut CallInputs<'_>) -> Call {
         let until = self.lease.map_or(Time::NEVER, |lease| inputs.context.now + lease);
         let paused_until = match self.lease {
-            Some(lease) if inputs.rng.permille(PAUSES) => Some(until + lease),
+            Some(lease) if inputs.rng.permille(PAUSE_PERMILLE) => Some(until + lease),
             _ => None,
         };
         self.requested.insert(process, RequestedLock { until, paused_until });
@@ -106,9 +107,9 @@ impl MainCalls for Holders {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let ready = self.ready(inputs);
         let process = *inputs.rng.pick(&ready)?;
-        let over = self.held.get(&process).is_some_and(|held| inputs.context.now >= held.until);
+        let has_expired = self.held.get(&process).is_some_and(|held| inputs.context.now >= held.until);
         let resumed = self.held.get_mut(&process).and_then(|held| held.paused_until.take()).is_some();
-        if over && !resumed && inputs.rng.coin(0.5) {
+        if has_expired && !resumed && inputs.rng.coin(0.5) {
             self.held.remove(&process);
         }
         let released = self.released.remove(&process);

@@ -1,4 +1,8 @@
 //! The generator of the main phase, which all workloads share.
+//!
+//! A workload only implements [`MainCalls`], which chooses the next call. [`main_phase()`] supplies it with
+//! keys, unique values and random numbers, counts unknown outcomes against their keys, and applies the rate,
+//! the time limit and the limit on operations.
 
 use crate::combinators::{limit, stagger, time_limit};
 use crate::keys::Keys;
@@ -61,8 +65,8 @@ impl CallInputs<'_> {
         Value(*self.last_value)
     }
 
-    /// Returns whether the next call should be an edge case that not every system supports: with a
-    /// probability of `permille` in a thousand, if this one does.
+    /// Returns whether the next call should be an edge case that not every system supports. The probability
+    /// is `permille` in a thousand if the system under test supports all edge cases, and otherwise 0.
     pub(crate) fn edge(&mut self, permille: u16) -> bool {
         self.rng.permille(permille) && self.all_edges
     }

@@ -38,8 +38,8 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     (main, final_calls(read_groups))
 }
 
-fn register(group: Key, place: u64) -> Key {
-    Key(group.0 * GROUP + place)
+fn register(group: Key, index: u64) -> Key {
+    Key(group.0 * GROUP + index)
 }
 
 fn read_groups(keys: &BTreeSet<Key>) -> Vec<Call> {
@@ -48,7 +48,7 @@ fn read_groups(keys: &BTreeSet<Key>) -> Vec<Call> {
 }
 
 fn registers(group: Key) -> Vec<Key> {
-    (0..GROUP).map(|place| register(group, place)).collect()
+    (0..GROUP).map(|index| register(group, index)).collect()
 }
 
 struct Groups;
@@ -57,16 +57,17 @@ impl MainCalls for Groups {
     /// Reads or writes some registers of a group.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let group = inputs.key();
+        // Sometimes the call reads the whole of another group, which may have been replaced.
         let earlier = inputs.key_to_read(group);
         if earlier != group {
             return Some((inputs.free_process(), read_txn(&registers(earlier))));
         }
-        let mut places: Vec<u64> = (0..GROUP).collect();
-        inputs.rng.shuffle(&mut places);
-        places.truncate(inputs.rng.between(1, GROUP) as usize);
-        let mut mops = Vec::with_capacity(places.len());
-        for place in places {
-            let key = register(group, place);
+        let mut indexes: Vec<u64> = (0..GROUP).collect();
+        inputs.rng.shuffle(&mut indexes);
+        indexes.truncate(inputs.rng.between(1, GROUP) as usize);
+        let mut mops = Vec::with_capacity(indexes.len());
+        for index in indexes {
+            let key = register(group, index);
             if inputs.rng.coin(0.5) {
                 mops.push(Mop::Read { key });
             } else {
@@ -98,20 +99,20 @@ pub enum Part {
     Write(usize, Value),
 }
 
-fn place_in_group(key: Key) -> usize {
+fn index_in_group(key: Key) -> usize {
     (key.0 % GROUP) as usize
 }
 
 fn written_part(mop: &Mop) -> Option<Part> {
     match mop {
-        Mop::Write { key, value } => Some(Part::Write(place_in_group(*key), *value)),
+        Mop::Write { key, value } => Some(Part::Write(index_in_group(*key), *value)),
         _ => None,
     }
 }
 
 fn completed_part(mop: &Mop, result: &MopResult) -> Option<Part> {
     match (mop, result) {
-        (Mop::Read { key }, MopResult::Value(value)) => Some(Part::Read(place_in_group(*key), *value)),
+        (Mop::Read { key }, MopResult::Value(value)) => Some(Part::Read(index_in_group(*key), *value)),
         (mop, MopResult::Done) => written_part(mop),
         _ => None,
     }
@@ -129,9 +130,9 @@ impl Model for MultiRegister {
         let mut after = *state;
         for part in action {
             match *part {
-                Part::Read(place, value) if after[place] != value => return None,
+                Part::Read(index, value) if after[index] != value => return None,
                 Part::Read(..) => {}
-                Part::Write(place, value) => after[place] = Some(value),
+                Part::Write(index, value) => after[index] = Some(value),
             }
         }
         Some(after)

@@ -95,6 +95,7 @@ struct Run<'r> {
     free: Vec<ProcessId>,
     /// The scheduled events, by time and then in the order in which they were scheduled.
     schedule: BTreeMap<(Time, u64), Scheduled>,
+    /// The number of events scheduled so far, which breaks ties in `schedule`.
     planned: u64,
     /// The outcomes of calls that took effect and have not completed yet.
     outcomes: BTreeMap<ProcessId, Outcome>,
@@ -102,7 +103,9 @@ struct Run<'r> {
 }
 
 enum Scheduled {
+    /// The service executes the call. If it is `acknowledged`, the client receives the outcome.
     Effect { process: ProcessId, number: u64, call: Call, acknowledged: bool },
+    /// The call completes with the outcome of its acknowledged effect, or else with `otherwise`.
     Completion { process: ProcessId, otherwise: Outcome },
 }
 
@@ -146,6 +149,7 @@ impl Run<'_> {
         let ServiceProfile { latency, fail, unknown, timeout } = self.profile;
         let fate = self.rng.below(1000) as u16;
         if fate < unknown {
+            // Half of the calls that time out take effect, perhaps long after the timeout.
             if self.rng.coin(0.5) {
                 let late = self.rng.span(Duration::ZERO, timeout * 3);
                 self.schedule_after(late, Scheduled::Effect { process, number, call, acknowledged: false });
@@ -202,6 +206,7 @@ impl Run<'_> {
             }
             Scheduled::Completion { process, otherwise } => {
                 let outcome = self.outcomes.remove(&process).unwrap_or(otherwise);
+                // As in Jepsen, a worker continues as a new process after an unknown outcome.
                 let next = if outcome.is_unknown() { ProcessId(process.0 + self.workers) } else { process };
                 self.free.push(next);
                 self.record(Event::Complete { process, outcome })

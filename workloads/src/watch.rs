@@ -121,6 +121,7 @@ impl Generator for FinalReads {
     }
 }
 
+/// Generates the writes and watches of the main phase.
 #[derive(Default)]
 struct Watchers {
     /// The last revision of each register that each client observed.
@@ -148,7 +149,7 @@ impl MainCalls for Watchers {
         } else if outcome.is_fail() {
             self.seen.remove(&(process, *key));
         }
-        // A client may only have been further behind than the others.
+        // A failed watch from an older revision does not show that the latest one has been compacted.
         if !outcome.is_fail() || *after >= self.latest.of(*key) {
             self.latest.observe(*key, outcome);
         }

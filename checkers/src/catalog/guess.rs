@@ -1,4 +1,8 @@
 //! Finds out which models apply to a history, from its calls.
+//!
+//! `Guess` counts the kinds of calls and micro-operations, and maps them to models: `enqueue` means a queue,
+//! a transaction with appends means `list-append`, and so on. A history may need several models. Then each
+//! checker gets only the calls of its model, which a `CallFilter` selects.
 
 use crate::Checker;
 use crate::catalog::filtered_checker::FilteredChecker;
@@ -9,9 +13,13 @@ use std::collections::BTreeMap;
 /// history to [`Guess::observe`] first.
 #[derive(Debug, Default, Clone)]
 pub struct Guess {
+    /// The number of calls of each kind.
     calls: BTreeMap<CallKind, usize>,
+    /// The number of appends in transactions.
     appends: usize,
+    /// The number of writes in transactions.
     writes: usize,
+    /// The number of sends and polls in transactions.
     logs: usize,
     /// Transactions without a send or a poll.
     txns: usize,
@@ -151,7 +159,7 @@ impl Guess {
         let text = write && !register && !has_set_calls && (append || whole_reads > 0);
         let ordered = text && !append && self.several;
         let set = has_set_calls || (whole_reads > 0 && !append && !text);
-        // The other models of sets know neither removals nor searches.
+        // The other models of sets support neither removals nor queries for one element.
         let is_exact_set = self.has_any(&[Remove, Contains]);
         // Rows are added like the elements of a set, and read with their revisions.
         let rows = self.has_any(&[Add]) && watch && !self.has_any(&[Remove, Contains, Elements, Write, Cas]);

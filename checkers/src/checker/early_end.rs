@@ -9,7 +9,8 @@ use super::old_methods;
 use crate::{Checker, Report, Verdict};
 use history::{Event, History, Phase};
 
-/// The anomalies about the final state, of those checkers that do not declare which of theirs are final.
+/// The names of the anomalies that are about the final state. The list applies to checkers without online
+/// support, which do not declare which of their anomalies are final.
 const OF_FINAL_STATE: [&str; 8] = [
     "lost element",
     "removed element",
@@ -21,8 +22,9 @@ const OF_FINAL_STATE: [&str; 8] = [
     "AC5",
 ];
 
-/// The anomalies of a value that was read before any call had it. A later call might satisfy their checkers.
-/// But each call is recorded before it is sent, so no sound system shows them at any time.
+/// The names of the anomalies in which a value was read that no call has written so far. Their checkers do
+/// not declare them final, because a later call might write the value. They count all the same: each call is
+/// recorded before it is sent, so a correct system never returns such a value.
 const UNWRITTEN: [&str; 3] = ["garbage-read", "unexpected value", "unsent message"];
 
 /// Follows the phases of a history, event by event.

@@ -32,7 +32,7 @@ pub(crate) struct EventualSet;
 
 /// The phases of a history.
 struct Phases {
-    /// Each phase, after the event at which it begins.
+    /// The index of the event at which each phase begins, and that phase.
     starts: Vec<(usize, Phase)>,
 }
 
@@ -72,7 +72,7 @@ impl Phases {
     }
 }
 
-/// A value that final reads returned: the first read that returned it, and the last that was invoked.
+/// A value that final reads returned. Of these reads, `first` completed first, and `last` was invoked last.
 struct Shown<'h> {
     count: i128,
     first: Op<'h>,

@@ -109,6 +109,8 @@ fn contradictions(
     found
 }
 
+/// Finds repeated, reordered and missing revisions in the changes that one watch received. A revision is
+/// missing if it is `known` from another watch, but was skipped in this one.
 fn order_violations(
     key: Key,
     op: &Op<'_>,

@@ -130,6 +130,8 @@ impl<'h> MeasuredRun<'h> {
     /// Returns the recovery time of each change: until the first success of a call made after it; `None` if
     /// there was none.
     fn recoveries(&self) -> Vec<Option<Duration>> {
+        // In the end, `first[k]` is the earliest successful completion of a call invoked after at least `k`
+        // changes, or `usize::MAX` if there is none.
         let mut first = vec![usize::MAX; self.changes.len() + 1];
         for (op, completed) in self.successes() {
             // A success shows that the system had recovered from all changes before the call.
@@ -185,24 +187,24 @@ fn format_recoveries(recoveries: &[Option<Duration>]) -> String {
     parts.join(", ")
 }
 
-fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
+fn measure_outcomes(report: Report, run: &MeasuredRun<'_>) -> Report {
     let mut ok = 0_usize;
     let mut fail = 0_usize;
     let mut unknown = 0_usize;
     let mut ok_in_main = 0_usize;
-    for op in record.history.ops() {
+    for op in run.history.ops() {
         match op.outcome {
             Outcome::Ok(_) => ok += 1,
             Outcome::Fail(_) => fail += 1,
             Outcome::Unknown(_) => unknown += 1,
         }
-        let in_main = op.completed.is_some_and(|at| record.time(at) <= record.end);
+        let in_main = op.completed.is_some_and(|at| run.time(at) <= run.end);
         if op.outcome.is_ok() && in_main {
             ok_in_main += 1;
         }
     }
 
-    let seconds = record.end.since(record.begin).as_secs_f64();
+    let seconds = run.end.since(run.begin).as_secs_f64();
     let rate = if seconds > 0.0 { ok_in_main as f64 / seconds } else { 0.0 };
     let mut report = report.measure("successes a second in the main phase", format!("{rate:.1}"));
     let all = (ok + fail + unknown).max(1) as f64;
@@ -212,9 +214,9 @@ fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
     report
 }
 
-fn measure_recoveries(mut report: Report, record: &MeasuredRun<'_>) -> Report {
+fn measure_recoveries(mut report: Report, run: &MeasuredRun<'_>) -> Report {
     let mut recoveries: BTreeMap<(Kind, bool), Vec<Option<Duration>>> = BTreeMap::new();
-    for (change, recovery) in record.changes.iter().zip(record.recoveries()) {
+    for (change, recovery) in run.changes.iter().zip(run.recoveries()) {
         recoveries.entry((Kind::of(change.fault), change.fault.is_repair())).or_default().push(recovery);
     }
     for ((kind, repair), recoveries) in &recoveries {
@@ -230,7 +232,7 @@ impl Checker for Availability {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let Some(record) = MeasuredRun::of(history) else {
+        let Some(run) = MeasuredRun::of(history) else {
             return Report::unknown(
                 self.name(),
                 "there was no main phase to measure; let the run get beyond its setup",
@@ -242,23 +244,23 @@ impl Checker for Availability {
                 "the history contains no calls; record one with operations of clients",
             );
         }
-        let gap = record.longest_outage();
+        let gap = run.longest_outage();
         let gap_text = format!(
             "{} (from {} to {}; {})",
             format_duration(gap.length()),
             gap.from,
             gap.to,
-            record.faults_during(gap)
+            run.faults_during(gap)
         );
         let mut report = Report::valid(self.name(), format!("longest outage: {gap_text}"));
-        report = measure_outcomes(report, &record).measure("longest outage", gap_text);
-        for (kind, latencies) in record.latencies() {
+        report = measure_outcomes(report, &run).measure("longest outage", gap_text);
+        for (kind, latencies) in run.latencies() {
             let [p50, p99, max] = [0.5, 0.99, 1.0]
                 .map(|share| format_duration(history::quantile(&latencies, share).unwrap_or_default()));
             report =
                 report.measure(&format!("latency of {kind}"), format!("p50 {p50}, p99 {p99}, max {max}"));
         }
-        measure_recoveries(report, &record)
+        measure_recoveries(report, &run)
     }
 }
 

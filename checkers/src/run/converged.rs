@@ -103,6 +103,8 @@ impl Checker for Converged {
             };
             read_count += reads.len();
             let mut object = ObjectCheck { key: *key, ops, anomalies: &mut anomalies };
+            // If the nodes agree, all last reads are checked. Otherwise only the reads after the grace period
+            // are.
             let alike = reads.iter().all(|read| read.state == first.state);
             let mut settled: Vec<&FinalRead> = reads.iter().collect();
             if alike {
@@ -240,6 +242,8 @@ impl ObjectCheck<'_, '_> {
         }
     }
 
+    /// Checks the value of a counter. Returns whether it is possible so far, but outside the bounds that hold
+    /// once the node has received all changes.
     fn check_count(&mut self, read: &FinalRead, count: i64, received: Received) -> bool {
         let count = i128::from(count);
         let (low, high) = self.bounds(read, received);
@@ -276,7 +280,7 @@ impl ObjectCheck<'_, '_> {
         (low, high)
     }
 
-    fn check_set(&mut self, read: &FinalRead, elements: &[Value], all: bool) {
+    fn check_set(&mut self, read: &FinalRead, elements: &[Value], reports_losses: bool) {
         let events = [read.invoked, read.completed];
         let node = read.node;
         for pair in elements.windows(2).filter(|pair| pair[0] == pair[1]) {
@@ -299,7 +303,7 @@ impl ObjectCheck<'_, '_> {
         }
         for (value, element) in values {
             let found = elements.binary_search(&value).is_ok();
-            if let Some(name) = element.anomaly(found, read).filter(|name| all || *name != LOST) {
+            if let Some(name) = element.anomaly(found, read).filter(|name| reports_losses || *name != LOST) {
                 let is = if found { "is still there" } else { "is not there" };
                 let explanation = format!("In the end {value} {is} on {node}. {}", element.summary());
                 self.report(name, explanation, events.into_iter().chain(element.events()));

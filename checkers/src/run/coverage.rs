@@ -95,6 +95,7 @@ struct Summary {
     phases: BTreeSet<Phase>,
     /// The number of calls that succeeded in each phase.
     ok: BTreeMap<Phase, usize>,
+    /// The kinds of call that succeeded at least once.
     kinds: BTreeSet<CallKind>,
     /// For each key of the final phase, whether an operation on it succeeded there.
     final_keys: BTreeMap<history::Key, bool>,
@@ -170,6 +171,7 @@ impl Summary {
         }
     }
 
+    /// Records the result of a fault or a repair: which nodes exist, the counts, and which nodes run again.
     fn injected(&mut self, fault: &Fault, result: &Injection) {
         if let Fault::Kill { nodes }
         | Fault::Terminate { nodes }
@@ -178,13 +180,13 @@ impl Summary {
         {
             self.nodes.extend(nodes);
         }
-        let made = matches!(result, Injection::Installed(_));
-        if made && let Fault::Members { join, leave } = fault {
+        let is_installed = matches!(result, Injection::Installed(_));
+        if is_installed && let Fault::Members { join, leave } = fault {
             self.nodes.extend(join);
             self.nodes.retain(|node| !leave.contains(node));
         }
 
-        // The faults of the user have a checker of their own.
+        // Custom faults are counted by `OwnFaultCoverage` instead.
         let kind = Kind::of(fault);
         if !fault.is_repair() && !kind.is_own() {
             let counts = self.faults.entry(kind.clone()).or_default();
@@ -193,16 +195,18 @@ impl Summary {
                 Injection::Skipped(_) => counts.skipped += 1,
                 Injection::Doubtful(_) => counts.doubtful += 1,
             }
-            if !made {
+            if !is_installed {
                 self.reasons.insert(kind, result.to_string());
             }
         }
 
         match (fault, Kind::repaired_by(fault)) {
-            (Fault::Start { nodes }, _) if made => self.exited.retain(|node, _| !nodes.contains(node)),
+            (Fault::Start { nodes }, _) if is_installed => {
+                self.exited.retain(|node, _| !nodes.contains(node))
+            }
             // These repairs start every node that is down.
-            (_, Some(Kind::Basic(FaultKind::Kill | FaultKind::Crash))) if made => self.exited.clear(),
-            (_, Some(kind)) if made => self.exited.retain(|_, by| *by != kind),
+            (_, Some(Kind::Basic(FaultKind::Kill | FaultKind::Crash))) if is_installed => self.exited.clear(),
+            (_, Some(kind)) if is_installed => self.exited.retain(|_, by| *by != kind),
             _ => {}
         }
     }

@@ -1,8 +1,8 @@
-//! Kinds of operations that hardly ever succeeded.
+//! Finds kinds of operations that hardly ever succeeded.
 //!
-//! No rule is broken by operations that took no effect, so a valid verdict would mean little. A rejection can
-//! be the right answer, as for a seat that is sold. So it counts against a run only if very few successes are
-//! left.
+//! Operations that took no effect cannot violate anything, so a valid verdict would mean little if nearly all
+//! of one kind failed. But a rejection can be the right answer, as for a seat that is already sold. So
+//! rejections count against a run only if very few operations of their kind succeeded.
 
 use super::coverage::commonest_failure;
 use super::quiet_failures::is_unanswered;

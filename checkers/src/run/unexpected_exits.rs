@@ -98,6 +98,8 @@ impl Checker for UnexpectedExits {
             _ => None,
         });
 
+        // Sort the exits: `injected` counts those that faults explain, `rejected` has the last status of each
+        // node that exited on damaged data, and `other` has those whose cause is uncertain.
         let mut injected = BTreeMap::new();
         let mut rejected = BTreeMap::new();
         let mut crashes = Vec::new();

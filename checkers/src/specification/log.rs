@@ -50,7 +50,8 @@ pub(super) struct LoggedOperation<I, O> {
 #[must_use = "without `end`, the outcome of the call is unknown"]
 pub struct OpenCall<'l, I, O> {
     log: &'l OperationLog<I, O>,
-    place: usize,
+    /// The index of the call in the log.
+    index: usize,
 }
 
 impl<I, O> OperationLog<I, O> {
@@ -65,7 +66,7 @@ impl<I, O> OperationLog<I, O> {
         let mut state = self.state();
         let start = state.now(self.begin);
         state.operations.push(LoggedOperation { input, start, result: None });
-        OpenCall { log: self, place: state.operations.len() - 1 }
+        OpenCall { log: self, index: state.operations.len() - 1 }
     }
 
     /// Adds a call that has ended, with its start and end, such as from the log of another program. Times may
@@ -111,6 +112,6 @@ impl<I, O> OpenCall<'_, I, O> {
     pub fn end(self, output: O) {
         let mut state = self.log.state();
         let end = state.now(self.log.begin);
-        state.operations[self.place].result = Some((output, end));
+        state.operations[self.index].result = Some((output, end));
     }
 }

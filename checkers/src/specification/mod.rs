@@ -200,6 +200,8 @@ where
         report.measure("operations", count)
     }
 
+    /// Explains a violation by its *core*, the operations that alone rule out every order, and by the
+    /// operation at whose return the search got stuck.
     fn explain(
         &self,
         operations: &[&LoggedOperation<I, O>],

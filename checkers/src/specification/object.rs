@@ -1,4 +1,8 @@
-//! A specification as a model for the search.
+//! Adapts a user's [`Specification`] to the [`Model`] that the search for a linearization needs.
+//!
+//! The search needs a deterministic model with small actions. So each distinct pair of an input and an output
+//! gets a number, which serves as the action. A state of the model is the set of all states that the
+//! specification can be in, as in the subset construction for automata.
 
 use super::Specification;
 use super::log::LoggedOperation;
@@ -73,6 +77,8 @@ impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
         (object, items)
     }
 
+    /// Returns the number of an action. A new action gets the next number, after its input without an output
+    /// has got one.
     fn number(&mut self, numbers: &mut FxHashMap<Action<'l, I, O>, u32>, action: Action<'l, I, O>) -> u32 {
         if let Some(number) = numbers.get(&action) {
             return *number;

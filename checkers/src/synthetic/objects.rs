@@ -1,5 +1,8 @@
 //! Generates histories of simulated queues, sets, lists, counters and locks. They are linearizable: every
 //! operation takes effect at one instant.
+//!
+//! In each step, a random client advances by one state: it invokes a call, the call takes effect, or the
+//! client receives the outcome. A call that times out may take effect in any later step, or never.
 
 use super::{EventEmitter, Listener, collect};
 use history::{
@@ -70,6 +73,7 @@ struct SimulatedObject {
     /// Whether the holder's lease may expire.
     leased: bool,
     token: u64,
+    /// The number of calls generated so far, from which new values are derived.
     fresh: i64,
 }
 
@@ -95,6 +99,7 @@ pub fn generate<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
         (0..shape.clients).map(|id| (ProcessId(id), Client::Idle)).collect();
     let mut invoked = 0;
     let mut next = shape.clients;
+    // Calls that timed out and may still take effect.
     let mut late: Vec<(ProcessId, Call)> = Vec::new();
     while invoked < shape.ops || clients.iter().any(|(_, client)| !matches!(client, Client::Idle)) {
         if rng.permille(100) && !late.is_empty() {
@@ -138,7 +143,7 @@ impl SimulatedObject {
                     Call::Dequeue { key }
                 }
             }
-            // Priorities come in no particular order.
+            // Multiplying modulo a prime scrambles the priorities, and the first million remain unique.
             Kind::PriorityQueue => Call::Enqueue { key, value: Value(self.fresh * 7919 % 1_000_003) },
             Kind::Fifo | Kind::Stack => Call::Enqueue { key, value: Value(self.fresh) },
             Kind::Elements if looks => Call::Contains { key, value: element },

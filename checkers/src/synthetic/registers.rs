@@ -1,5 +1,8 @@
 //! Generates histories of simulated registers. They are linearizable: every operation takes effect at one
 //! instant, except for one deliberate stale read if requested.
+//!
+//! In each step, a random client advances by one state: it invokes a call, the call takes effect, or the
+//! client receives the outcome. A call that times out may take effect in any later step, or never.
 
 use super::{EventEmitter, Listener, collect};
 use history::{
@@ -44,7 +47,9 @@ enum Client {
 struct RegisterSimulation<'t> {
     rng: Rng,
     events: EventEmitter<'t>,
+    /// The current value of each register.
     held: BTreeMap<Key, Value>,
+    /// The number of values generated so far, which is also the last unique value.
     fresh: i64,
 }
 
@@ -138,6 +143,7 @@ impl RegisterSimulation<'_> {
         Value(shape.values.map_or(self.fresh, |values| self.rng.below(values) as i64))
     }
 
+    /// Generates a random call on one of the registers in use, whose keys begin at `first`.
     fn call(&mut self, shape: &Shape, first: u64) -> Call {
         let key = Key(first + self.rng.below(shape.keys));
         let mut draw = self.rng.below(shape.mix.iter().sum());

@@ -1,5 +1,9 @@
 //! Generates histories of databases whose reads lag behind the commits, so that they satisfy only weak
 //! levels.
+//!
+//! Transactions run one after the other, and are numbered by their commits. A *snapshot* is a number too: a
+//! read from the snapshot `n` sees the commits before `n`. So the snapshot `now + 1` includes the writes of
+//! the current transaction.
 
 use super::transactions::Objects;
 use super::{EventEmitter, collect};
@@ -8,7 +12,9 @@ use crate::transactions::internal::Level;
 use history::{Call, Event, History, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Rng, Value};
 
 const CLIENTS: u64 = 20;
+/// The number of objects in use at a time.
 const ACTIVE_KEYS: u64 = 10;
+/// The number of writes after which a new object replaces an object.
 const APPENDS: usize = 32;
 
 /// The most commits by which a read lags.
@@ -49,7 +55,7 @@ struct Database {
     objects: Objects,
     /// For each object, the number of the commit that wrote each value. The values are 0, 1, 2 and so on.
     commits: Vec<Vec<u64>>,
-    /// The objects in use. That at place `p` belongs to the site `p % 2`.
+    /// The objects in use. The object in the slot `s` belongs to the site `s % 2`.
     active: Vec<usize>,
     /// For each site or client, the number of commits that it sees at least.
     horizons: Vec<u64>,
@@ -94,12 +100,13 @@ impl Database {
         }
         let mut mops = Vec::new();
         for is_write in writes {
-            let place = self.rng.below(ACTIVE_KEYS);
+            let slot = self.rng.below(ACTIVE_KEYS);
             if is_write {
-                mops.push(self.write(if self.lag == Lag::Sites { place / 2 * 2 + site } else { place }, now));
+                // A site writes only its own objects, so the slot is moved to the parity of the site.
+                mops.push(self.write(if self.lag == Lag::Sites { slot / 2 * 2 + site } else { slot }, now));
             } else {
-                let is_local = self.lag == Lag::Sites && place % 2 == site;
-                mops.push(self.read(place, if is_local { now + 1 } else { snapshot }));
+                let is_local = self.lag == Lag::Sites && slot % 2 == site;
+                mops.push(self.read(slot, if is_local { now + 1 } else { snapshot }));
             }
             if self.lag == Lag::PerRead {
                 snapshot = if is_write { now + 1 } else { (now + 1).min(snapshot + self.rng.below(LAG)) };
@@ -108,13 +115,13 @@ impl Database {
         mops
     }
 
-    fn write(&mut self, place: u64, now: u64) -> (Mop, MopResult) {
-        let object = self.active[place as usize];
+    fn write(&mut self, slot: u64, now: u64) -> (Mop, MopResult) {
+        let object = self.active[slot as usize];
         let key = Key(object as u64);
         let value = Value(self.commits[object].len() as i64);
         self.commits[object].push(now);
         if self.commits[object].len() == APPENDS {
-            self.active[place as usize] = self.commits.len();
+            self.active[slot as usize] = self.commits.len();
             self.commits.push(Vec::new());
         }
 
@@ -122,8 +129,8 @@ impl Database {
         (if is_list { Mop::Append { key, value } } else { Mop::Write { key, value } }, MopResult::Done)
     }
 
-    fn read(&self, place: u64, snapshot: u64) -> (Mop, MopResult) {
-        let object = self.active[place as usize];
+    fn read(&self, slot: u64, snapshot: u64) -> (Mop, MopResult) {
+        let object = self.active[slot as usize];
         let count = self.commits[object].partition_point(|commit| *commit < snapshot);
         let mut values = (0..count as i64).map(Value);
         let result = match self.objects {

@@ -1,4 +1,7 @@
 //! Generates histories of transactions on lists or registers, executed by a simulated database.
+//!
+//! In each step, a random client advances by one state: it invokes a transaction, the database executes it,
+//! or the client receives the outcome. So transactions overlap, and each executes at one instant.
 
 use super::{EventEmitter, Listener, collect};
 use history::{
@@ -7,8 +10,10 @@ use history::{
 use rustc_hash::FxHashMap;
 
 const CLIENTS: u64 = 20;
+/// The number of keys in use at a time.
 const ACTIVE_KEYS: u64 = 10;
-const APPENDS: u64 = 32;
+/// The number of appends after which a new key replaces a key.
+const APPENDS_PER_KEY: u64 = 32;
 
 /// The key of the deliberate lost update. No other transaction uses it.
 const PLANTED: Key = Key(1 << 40);
@@ -61,8 +66,11 @@ struct DatabaseSimulation<'t> {
     rng: Rng,
     clients: u64,
     shape: Shape,
+    /// The committed values of each key.
     lists: FxHashMap<Key, Vec<Value>>,
+    /// For each key in `keys`, the number of appends generated so far, which is also the last value.
     appended: Vec<u64>,
+    /// The keys in use.
     keys: Vec<u64>,
     next_key: u64,
     events: EventEmitter<'t>,
@@ -150,27 +158,30 @@ impl DatabaseSimulation<'_> {
         self.events.push(Event::Invoke { process, node: NodeId(1), call: Call::Txn { mops } });
     }
 
+    /// Generates the micro-operations of a random transaction.
     fn call(&mut self) -> Vec<Mop> {
         let mut mops = Vec::new();
         for _ in 0..self.rng.between(1, 4) {
-            let place = self.rng.below(ACTIVE_KEYS) as usize;
-            let key = Key(self.keys[place]);
+            let slot = self.rng.below(ACTIVE_KEYS) as usize;
+            let key = Key(self.keys[slot]);
             if self.rng.permille(500) {
                 mops.push(Mop::Read { key });
                 continue;
             }
-            self.appended[place] += 1;
-            mops.push(Mop::Append { key, value: Value(self.appended[place] as i64) });
-            if self.appended[place] == APPENDS {
-                self.keys[place] = self.next_key;
+            self.appended[slot] += 1;
+            mops.push(Mop::Append { key, value: Value(self.appended[slot] as i64) });
+            if self.appended[slot] == APPENDS_PER_KEY {
+                self.keys[slot] = self.next_key;
                 self.next_key += 1;
-                self.appended[place] = 0;
+                self.appended[slot] = 0;
             }
         }
         mops
     }
 
+    /// Executes a transaction atomically. `lengths` has the length of each of its lists at the invocation.
     fn execute(&mut self, mops: &[Mop], lengths: &FxHashMap<Key, usize>) -> Outcome {
+        // The first committer wins: abort if a list to append to has grown since the snapshot.
         if self.shape.database == Database::Snapshot {
             let appends = mops.iter().filter(|mop| matches!(mop, Mop::Append { .. }));
             if appends.filter_map(key).any(|key| self.length(key) != lengths[&key]) {
@@ -219,6 +230,7 @@ impl DatabaseSimulation<'_> {
         }
     }
 
+    /// Emits the deliberate lost update, with three processes that no client uses.
     fn lose_an_update(&mut self) {
         let one = ProcessId(self.clients as u32);
         let other = ProcessId(u32::MAX - 2);

@@ -1,8 +1,14 @@
-//! Chooses the experiments of a run.
+//! Chooses the experiments of a run. The parent module defines *space*, *trial*, *subject* and *twin*.
 //!
-//! A *survey* makes serial writes in one space and reads it after each. That shows which fields a write
-//! changes, and which writes it needs before it. Pairs are then enumerated: each write against itself, and
-//! against the writes that change the same fields.
+//! 1. A *survey* makes serial writes in one space and reads it after each. That shows the *footprint* of a
+//!    write, which is the reads and fields that it changes, and its *recipe*, the writes that it needs first.
+//! 2. If a database is configured, each write is repeated while its writes to the database fail one by one.
+//! 3. For the rest of the run, *pairs* are raced: each write against itself, and against the writes whose
+//!    footprints overlap with its own. A first twin finds two concrete requests, which subjects then get
+//!    concurrently. Further surveys are mixed in.
+//!
+//! Redis executes one command at a time, so there the run only fills spaces and compares them at rest.
+//! Throughout this file, a write is identified by its index in `Templates::writes`.
 
 use super::draw::{Drawer, Drawn, Scene, Variation};
 use super::ids::Made;
@@ -25,7 +31,7 @@ const PAIRS_PER_SURVEY: u32 = 30;
 /// The share of a run after which no more faults are injected into writes to the database.
 const END_OF_INTERRUPTIONS: f64 = 0.7;
 
-/// How often a refused write is drawn again.
+/// How often a write is drawn at most, if the system refuses it.
 const TRIES: usize = 3;
 
 /// The length at which a write and its prerequisites get no further prerequisite.
@@ -34,6 +40,13 @@ const MAX_PREREQUISITES: usize = 8;
 /// How many levels of recipes within recipes are followed.
 const MAX_RECIPE_DEPTH: usize = 3;
 
+/// The share of a run that the first surveys may take.
+const END_OF_FIRST_SURVEYS: f64 = 0.3;
+
+/// The most times that a refused write is repeated because it seemed to change a read.
+const MAX_SUSPICIONS: u32 = 3;
+
+/// The state of the search for experiments.
 struct Campaign<'s> {
     session: &'s mut Session,
     templates: Templates,
@@ -44,12 +57,14 @@ struct Campaign<'s> {
     knowledge: Vec<Knowledge>,
     /// How often each pair of writes was tried.
     tried: BTreeMap<[usize; 2], u32>,
+    /// The number of trials so far, which is also the number of the latest one.
     trials: u32,
     /// Why the setup has failed, unless it has ever succeeded.
     setup_error: Option<String>,
     has_set_up: bool,
 }
 
+/// What the run has shown about one write.
 #[derive(Clone, Default)]
 struct Knowledge {
     tries: u32,
@@ -88,15 +103,18 @@ fn least_loaded(candidates: Vec<Candidate>) -> Option<Candidate> {
     candidates.into_iter().min_by(|a, b| a.load.total_cmp(&b.load))
 }
 
-/// A serial space in which requests are drawn.
+/// A space in which new requests are drawn and sent one at a time. They are recorded as a trial, which other
+/// spaces can repeat.
 struct Episode {
     space: String,
     trial: Trial,
     scene: Scene,
-    /// Whether a request had no answer.
+    /// Whether the episode cannot go on: a request had no answer, the setup failed, or a fault interrupted
+    /// the reads.
     is_broken: bool,
 }
 
+/// Collects the operations, logs in, and runs experiments until the time for them is over.
 pub async fn run(
     session: &mut Session,
     options: ApiWorkload,
@@ -231,6 +249,7 @@ impl Campaign<'_> {
             self.session.login.push(step);
         }
 
+        // Retry the setup until it succeeds, for at most half of the run or 100 attempts.
         while self.begin().await.is_broken && self.session.progress() < 0.5 && self.trials < 100 {
             self.session.catch_up().await;
         }
@@ -251,6 +270,7 @@ impl Campaign<'_> {
         Ok(())
     }
 
+    /// Runs the stages that the module documentation lists.
     async fn explore(&mut self, has_database: bool) {
         // Redis executes one command at a time.
         while self.session.conditions.speaks_redis && self.session.progress() < 1.0 {
@@ -258,16 +278,17 @@ impl Campaign<'_> {
             self.session.catch_up().await;
         }
 
+        // An interface with more writes gets more surveys before the first pair.
         for _ in 0..2 + self.knowledge.len() / 6 {
-            if self.session.progress() < 0.3 {
+            if self.session.progress() < END_OF_FIRST_SURVEYS {
                 self.survey().await;
                 self.session.catch_up().await;
             }
         }
         self.session.settle().await;
 
-        // A failure could also hit the background work of a pair, so these experiments have a time of their
-        // own.
+        // An injected database failure could also hit the background work of a pair, so these experiments
+        // finish before the first pair.
         if has_database && self.session.is_concurrent() {
             let writes = self.shuffled_successful_writes();
             for round in 0..3 {
@@ -342,15 +363,15 @@ impl Campaign<'_> {
         let Episode { space, trial, scene, is_broken } = episode;
         let id = (self.templates.login.len() + trial.setup.len() + trial.pair.len()) as u32;
         let step = Step { id, operation: operation.to_owned(), text: drawn.text.clone() };
-        let place = trial.pair.len();
+        let pair_index = trial.pair.len();
 
-        // The second request of a pair is meant to conflict with the first.
-        let counts = role != Role::Other && place == 0;
-        let place_in_pair = if role == Role::Twin { Some(place) } else { None };
-        let answer = self.session.write(space, trial.number, &step, place_in_pair, counts).await;
+        // The second request of a pair is meant to conflict with the first, so its refusal teaches nothing.
+        let counts = role != Role::Other && pair_index == 0;
+        let index_in_pair = if role == Role::Twin { Some(pair_index) } else { None };
+        let answer = self.session.write(space, trial.number, &step, index_in_pair, counts).await;
         *is_broken |= answer.is_none();
         let answer = answer.unwrap_or_default();
-        if !*is_broken && place == 0 {
+        if !*is_broken && pair_index == 0 {
             self.drawer.learn(drawn, scene, answer.is_success());
         }
 
@@ -434,7 +455,8 @@ impl Campaign<'_> {
         self.drawer.weighted(&weights)
     }
 
-    /// Makes writes of one group in a space, which is then compared at rest.
+    /// Makes writes in a new space, mostly of one group (a Redis data type). The space is then compared at
+    /// rest.
     async fn fill(&mut self) {
         let mut episode = self.begin().await;
         let mut write = self.rare_write(complexity);
@@ -448,8 +470,8 @@ impl Campaign<'_> {
         self.session.keep(episode.space, Arc::new(episode.trial));
     }
 
-    /// Returns a rare write, and then what should precede it: one that it may undo, and those that create its
-    /// objects.
+    /// Returns a rarely used write, followed by the writes that should precede it: a sibling that it may
+    /// undo, and the writes that create its objects. The caller makes them in reverse order.
     fn with_prerequisites(&mut self, scene: &Scene) -> Vec<usize> {
         let write = self.rare_write(|_| 1.0);
         let siblings = self.siblings(write);
@@ -513,6 +535,7 @@ impl Campaign<'_> {
         self.read(&mut episode, |_| true).await;
         let end = episode.trial.setup.len() + SURVEY_WRITES;
         let mut planned = Vec::new();
+        // The loop is bounded, because a planned write may turn out to be impossible to draw.
         for _ in 0..20 * SURVEY_WRITES {
             if planned.is_empty() && episode.trial.setup.len() < end {
                 planned = self.with_prerequisites(&episode.scene);
@@ -541,6 +564,8 @@ impl Campaign<'_> {
                 continue;
             }
             if has_succeeded {
+                // The recipe has the earlier writes whose answer this write uses, or that changed one of the
+                // same fields.
                 let mut recipe = Vec::new();
                 for earlier in &effects {
                     let uses_its_answer = last.step.text.contains(&format!("${{{}/", earlier.step));
@@ -553,7 +578,7 @@ impl Campaign<'_> {
                 }
                 effects.push(Effect { write, step: last.step.id, changes });
             } else if (400..500).contains(&last.answer.status)
-                && known.suspicions < 3
+                && known.suspicions < MAX_SUSPICIONS
                 && self.session.is_concurrent()
             {
                 known.suspicions += 1;
@@ -605,6 +630,7 @@ impl Campaign<'_> {
             return Some(with_itself.pair);
         }
 
+        // Rate each two different writes. The more their footprints overlap, the lower the load.
         let mut related = Vec::new();
         for one in &writes {
             for other in writes.iter().filter(|other| one < *other) {
@@ -707,6 +733,7 @@ impl Campaign<'_> {
         self.drawer.draw(&self.templates.writes[write], &episode.scene, variation)
     }
 
+    /// Makes each of these writes, and draws it again if the system refuses it, up to [`TRIES`] times in all.
     async fn make_all(&mut self, episode: &mut Episode, writes: Vec<usize>) {
         for write in writes {
             for _ in 0..TRIES {
@@ -717,8 +744,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// Lets a first twin find a request of a write that succeeds, and fails each of its writes to the
-    /// database.
+    /// Draws a request of a write in a first twin. If it succeeds, repeats it in subjects, with a failure of
+    /// another of its writes to the database each time.
     async fn try_interruptions(&mut self, write: usize, round: u32) {
         let mut episode = self.begin().await;
         let preparation = self.preparation([write; 2], round);

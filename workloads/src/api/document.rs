@@ -9,7 +9,7 @@ use yaml_rust2::scanner::TScalarStyle;
 /// The size of the largest document in bytes, also with its aliases written out.
 pub const MAX_DOCUMENT: usize = 64 << 20;
 
-/// As in JSON.
+/// The deepest nesting of YAML. `serde_json` has the same limit for JSON.
 const MAX_DEPTH: usize = 128;
 
 pub fn parse(text: &str) -> Result<Json, String> {
@@ -24,11 +24,13 @@ pub fn parse(text: &str) -> Result<Json, String> {
     }
 }
 
-/// The loader of the library would copy aliases without a limit.
+/// Converts YAML events to JSON. The loader of `yaml_rust2` is not used, because it would copy aliases
+/// without a limit.
 struct Reader<'t> {
     parser: Parser<std::str::Chars<'t>>,
     /// The values with anchors, and their sizes.
     anchors: BTreeMap<usize, (Json, usize)>,
+    /// The estimated memory of all values so far, in bytes.
     size: usize,
 }
 
@@ -59,6 +61,7 @@ impl Reader<'_> {
             Event::MappingStart(anchor, _) => (anchor, self.mapping(depth + 1)?.into()),
             _ => return Ok(None),
         };
+        // The parser numbers anchors from 1. The stored copy counts towards the size, too.
         if anchor > 0 {
             self.anchors.insert(anchor, (value.clone(), self.size - begin));
             self.size += self.size - begin;

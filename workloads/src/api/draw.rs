@@ -1,4 +1,13 @@
-//! Draws requests, and learns which choices the system accepts.
+//! Generates (*draws*) random requests for an operation, and learns which choices the system accepts.
+//!
+//! Drawing a request is a series of *choices*: which value a field gets, whether an optional field is
+//! present, which variant of a schema is used. A *place* is a string that identifies one such decision, made
+//! of the name of the operation and the path to the field. The suffix `?` marks the presence of a field, `&`
+//! the decision between an id and a plain value, and `|n` a variant. Each choice at each place has a
+//! [`Score`], and choices that were accepted more often become more likely.
+//!
+//! The [`Scene`] has the earlier answers of a space, from which fields get ids as symbols such as `${3/id}`.
+//! It also has a *favourite* value for each name, so that requests tend to touch the same objects.
 
 use super::ids::{self, Made, Reference, plain};
 use super::operation::{Encoding, Field, Operation, Part, Shape};
@@ -7,14 +16,19 @@ use history::Rng;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How often a name gets the same value as before in its space, so that requests meet.
-const LOYALTY: f64 = 0.85;
+/// The probability that a name gets its favourite value, before scores are applied.
+const FAVOURITE_PROBABILITY: f64 = 0.85;
 
-/// The largest number of requests that a look makes for one read.
+/// The largest number of requests that are made for one read operation when a space is read.
 const MAX_VARIANTS: usize = 8;
 
+/// The number of random requests for a read that has more than [`MAX_VARIANTS`] possible ones.
+const SAMPLED_VARIANTS: usize = 3;
+
+/// Draws requests, and keeps the scores of their choices for the whole run.
 pub struct Drawer {
     options: ApiWorkload,
+    /// The text that replaces the ` /` after the method, such as ` /api/v1/`.
     base: String,
     /// The kinds of objects that the operations create.
     kinds: BTreeSet<String>,
@@ -33,12 +47,15 @@ struct Score {
 /// What the requests of one space build on.
 #[derive(Debug, Clone, Default)]
 pub struct Scene {
+    /// The requests that have succeeded, with their answers.
     pub made: Vec<Made>,
     /// The paths of the deleted objects. Writes leave these objects alone, but reads do not.
     pub deleted: Vec<String>,
+    /// The preferred value for each name of a field.
     favourites: BTreeMap<String, Json>,
 }
 
+/// A generated request, with the choices that led to it.
 #[derive(Debug, Clone, Default)]
 pub struct Drawn {
     pub text: String,
@@ -59,14 +76,14 @@ pub enum Variation<'d> {
     Complement(&'d Drawn),
 }
 
-/// The making of one request.
+/// The state while one request is drawn.
 struct Drawing<'d> {
     drawer: &'d mut Drawer,
     scene: &'d Scene,
     operation: &'d Operation,
     variation: Option<Variation<'d>>,
-    /// If all requests are enumerated: the rest of this request's number. Each choice takes one digit from
-    /// it.
+    /// If all requests are enumerated: the rest of this request's number in a mixed radix. A choice among
+    /// `count` values takes `number % count`, and leaves `number / count`.
     number: Option<usize>,
     encoding: Encoding,
     drawn: Drawn,
@@ -99,7 +116,7 @@ impl Drawer {
         Drawer { options, base, kinds, scores: BTreeMap::new(), rng }
     }
 
-    /// Returns `None` if the scene lacks an object that the operation needs.
+    /// Draws one request. Returns `None` if the scene lacks an object that the operation needs.
     pub fn draw(
         &mut self,
         operation: &Operation,
@@ -124,7 +141,7 @@ impl Drawer {
             }
             all.push(drawn);
         }
-        (0..3).filter_map(|_| self.draw(operation, scene, None)).collect()
+        (0..SAMPLED_VARIANTS).filter_map(|_| self.draw(operation, scene, None)).collect()
     }
 
     /// Counts a success or a refusal for each choice of a request.
@@ -218,10 +235,13 @@ impl<'d> Drawing<'d> {
         }
         for (choice, weight) in weights.iter_mut().enumerate() {
             let Score { successes, tries } = self.drawer.score(place, choice);
+            // The success rate is smoothed so that an untried choice has 0.5, and cubed so that refused
+            // choices soon become rare.
             let rate = (successes + 0.5) / (tries + 1.0);
             *weight *= rate * rate * rate;
         }
 
+        // A variation or an enumeration may dictate the choice.
         let fixed = match self.variation {
             Some(Variation::OneChange(earlier, changed)) if changed == place => {
                 weights[earlier.choice_at(place, count).unwrap_or(0)] = 0.0;
@@ -241,6 +261,8 @@ impl<'d> Drawing<'d> {
         choice
     }
 
+    /// Draws a value for a field, or returns `None` if there is none. The option `values` takes precedence
+    /// over the values of the shape.
     fn value(&mut self, field: &Field, shape: &Shape, place: &str) -> Option<Json> {
         let given = match self.drawer.options.values.get(&field.name) {
             Some(Values::Listed(all)) => Some(all.clone()),
@@ -311,6 +333,7 @@ impl<'d> Drawing<'d> {
             // A guessed number would be the id of an object of another space.
             reference.is_id || has_ids || (has_other_creator && !is_made)
         } else if self.encoding == Encoding::Segment && has_other_creator {
+            // The UUIDs that `schema` generates begin with zeros.
             let is_uuid = plain(example).starts_with('0');
             !is_made || (reference.is_id && has_ids) || is_uuid
         } else {
@@ -366,7 +389,8 @@ impl<'d> Drawing<'d> {
                     *weight = 0.1;
                 } else if self.scene.favourites.get(&name) == Some(value) && (!is_twice || earlier.is_some())
                 {
-                    *weight = (values.len() - 1) as f64 * LOYALTY / (1.0 - LOYALTY);
+                    *weight =
+                        (values.len() - 1) as f64 * FAVOURITE_PROBABILITY / (1.0 - FAVOURITE_PROBABILITY);
                 }
             }
         }
@@ -418,9 +442,11 @@ impl<'d> Drawing<'d> {
     }
 }
 
-/// Stands around a symbol that is no string in JSON.
+/// A private-use character that encloses a symbol which stands for a number. [`encoded`] removes it together
+/// with the quotation marks around it.
 const BARE: char = '\u{e000}';
 
+/// Returns a value as text for its part of a request.
 fn encoded(value: &Json, encoding: Encoding) -> String {
     match (encoding, value) {
         (Encoding::Json, _) => {

@@ -1,4 +1,9 @@
 //! Finds the ids for a request in earlier answers, by the names of fields and paths.
+//!
+//! The name of a field suggests a *kind* of object, and the field of that object to use: `label_id` suggests
+//! the `id` of a `label`. The name of an operation suggests the kind that it creates: `POST /labels` creates
+//! a `label`. A match is returned as a *symbol* such as `${3/id}`, the field `id` of the answer to step 3, so
+//! that the request can be repeated with the ids of another space.
 
 use super::Pattern;
 use super::operation::Field;
@@ -108,7 +113,7 @@ impl Reference {
             }
         }
 
-        // Any answer may have a `run_id` or a `token`.
+        // Any answer may have a `run_id` or a `token`. Names as short as `id` or `uuid` are too ambiguous.
         if self.is_id && self.keys[0].len() > 4 {
             return symbols(made.iter().filter(|request| request.answer.is_object()), &self.keys[..1]);
         }
@@ -181,5 +186,6 @@ fn can_be_id(value: &Json) -> bool {
 
 /// Returns whether a name such as `run_id` or `runId` spells a key such as `runid`.
 fn is_spelling_of(name: &str, key: &str) -> bool {
+    // The lengths are a cheap first test. They allow for three separators or plural endings.
     name.len() >= key.len() && name.len() <= key.len() + 3 && words(name).concat() == key
 }

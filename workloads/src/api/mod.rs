@@ -3,6 +3,16 @@
 //!
 //! [`checkers::own_model`] explains the method. Here, `openapi`, `redis_commands` and `templates` read
 //! operations, `draw` makes requests of them, `campaign` chooses the experiments, and `session` runs them.
+//!
+//! These modules share the following terms:
+//!
+//! * A *space* is a fresh namespace in the running system, such as a new user or a prefix of keys.
+//! * A *trial* is an experiment that any space can repeat: setup writes, a *pair* of writes, and reads.
+//! * A *subject* is a space that gets the pair concurrently. A *twin* gets it serially, for comparison.
+//! * A space is *at rest* if it gets no more writes. Its reads must stay the same across faults and nodes.
+//! * A *look* makes all reads of a space once, on one node.
+//! * A *symbol* is a placeholder in a request: `${space}` is the name of the space, and `${3/id}` is the
+//!   field `id` of the answer to step 3.
 
 mod campaign;
 mod document;
@@ -74,8 +84,10 @@ enum Values {
 /// What the workload needs to know about its run.
 #[derive(Debug, Clone, Default)]
 pub struct Conditions {
+    /// The most calls per second; `None` for no limit.
     pub rate: Option<f64>,
     pub time_limit: Duration,
+    /// How long the background work of the system may take.
     pub settle: Duration,
     /// The text of the document, unless a node serves it.
     pub document: Option<String>,
@@ -89,7 +101,7 @@ pub struct Conditions {
 impl TryFrom<String> for Pattern {
     type Error = String;
 
-    /// The braces of `/issues/{id}` mean themselves.
+    /// Compiles a pattern. The braces of `/issues/{id}` are literal, unless a digit follows as in `a{2}`.
     fn try_from(text: String) -> Result<Pattern, String> {
         let mut pattern = String::new();
         for (at, character) in text.char_indices() {
@@ -101,6 +113,7 @@ impl TryFrom<String> for Pattern {
             }
             pattern.push(character);
         }
+        // Restrict these classes and the word boundary to ASCII.
         let pattern =
             pattern.replace(r"\w", "[[:word:]]").replace(r"\d", "[[:digit:]]").replace(r"\b", r"(?-u:\b)");
         Regex::new(&pattern).map(Pattern).map_err(|why| format!("{text:?} is no regular expression: {why}"))

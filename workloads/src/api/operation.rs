@@ -1,4 +1,7 @@
-//! An operation, wherever its description comes from.
+//! The common form of operations from OpenAPI documents, Redis command tables and templates.
+//!
+//! An [`Operation`] is a sequence of literal texts and fields. The [`Shape`] of a field says which values it
+//! can take, and the [`Encoding`] says how a value is written into the request.
 
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -8,7 +11,7 @@ pub struct Operation {
     /// Such as `PATCH /issues/{id}` or `XADD`.
     pub name: String,
     pub parts: Vec<Part>,
-    /// The type of data for which it makes sense; empty for all.
+    /// The Redis data type to which the operation applies, such as `list`; empty if it applies to all.
     pub group: String,
 }
 
@@ -59,7 +62,7 @@ pub enum Shape {
 pub struct Described {
     pub writes: Vec<Operation>,
     pub reads: Vec<Operation>,
-    /// Those that cannot be generated, with the reasons.
+    /// The operations that cannot be generated, with the reasons.
     pub skipped: BTreeMap<String, String>,
     /// What precedes each path.
     pub base: String,

@@ -16,7 +16,7 @@ const LEFT_OUT: [(&[&str], &str); 2] = [
     ),
 ];
 
-/// The fields of answers that each process has for itself.
+/// The fields of answers that differ between server processes, and so are never compared.
 pub const IGNORED: [&str; 7] =
     ["idle", "inactive", "seen-time", "active-time", "pending[][]", "radix-tree-keys", "radix-tree-nodes"];
 
@@ -25,6 +25,8 @@ const NAME: usize = 0;
 const FLAGS: usize = 2;
 const SUBCOMMANDS: usize = 9;
 
+/// Returns the included commands that read or write keys. `docs` is the answer to `COMMAND DOCS`, and `table`
+/// the answer to `COMMAND`.
 pub fn read(docs: &Json, table: &Json, options: &ApiWorkload) -> Described {
     let rows = list(table).flat_map(|row| list(&row[SUBCOMMANDS]).chain([row]));
     let mut described = Described::default();
@@ -82,14 +84,17 @@ fn choice(words: &str) -> Shape {
     Shape::Choice(words.split(' ').map(Json::from).collect())
 }
 
+/// Returns the arguments of a command or a block, except for `DB`, which names another database.
 fn sequence(parent: &Json) -> Shape {
     Shape::Sequence(list(&parent["arguments"]).filter(|doc| doc["token"] != "DB").map(argument).collect())
 }
 
+/// Returns the field for one argument, with a few values that suit its type and its name.
 fn argument(doc: &Json) -> Field {
     let name = doc["name"].as_str().unwrap_or_default();
     let kind = doc["type"].as_str().unwrap_or_default();
-    // Nothing may expire during a run.
+    // Nothing may expire during a run, so times are either already over or far away. The braces around
+    // the space in a key are a hash tag, which puts both keys into one slot of a cluster.
     let shape = match kind {
         "block" => sequence(doc),
         "oneof" => Shape::OneOf(

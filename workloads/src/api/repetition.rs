@@ -1,5 +1,8 @@
-//! Repeats the experiments among the calls of an earlier run. The calls themselves would have the ids of that
-//! run.
+//! Repeats the experiments of an earlier run.
+//!
+//! The recorded calls cannot be replayed as they are, because they contain the ids of that run. So the
+//! trials are reconstructed from the calls, and then run in turn in new spaces, with varying gaps between the
+//! two requests of a pair. The parent module defines *space*, *trial*, *subject* and *at rest*.
 
 use super::session::{Session, Trial};
 use super::{ApiWorkload, campaign};

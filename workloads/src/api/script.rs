@@ -1,5 +1,8 @@
-//! Runs an `async` function as the generators of both phases. It needs no runtime: each step of a generator
-//! polls it.
+//! Runs an `async` function as the generators of both phases.
+//!
+//! The function uses [`Clients`] to put calls into the shared [`State`], and awaits their completion. It
+//! needs no runtime and no waker: each step of a generator updates the state, polls the function once, and
+//! returns the next call that is due. The main and the final phase poll the same function.
 
 use crate::{Context, Generator, GeneratorStep};
 use history::{Call, Event, NodeId, Time};
@@ -39,13 +42,16 @@ struct DueCall {
 /// What the function uses to make calls and to sleep.
 pub struct Clients {
     state: Arc<Mutex<State>>,
-    /// The time that the rate allows for a call, and when the next one may begin.
+    /// The time that the rate allows for each call.
     interval: Duration,
+    /// When the next call may begin.
     next: Time,
 }
 
+/// The running function; `None` after it has returned.
 type Script = Option<Pin<Box<dyn Future<Output = ()> + Send>>>;
 
+/// The generator of the main or of the final phase.
 struct Phase {
     state: Arc<Mutex<State>>,
     script: Arc<Mutex<Script>>,
@@ -119,7 +125,7 @@ impl Generator for Phase {
         if script.is_none() || (state.ends_main && !self.is_final) {
             return GeneratorStep::Done;
         }
-        // The first workers have open connections.
+        // Prefer the workers with the lowest numbers, whose connections are already open.
         let process = context.free.iter().copied().min_by_key(|process| process.0 % context.workers);
         let (Some(process), Some(next)) = (process, state.due.front()) else {
             return GeneratorStep::Wait(if state.wake > context.now { state.wake } else { Time::NEVER });

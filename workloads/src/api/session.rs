@@ -1,5 +1,14 @@
-//! Runs experiments in spaces, and makes the further requests that their assessments need, each when it is
-//! due.
+//! Runs the experiments that `campaign` or `repetition` chooses, and the follow-up requests that they need.
+//!
+//! The parent module defines *space*, *trial*, *subject*, *twin*, *look*, *symbol* and *at rest*.
+//!
+//! The session feeds every event into the same [`Evidence`] that the checker builds later. Each subject and
+//! each space at rest becomes a [`Task`]. The *assessment* of a task returns its [`Need`]s: the further twins
+//! and looks that confirm or dismiss a difference. [`Session::catch_up`] makes those that are due, and
+//! assesses again. A look that must wait for background work is timed by the [`CalmClock`].
+//!
+//! The *epoch* grows whenever a fault that can affect data changes. In a new epoch, the session waits until
+//! the system answers, logs in again, and assesses all tasks anew.
 
 use super::script::Clients;
 use super::{Conditions, draw, ids};
@@ -14,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How long the session sleeps whenever it waits for something.
 const POLL: Duration = Duration::from_millis(50);
 
 /// The largest number of writes to the database that are failed for one request.
@@ -24,6 +34,9 @@ const FINAL_TIME: Duration = Duration::from_secs(50);
 
 /// The largest number of experiments that are repeated after the last fault.
 const MAX_REPEATED: usize = 20;
+
+/// How long a request outside the spaces is retried while the system may still be starting.
+const STARTUP_TIME: Duration = Duration::from_secs(20);
 
 /// An experiment, which any space can repeat. Without a pair, its space is compared at rest.
 #[derive(Debug, Clone, Default)]
@@ -49,10 +62,12 @@ struct KeptSpace {
     trial: Arc<Trial>,
 }
 
+/// Sends the requests of experiments, and tracks the assessments that are not over.
 pub struct Session {
     clients: Clients,
     pub conditions: Conditions,
     pub evidence: Evidence,
+    /// The requests of the login, which are repeated in each new epoch.
     pub login: Vec<Step>,
     /// The number of the user's requests that create a space.
     pub setup_steps: usize,
@@ -66,10 +81,12 @@ pub struct Session {
     kept: Vec<KeptSpace>,
     /// What the names of all spaces begin with.
     prefix: String,
+    /// The number of spaces created so far.
     spaces: u32,
     begin: Time,
     /// The epoch of the last login.
     epoch: u32,
+    /// The answer to the call that completed last, until `send` takes it.
     last_answer: Option<Answer>,
     /// A read that shows whether the system is back.
     probe: Option<Sent>,
@@ -83,8 +100,11 @@ pub struct Session {
 /// Counts the time in which no fault has delayed background work.
 #[derive(Default)]
 struct CalmClock {
+    /// The calm time so far.
     time: Duration,
+    /// The instant up to which time has been counted, or is to be skipped. It may be in the future.
     counted_until: Time,
+    /// Whether a fault of the kind `request` is in force, which stops the clock.
     is_delayed: bool,
 }
 
@@ -105,7 +125,8 @@ impl CalmClock {
     }
 }
 
-/// Returns how long a strike lasts, if it has an option such as `for=300ms`.
+/// Returns how long a fault lasts, if its parameter `strike`, the text that reproduces the fault, has an
+/// option such as `for=300ms`.
 fn strike_length(fault: &Fault) -> Option<Duration> {
     let Fault::Open(open) = fault else { return None };
     let strike = open.parameters.get(STRIKE)?.as_str()?;
@@ -202,6 +223,7 @@ impl Session {
         }
     }
 
+    /// Returns whether the time of the final phase is used up.
     fn is_over(&self) -> bool {
         let state = self.clients.state();
         state.finale.is_some_and(|begin| state.now > begin + FINAL_TIME)
@@ -211,17 +233,20 @@ impl Session {
         self.clients.state().ends_main = true;
     }
 
+    /// Returns the name of a space that has not been used yet.
     pub fn new_space(&mut self) -> String {
         self.spaces += 1;
         format!("{}{:05x}", self.prefix, self.spaces)
     }
 
-    /// The second request of a pair goes to the second node, which may be another replica of an application.
+    /// Returns the node for the request with this index in a pair. The second request goes to the second
+    /// node, which may be another replica of an application.
     fn node(&self, place: usize) -> NodeId {
         let nodes = &self.clients.state().nodes;
         nodes[place % nodes.len()]
     }
 
+    /// Feeds the events since the last call into the evidence and the clock.
     fn follow_events(&mut self) {
         let now = self.now();
         let epoch = self.evidence.epoch;
@@ -245,6 +270,7 @@ impl Session {
         self.follow_events();
     }
 
+    /// Records an outline of the workload in the history, where the checker finds it.
     pub async fn announce(&mut self, outline: Outline) {
         self.clients.call(vec![(self.node(0), outline.call())], Duration::ZERO).await;
         self.follow_events();
@@ -282,6 +308,7 @@ impl Session {
         Request { sent, role, space: space.to_owned(), step: step.clone(), trial, ..Request::default() }
     }
 
+    /// Sends a request and waits for its answer. If there is none, pauses and returns `None`.
     async fn send(&mut self, node: NodeId, request: Request) -> Option<Answer> {
         self.clients.call(vec![(node, request.call())], Duration::ZERO).await;
         self.follow_events();
@@ -298,7 +325,7 @@ impl Session {
     /// Makes a request that belongs to no space. It is repeated for a while, since the system may still be
     /// starting.
     pub async fn ask(&mut self, step: &Step, role: Role) -> Result<Answer, String> {
-        let end = self.now() + Duration::from_secs(20);
+        let end = self.now() + STARTUP_TIME;
         let space = format!("{}00000", self.prefix);
         loop {
             let may_be_starting = match self.send(self.node(0), self.request(&space, 0, step, role)).await {
@@ -319,7 +346,8 @@ impl Session {
         format!("{operation} has failed: {excerpt}")
     }
 
-    /// Makes a write in a space. `place` is its place in the pair.
+    /// Makes a write in a space. `place` is its index in the pair of a twin, or `None` for a setup write.
+    /// `is_drawn` says that the step is newly generated, and no repetition.
     pub async fn write(
         &mut self,
         space: &str,
@@ -338,6 +366,8 @@ impl Session {
         self.look(space, trial, self.node(0), Wait::None).await
     }
 
+    /// Makes all reads of a trial in a space, and returns whether each has succeeded. Returns `None` if a
+    /// read has no answer, or if the epoch changes. `wait` only labels the reads: the caller has waited.
     async fn look(&mut self, space: &str, trial: &Trial, node: NodeId, wait: Wait) -> Option<Vec<bool>> {
         let role = Role::Read {
             of: trial.reads.len() as u32,
@@ -395,8 +425,9 @@ impl Session {
         Some(space)
     }
 
-    /// Sends the pair of a trial to a new subject: the request at the place `first`, and the other one `gap`
-    /// later. With `is_thorough`, the subject is also read after its background work.
+    /// Sends the pair of a trial to a new subject: the request with the index `first` (modulo the length
+    /// of the pair), and the other one `gap` later. With `is_thorough`, the first look at the subject waits
+    /// for its background work.
     pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, is_thorough: bool) {
         let Some(space) = self.prepare(trial).await else { return };
         let mut calls = Vec::new();
@@ -433,6 +464,7 @@ impl Session {
                 self.pause().await;
             }
 
+            // If no write to the database was failed, higher numbers will not be reached either.
             if self.evidence.spaces[&space].failure.is_none() {
                 return;
             }
@@ -479,6 +511,8 @@ impl Session {
         }
     }
 
+    /// Returns whether a need can be satisfied now. A look waits for calm time after the later of the last
+    /// activity in its space and the last fault.
     fn is_due(&self, need: &Need) -> bool {
         let Need::Look { space, wait, .. } = need else { return true };
         let pause = match wait {
@@ -491,6 +525,7 @@ impl Session {
         self.clock.time >= touched.max(self.repaired) + pause
     }
 
+    /// Makes the look or the twin that a task needs. Returns `None` if that was cut short.
     async fn satisfy(&mut self, task: &Task, need: &Need) -> Option<Vec<bool>> {
         match need {
             Need::Look { space, node, wait } if *space == task.space => {
@@ -524,6 +559,8 @@ impl Session {
         }
     }
 
+    /// Repeats the first read of the run, and returns whether it got any answer. Returns `true` if there has
+    /// been no read yet.
     async fn send_probe(&mut self) -> bool {
         let Some(sent) = self.probe.clone() else { return true };
         let request = Request {
@@ -534,7 +571,7 @@ impl Session {
         self.send(self.node(0), request).await.is_some()
     }
 
-    /// Makes the requests that are due. Returns whether others will be.
+    /// Makes the requests that are due. Returns whether some tasks still have work pending.
     pub async fn catch_up(&mut self) -> bool {
         self.await_calm().await;
         for mut task in std::mem::take(&mut self.tasks) {

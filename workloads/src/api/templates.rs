@@ -1,4 +1,7 @@
 //! Reads the requests that a definition writes out, such as `PUT /{{ space }}/{{ file }} {{ text }}`.
+//!
+//! A *hole* is a name in double braces. The holes in [`SYMBOLS`] become symbols such as `${space}`. Every
+//! other hole becomes a required field, whose value is drawn for each request.
 
 use super::ApiWorkload;
 use super::operation::{self, Encoding, Field, Operation, Part, Shape};
@@ -57,6 +60,7 @@ fn header(name: &str, value: &str) -> Result<Operation, String> {
     Ok(Operation { name: name.to_owned(), parts, ..Operation::default() })
 }
 
+/// Parses one template. The name of the operation is its request line, with holes written as `{name}`.
 fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
     let (method, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let parts = parts(&format!("{} {}", method.to_uppercase(), rest.trim_start()))?;
@@ -76,6 +80,7 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "_-".contains(c))
 }
 
+/// Splits a template into literal texts and fields.
 fn parts(text: &str) -> Result<Vec<Part>, String> {
     let mut parts = Vec::new();
     let mut rest = text;

@@ -39,13 +39,15 @@ pub fn is_empty_poll(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Ok(Reply::Txn(results)) if results[..] == [MopResult::Messages(Vec::new())])
 }
 
-/// The processes that have logs.
+/// The processes that have requested an assignment or a subscription.
 #[derive(Default)]
 struct Consumers(BTreeSet<ProcessId>);
 
 impl MainCalls for Consumers {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let process = inputs.free_process();
+        // Of 16 calls, 8 send, 7 poll, and 1 assigns logs. A process without logs gets them instead of
+        // polling.
         let call = match inputs.rng.below(16) {
             0..8 => Call::Txn { mops: vec![Mop::Send { key: inputs.key(), value: inputs.value() }] },
             8..15 if self.0.contains(&process) => poll(),

@@ -1,4 +1,7 @@
 //! The final phase: after a pause in which the nodes can catch up, every worker reads.
+//!
+//! A [`Script`] defines the calls of one worker as a sequence of *parts*, such as one read, or the polls of
+//! one batch of logs. [`EachWorker`] runs the script on every worker, and retries after failures.
 
 use crate::{Context, Generator, GeneratorStep};
 use history::{Call, Event, Outcome, ProcessId, Time};
@@ -7,13 +10,14 @@ use std::time::Duration;
 
 /// How long nodes have after the last repair until they must agree.
 pub const SETTLING: Duration = Duration::from_secs(10);
-/// How many calls of a worker may end without success, and its pause after each.
+/// The number of calls without success after which a worker gives up.
 const ATTEMPTS: u32 = 5;
+/// How long a worker pauses after a call without success.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The final calls of one worker.
 pub trait Script: Send {
-    /// Returns the call that follows the last one and its outcome, when so many parts are `done`; `None` at
+    /// Returns the call that follows the last one and its outcome, after `done` completed parts; `None` at
     /// the end.
     fn next(&self, done: usize, last: Option<&(Call, Outcome)>) -> Option<Call>;
 
@@ -35,11 +39,13 @@ impl Script for Once {
     }
 }
 
+/// A generator that waits for `pause`, and then runs a script on every worker.
 pub struct EachWorker<S> {
     script: S,
     pause: Duration,
     /// Each worker, from the beginning of the phase on.
     workers: Vec<Worker>,
+    /// The number of the worker and the call, for each call that has not completed.
     open: BTreeMap<ProcessId, (usize, Call)>,
 }
 
@@ -48,6 +54,7 @@ struct Worker {
     /// When it may make its next call; `None` directly after a failure.
     due: Option<Time>,
     failures: u32,
+    /// The number of completed parts of the script.
     done: usize,
     last: Option<(Call, Outcome)>,
 }

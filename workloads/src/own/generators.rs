@@ -1,4 +1,8 @@
-//! The generators of a workload of the user.
+//! The generators of a custom workload, whose operations the user has defined.
+//!
+//! The main phase chooses operations by weight and draws their arguments. An argument may come from a recent
+//! success of another operation, its *source*. The final phase begins with [`Recovery`]. Then it calls the
+//! operations listed in `final`, or, if there are none, any operations until one succeeds.
 
 use super::argument::Argument;
 use super::recovery::Recovery;
@@ -47,10 +51,12 @@ struct Success {
     result: Json,
 }
 
+/// Draws calls of the custom operations.
 pub(super) struct OwnCalls {
     operations: BTreeMap<String, Operation>,
     /// The last successes of each operation from which others take arguments.
     recent: BTreeMap<String, VecDeque<Success>>,
+    /// The number that is added to keys and unique numbers.
     offset: i64,
     /// The keys that calls use, in turn, before they use new ones.
     pub first_keys: VecDeque<Json>,
@@ -59,13 +65,14 @@ pub(super) struct OwnCalls {
 impl MainCalls for OwnCalls {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let (name, operation) = self.choose_operation(inputs.rng)?;
-        // Arguments from one operation are those of the same call.
+        // One random number selects the earlier success, so arguments with one source share a call.
         let earlier = inputs.rng.bits() as usize;
         let mut arguments = Map::new();
         for (name, argument) in &operation.arguments {
             arguments.insert(name.clone(), self.draw(argument, earlier, inputs));
         }
 
+        // Replace the drawn keys by those in `first_keys`, as long as there are any.
         let name = name.clone();
         for (name, argument) in &self.operations[&name].arguments {
             if *argument == Argument::Key

@@ -1,4 +1,8 @@
 //! The beginning of the final phase after faults: each custom operation that has worked must work again.
+//!
+//! During the main phase, [`Recovery`] only observes which operations succeed, and which nodes serve before
+//! the first fault. If there was a fault, it then makes one call at a time, on each node in turn, until all
+//! these operations and nodes have succeeded again or its time is over. The final operations follow.
 
 use super::OwnWorkload;
 use super::argument::Argument;
@@ -28,13 +32,19 @@ pub(super) struct Recovery {
     awaited_nodes: BTreeSet<NodeId>,
     /// The name and the node of each open call.
     open: BTreeMap<ProcessId, (String, NodeId)>,
-    /// The number of calls that it has made.
+    /// The number of calls in the stage `Trying`, which selects the next node.
     calls: usize,
     recent_keys: VecDeque<Json>,
 }
 
 enum Stage {
-    MainPhase { settings: Settings, keys: Box<Keys>, rng: Box<Rng> },
+    /// The main phase is running. The fields are kept to create the generator of the next stage.
+    MainPhase {
+        settings: Settings,
+        keys: Box<Keys>,
+        rng: Box<Rng>,
+    },
+    /// Calls are made until the system has recovered.
     Trying(Box<dyn Generator>),
     FinalOperations,
 }

@@ -4,6 +4,9 @@
 //! as a new process after a call of unknown outcome, and keep its locks: release them, and acquire a
 //! reentrant lock again. The history rarely shows which process it has become. So a violation is only certain
 //! if it remains one whichever processes belong to one client.
+//!
+//! [`certain_violations`] finds these with a second search for a linearization. Its model, [`SharedLock`],
+//! lets a process act as the holder whenever the two may be the same client.
 
 use super::{Action, client_of};
 use crate::checker::LEFT_OUT;
@@ -27,7 +30,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Returns whether these may be the same client.
+    /// Returns whether these may be the same client: they have the same id, or one ended before the other
+    /// began and the processes of at least one are not all known.
     pub fn may_be(&self, other: &Client) -> bool {
         let apart = self.ended < other.began || other.ended < self.began;
         self.id == other.id || (apart && !(self.known && other.known))

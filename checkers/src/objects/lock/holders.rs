@@ -94,6 +94,7 @@ pub(crate) fn check(items: &[Item<Action>], reentrant: bool) -> Result<(), Viola
             }
         }
     }
+    // Consecutive holds must not overlap, and their fencing tokens must ascend.
     holds.extend(holding.into_values());
     holds.sort_unstable_by_key(|hold| hold.from);
     for pair in holds.windows(2) {
@@ -109,6 +110,7 @@ pub(crate) fn check(items: &[Item<Action>], reentrant: bool) -> Result<(), Viola
     Ok(())
 }
 
+/// Checks that the hold `one` ended before `other` began.
 fn disjoint(one: &Hold, other: &Hold, reentrant: bool) -> Result<(), Violation> {
     if one.to < other.from {
         return Ok(());
@@ -169,18 +171,21 @@ fn staged(item: Item<Action>, stage: u64) -> Staged {
 pub(crate) fn by_tokens(items: &[Item<Action>]) -> Result<(), Violation> {
     let acquisitions = in_order(items)?;
     let mut stages = Vec::with_capacity(items.len());
-    for (place, one) in (0..).zip(&acquisitions) {
-        stages.push(staged(one.acquire, 2 * place));
-        let next = acquisitions.get(place as usize + 1);
+    // The k-th acquisition has the stage `2 * k`, and its release `2 * k + 1`.
+    for (index, one) in (0..).zip(&acquisitions) {
+        stages.push(staged(one.acquire, 2 * index));
+        let next = acquisitions.get(index as usize + 1);
         match (one.release, next) {
-            (Some(release), _) if release.returned != NEVER => stages.push(staged(release, 2 * place + 1)),
+            (Some(release), _) if release.returned != NEVER => stages.push(staged(release, 2 * index + 1)),
             // Without a lease, the release must have taken effect before the next acquisition.
-            (Some(release), Some(_)) if !one.leased => stages.push(staged(release, 2 * place + 1)),
+            (Some(release), Some(_)) if !one.leased => stages.push(staged(release, 2 * index + 1)),
             (None, Some(next)) if !one.leased => return Err(never_released(one, next)),
             _ => {}
         }
     }
 
+    // Of two operations in the wrong order, the one that must come first is either a release that came too
+    // late, or an acquisition with a falling token.
     let Err(late) = check_order(&stages) else { return Ok(()) };
     let later = acquisitions.iter().find(|one| one.includes(late.later));
     let later = later.map_or(late.later, |one| one.acquire.invoked);

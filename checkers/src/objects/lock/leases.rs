@@ -7,8 +7,10 @@
 //!
 //! This is a guarantee about time, and holds only as far as clocks are correct. So only nine tenths of each
 //! lease count, and overlaps during a clock fault are no anomaly: then only fencing tokens separate the
-//! holders, which the model [`Lock`](crate::objects::lock::Lock) checks. Takes O(n log n) unless many holds
-//! overlap.
+//! holders, which the model [`Lock`](crate::objects::lock::Lock) checks.
+//!
+//! A *hold* is the time in which one client may rely on the lock. The check takes O(n log n) unless many
+//! holds overlap.
 
 use crate::explanation::hints;
 use crate::faults::fault_spans;
@@ -125,6 +127,8 @@ impl Checker for Leases {
         let checked = holds
             .filter(|hold| !is_during(&skewed, hold.requested.time, hold.granted.time.max(hold.until())))
             .count();
+        // An overlap during a clock fault is excused. Any other is an anomaly, unless the two processes may
+        // be the same client.
         let overlaps = all.iter().flat_map(|(key, calls)| overlaps(*key, calls));
         let (excused, others): (Vec<Overlap>, Vec<Overlap>) =
             overlaps.partition(|Overlap { first, second, .. }| {
@@ -205,7 +209,7 @@ fn relied_until(requested: Time, lease_ms: u64) -> Time {
 fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
     let clients = Clients::of(history);
     let mut all: BTreeMap<Key, LockCalls> = BTreeMap::new();
-    // The holds of each client that it has not released yet, as their places in the list.
+    // The holds of each client that it has not released yet, as indexes into `LockCalls::holds`.
     let mut open: FxHashMap<(Key, ProcessId), Vec<usize>> = FxHashMap::default();
     for op in history.ops() {
         match (op.call, op.outcome, op.completed) {
@@ -232,8 +236,8 @@ fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
             (Call::Release { key }, ..) => {
                 let client = clients.client(&op);
                 let calls = all.entry(*key).or_default();
-                for place in open.remove(&(*key, client.id)).into_iter().flatten() {
-                    calls.holds[place].released = Some(At::of(history, op.invoked));
+                for index in open.remove(&(*key, client.id)).into_iter().flatten() {
+                    calls.holds[index].released = Some(At::of(history, op.invoked));
                 }
                 calls.releases.push((op.invoked, client));
             }
@@ -254,7 +258,7 @@ fn overlaps(key: Key, calls: &LockCalls) -> Vec<Overlap> {
         open.retain(|hold| hold.lasts_until(second.granted));
         let others = open.iter().filter(|hold| hold.client.id != second.client.id);
         found.extend(others.map(|first| Overlap { key, first: *first, second }));
-        // A client may acquire the lock again and again.
+        // A client may acquire the lock again and again. Its earlier holds matter only if they expire later.
         open.retain(|hold| hold.client.id != second.client.id || hold.expires > second.expires);
         open.push(second);
     }

@@ -1,4 +1,5 @@
-//! The order in which each process sends and polls.
+//! Checks the order in which each process sends and polls: the offsets of its sends must ascend, and its
+//! polls must neither go back nor skip a message.
 //!
 //! A consumer continues after the last message of its last successful transaction, also across an assignment
 //! that keeps its positions. A subscribed log may move to another client at any time, so a subscriber's polls
@@ -33,14 +34,14 @@ pub(super) fn follow(ops: &[Operation<'_>], logs: &Logs, anomalies: &mut Vec<Ano
     for of_process in processes.values() {
         let mut consumer = Consumer::default();
         let mut sent = BTreeMap::new();
-        for (place, operation) in of_process.iter().enumerate() {
+        for (index, operation) in of_process.iter().enumerate() {
             if let CallView::Assign { keys, shared } = operation.op.call.view()
                 && let Outcome::Ok(reply) = operation.op.outcome
             {
                 consumer.assign(keys, shared, Resume::of(reply));
             }
             anomalies.extend(sends(operation, ops, logs, &mut sent));
-            anomalies.extend(consumer.polls(operation, of_process.get(place + 1).copied(), logs));
+            anomalies.extend(consumer.polls(operation, of_process.get(index + 1).copied(), logs));
             has_subscribers |= consumer.is_subscriber && operation.polled().next().is_some();
         }
         passed.append(&mut consumer.passed);
@@ -106,6 +107,8 @@ struct Consumer {
 }
 
 impl Consumer {
+    /// Applies an assignment of logs, or a subscription if `shared`. `resume` says where the consumer
+    /// continues.
     fn assign(&mut self, keys: &[Key], shared: bool, resume: Resume) {
         self.is_subscriber = shared;
         match resume {

@@ -1,6 +1,10 @@
 //! What a history shows about the messages of each log, and the anomalies that follow from that alone.
 //!
-//! Operations are named by their places in the order of the invocations.
+//! A log is like a Kafka partition: each message has a value and an offset. [`gather`] collects for each
+//! message the operations that sent and polled it, and the offsets that they reported. From this follow
+//! inconsistent offsets, duplicates, messages that were never sent, aborted reads and lost writes.
+//!
+//! An operation is identified by its index in `ops`, which is sorted by invocation.
 
 use super::operations::Operation;
 use crate::Anomaly;
@@ -15,7 +19,7 @@ pub(super) type Logs = BTreeMap<Key, Contents>;
 pub(super) struct Contents {
     pub messages: BTreeMap<Value, Message>,
     /// The messages at each offset, each with an operation that shows it there.
-    places: BTreeMap<u64, Vec<(Value, usize)>>,
+    by_offset: BTreeMap<u64, Vec<(Value, usize)>>,
     /// The offsets that successful polls returned, each with the first event at which one returned it or a
     /// higher one.
     reached: BTreeMap<u64, usize>,
@@ -69,37 +73,40 @@ impl Message {
 /// Collects the messages of all logs, and marks the transactions of unknown outcome that have committed.
 pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
     let mut logs = Logs::new();
-    for (place, operation) in ops.iter().enumerate() {
+    for (index, operation) in ops.iter().enumerate() {
         for (key, _, value) in operation.sends() {
             let message = logs.entry(key).or_default().messages.entry(value).or_default();
             if operation.op.outcome.is_fail() {
-                message.failed.get_or_insert(place);
+                message.failed.get_or_insert(index);
             } else {
-                message.senders.push(place);
+                message.senders.push(index);
             }
         }
         for (key, offset, value) in operation.polled() {
-            logs.entry(key).or_default().add_polled(offset, value, place, operation);
+            logs.entry(key).or_default().add_polled(offset, value, index, operation);
         }
     }
 
+    // A transaction of unknown outcome has committed if a successful poll returned one of its messages.
     for message in logs.values().flat_map(|log| log.messages.values()) {
         if let Some(sender) = message.sender().filter(|sender| ops[*sender].op.outcome.is_unknown()) {
             ops[sender].proved_by = ops[sender].proved_by.or(message.received_by);
         }
     }
 
-    for (place, operation) in ops.iter().enumerate().filter(|(_, operation)| operation.has_committed()) {
+    // The offsets that a send reported count only if its transaction has committed.
+    for (index, operation) in ops.iter().enumerate().filter(|(_, operation)| operation.has_committed()) {
         for (key, offset, value) in operation.sends() {
             if let Some(offset) = offset {
-                logs.entry(key).or_default().put(offset, value, place);
+                logs.entry(key).or_default().put(offset, value, index);
             }
         }
         for (key, _, value) in operation.polled() {
-            logs.entry(key).or_default().messages.entry(value).or_default().read_by.get_or_insert(place);
+            logs.entry(key).or_default().messages.entry(value).or_default().read_by.get_or_insert(index);
         }
     }
 
+    // So far `reached` has the first poll of exactly each offset. Include the polls of higher offsets.
     for log in logs.values_mut() {
         let mut first = usize::MAX;
         for event in log.reached.values_mut().rev() {
@@ -113,7 +120,7 @@ pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
 impl Contents {
     /// Records that an operation shows a message at an offset.
     fn put(&mut self, offset: u64, value: Value, by: usize) -> &mut Message {
-        let values = self.places.entry(offset).or_default();
+        let values = self.by_offset.entry(offset).or_default();
         let message = self.messages.entry(value).or_default();
         // A broken log may have many messages at one offset, or one message at many, so the shorter list is
         // searched.
@@ -129,16 +136,16 @@ impl Contents {
         message
     }
 
-    fn add_polled(&mut self, offset: u64, value: Value, place: usize, by: &Operation<'_>) {
-        let message = self.put(offset, value, place);
-        message.polled_by.get_or_insert(place);
+    fn add_polled(&mut self, offset: u64, value: Value, index: usize, by: &Operation<'_>) {
+        let message = self.put(offset, value, index);
+        message.polled_by.get_or_insert(index);
         if by.op.outcome.is_unknown() {
-            message.taken_by.get_or_insert(place);
+            message.taken_by.get_or_insert(index);
         }
         if by.op.outcome.is_ok()
             && let Some(completed) = by.op.completed
         {
-            message.received_by.get_or_insert(place);
+            message.received_by.get_or_insert(index);
             let first = self.reached.entry(offset).or_insert(completed);
             *first = completed.min(*first);
         }
@@ -146,12 +153,12 @@ impl Contents {
 
     /// Returns the number of offsets that have a message.
     pub fn offsets(&self) -> usize {
-        self.places.len()
+        self.by_offset.len()
     }
 
     /// Returns the first of these offsets that has a message.
     pub fn first_in(&self, offsets: Range<u64>) -> Option<u64> {
-        self.places.range(offsets).next().map(|(offset, _)| *offset)
+        self.by_offset.range(offsets).next().map(|(offset, _)| *offset)
     }
 
     /// Returns the first event at which a successful poll returned a higher offset than this one.
@@ -163,7 +170,7 @@ impl Contents {
     /// Finds offsets with several messages, and messages with several offsets.
     pub fn contradictions(&self, key: Key, ops: &[Operation<'_>]) -> Vec<Anomaly> {
         let mut found = Vec::new();
-        for (offset, values) in self.places.iter().filter(|(_, values)| values.len() > 1) {
+        for (offset, values) in self.by_offset.iter().filter(|(_, values)| values.len() > 1) {
             let (all, mut events) = evidence(values, ops);
             let mut explanation = format!("Offset {offset} of {key} holds {all}.");
             if let Some((why, poll)) = self.proof(values, ops) {
@@ -253,8 +260,8 @@ impl Passed {
             .map(|(key, range)| LogOffset { key, offset: range.start }..LogOffset { key, offset: range.end })
             .collect();
         ranges.sort_unstable_by_key(|range| (range.start, range.end));
-        for place in 1..ranges.len() {
-            ranges[place].end = ranges[place].end.max(ranges[place - 1].end);
+        for index in 1..ranges.len() {
+            ranges[index].end = ranges[index].end.max(ranges[index - 1].end);
         }
         Passed { ranges }
     }

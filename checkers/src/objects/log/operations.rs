@@ -9,11 +9,12 @@ use std::borrow::Cow;
 pub(super) struct Operation<'h> {
     pub op: Op<'h>,
     pub mops: &'h [Mop],
-    /// The results of the first micro-operations.
+    /// The results of the micro-operations. If the transaction did not finish, only the first ones have one.
     results: Cow<'h, [MopResult]>,
     /// The logs that moved during a transaction that did not succeed.
     pub rebalanced: Vec<Key>,
-    /// The place of a successful operation that polled one of its messages, if its own outcome is unknown.
+    /// If the outcome is unknown: the index of a successful operation that polled one of the messages, which
+    /// proves that this transaction has committed.
     pub proved_by: Option<usize>,
 }
 
@@ -35,7 +36,7 @@ impl<'h> Operation<'h> {
     /// Returns the messages that the operation sent, in order, each with its offset if the client received
     /// one.
     pub fn sends(&self) -> impl Iterator<Item = (Key, Option<u64>, Value)> {
-        self.mops.iter().enumerate().filter_map(|(place, mop)| match (mop, self.results.get(place)) {
+        self.mops.iter().enumerate().filter_map(|(index, mop)| match (mop, self.results.get(index)) {
             (Mop::Send { key, value }, Some(MopResult::Offset(offset))) => Some((*key, *offset, *value)),
             (Mop::Send { key, value }, _) => Some((*key, None, *value)),
             _ => None,
@@ -45,7 +46,7 @@ impl<'h> Operation<'h> {
     /// Returns the result of each poll; `None` where the client received none.
     fn polls(&self) -> impl Iterator<Item = Option<&[(Key, u64, Value)]>> {
         let polls = self.mops.iter().enumerate().filter(|(_, mop)| **mop == Mop::Poll);
-        polls.map(|(place, _)| match self.results.get(place) {
+        polls.map(|(index, _)| match self.results.get(index) {
             Some(MopResult::Messages(messages)) => Some(&messages[..]),
             _ => None,
         })

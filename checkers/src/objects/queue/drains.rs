@@ -1,4 +1,8 @@
-//! Splits drains into single dequeues until the queue is empty.
+//! Rewrites the history of a queue so that each operation concerns at most one value.
+//!
+//! A *drain* dequeues all values at once. The checks of queues handle only single dequeues, so a drain that
+//! returned `[1, 2]` becomes three: of 1, of 2, and one that finds the queue empty. To order these between
+//! two events, all event indexes are multiplied by a common scale.
 
 use crate::objects::queue::{Action, Order};
 use crate::{Item, NEVER};
@@ -60,13 +64,13 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
     let scale = longest.max().unwrap_or(1);
     let alone = if scale > 1 { alone(items, order) } else { Vec::new() };
     let mut queue_ops = QueueOps { all: Vec::with_capacity(items.len()), exact: true };
-    for (place, item) in items.iter().enumerate() {
+    for (index, item) in items.iter().enumerate() {
         let from = u64::from(item.invoked) * scale;
         let to = if item.returned == NEVER { NOT_YET } else { u64::from(item.returned) * scale };
         let span = Span { from, to, invoked: item.invoked, returned: item.returned };
         match &item.action {
             Action::Put(value) => queue_ops.all.push((QueueOp::Put(*value), span)),
-            // The dequeue need not have taken effect. Leaving its value open requires less.
+            // This dequeue need not have taken effect. As `TakeAny` it allows at least the same orders.
             Action::Take(_) if item.returned == NEVER => {
                 queue_ops.exact = false;
                 queue_ops.all.push((QueueOp::TakeAny, span));
@@ -75,7 +79,7 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
             Action::Take(value) => queue_ops.all.push((QueueOp::Take(*value), span)),
             Action::TakeAny => queue_ops.all.push((QueueOp::TakeAny, span)),
             Action::Drain(all) => {
-                let alone = alone[place];
+                let alone = alone[index];
                 queue_ops.exact &= alone;
                 let taken = all.iter().map(|value| Some(*value)).chain([None]);
                 for (step, value) in (0..).zip(taken) {
@@ -98,13 +102,14 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
 fn alone(items: &[Item<Action>], order: Order) -> Vec<bool> {
     let mut busy_until = 0;
     let mut alone = Vec::with_capacity(items.len());
-    for (place, item) in items.iter().enumerate() {
-        let next = items.get(place + 1).is_none_or(|next| item.returned < next.invoked);
-        alone.push(next && (place == 0 || busy_until < item.invoked));
-        // An overlapping enqueue of unknown outcome makes no difference: if its value was drained, it may
-        // have come before.
-        let behind = order == Order::First && matches!(item.action, Action::Put(_)) && item.returned == NEVER;
-        if !behind {
+    for (index, item) in items.iter().enumerate() {
+        let ends_before_next = items.get(index + 1).is_none_or(|next| item.returned < next.invoked);
+        alone.push(ends_before_next && (index == 0 || busy_until < item.invoked));
+        // In a FIFO queue, an overlapping enqueue of unknown outcome makes no difference: if its value was
+        // drained, it may have come before the drain.
+        let is_harmless =
+            order == Order::First && matches!(item.action, Action::Put(_)) && item.returned == NEVER;
+        if !is_harmless {
             busy_until = busy_until.max(item.returned);
         }
     }

@@ -20,8 +20,11 @@ pub struct TotalQueue {
 /// How often one value was enqueued and dequeued.
 #[derive(Default)]
 struct Copies<'h> {
+    /// The number of acknowledged enqueues.
     acked: usize,
+    /// The number of enqueues of unknown outcome.
     unknown: usize,
+    /// The number of enqueues that certainly failed.
     failed: usize,
     /// The invocations that dequeued it.
     out: Vec<usize>,
@@ -189,11 +192,12 @@ struct UnknownDequeues {
 /// What the calls on one queue show.
 struct QueueCalls<'h> {
     values: BTreeMap<Value, Copies<'h>>,
-    /// The events of the last call that found the queue empty.
+    /// The invocation and the completion of the last call that found the queue empty.
     drained: Option<[usize; 2]>,
     unknown_dequeues: UnknownDequeues,
 }
 
+/// Counts the enqueues and dequeues of each value.
 fn follow<'h>(ops: &[Op<'h>]) -> QueueCalls<'h> {
     let mut values: BTreeMap<Value, Copies<'h>> = BTreeMap::new();
     let mut drained = None;

@@ -28,16 +28,18 @@ pub(crate) fn additions<'h>(ops: &[Op<'h>]) -> BTreeMap<Value, Addition<'h>> {
     for op in ops {
         let Call::Add { value, .. } = op.call else { continue };
         let new = Addition { called: op.invoked, possible: None, acked: None, unclear: None };
-        let of = all.entry(*value).or_insert(new);
-        of.called = of.called.min(op.invoked);
-        of.unclear = of.unclear.or(hints::ambiguous_failure(op.outcome));
+        let addition = all.entry(*value).or_insert(new);
+        addition.called = addition.called.min(op.invoked);
+        addition.unclear = addition.unclear.or(hints::ambiguous_failure(op.outcome));
         if !op.outcome.is_fail() {
-            of.possible = Some(of.possible.map_or(op.invoked, |possible| possible.min(op.invoked)));
+            addition.possible =
+                Some(addition.possible.map_or(op.invoked, |possible| possible.min(op.invoked)));
         }
         if op.outcome.is_ok()
             && let Some(at) = op.completed
         {
-            of.acked = Some(of.acked.map_or((at, op.invoked), |acked| acked.min((at, op.invoked))));
+            addition.acked =
+                Some(addition.acked.map_or((at, op.invoked), |acked| acked.min((at, op.invoked))));
         }
     }
     all
@@ -84,20 +86,20 @@ pub(crate) fn impossible(
     let mut anomalies = Vec::new();
     let mut reported = BTreeSet::new();
     // For each element, its index in `last_read`, and the event from which on it may be in the set.
-    let places: FxHashMap<Value, (usize, usize)> = additions
+    let by_value: FxHashMap<Value, (usize, usize)> = additions
         .iter()
         .enumerate()
-        .map(|(place, (value, of))| (*value, (place, of.possible.unwrap_or(usize::MAX))))
+        .map(|(index, (value, addition))| (*value, (index, addition.possible.unwrap_or(usize::MAX))))
         .collect();
     // The last read that returned each element.
     let mut last_read = vec![usize::MAX; additions.len()];
     for (rank, read) in set_reads.iter().enumerate() {
         let mut never_added = FxHashSet::default();
         for value in read.returned_values {
-            let is_repeated = match places.get(value) {
-                Some((place, possible)) => {
-                    let is_repeated = last_read[*place] == rank;
-                    last_read[*place] = rank;
+            let is_repeated = match by_value.get(value) {
+                Some((index, possible)) => {
+                    let is_repeated = last_read[*index] == rank;
+                    last_read[*index] = rank;
                     // Almost all elements of large reads end here.
                     if !is_repeated && read.completed >= *possible {
                         continue;
@@ -112,16 +114,16 @@ pub(crate) fn impossible(
                     ("duplicate element", format!("One read returned {value} more than once."), None)
                 }
                 None => ("unexpected element", format!("{value} is in the set, but was never added."), None),
-                Some(of) if read.completed < of.called => {
+                Some(addition) if read.completed < addition.called => {
                     let explanation =
                         format!("One read returned {value} before any addition of it had begun.");
                     ("future read", explanation, None)
                 }
-                Some(of) if of.possible.is_none_or(|possible| read.completed < possible) => {
-                    let hint = hints::misrecorded(of.unclear);
+                Some(addition) if addition.possible.is_none_or(|possible| read.completed < possible) => {
+                    let hint = hints::misrecorded(addition.unclear);
                     let explanation =
                         format!("{value} is in the set, although its addition certainly failed.{hint}");
-                    ("aborted read", explanation, Some(of.called))
+                    ("aborted read", explanation, Some(addition.called))
                 }
                 Some(_) => continue,
             };

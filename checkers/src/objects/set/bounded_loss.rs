@@ -21,6 +21,7 @@ impl Checker for BoundedLoss {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
+        // A *halt* is any fault during which a node cannot sync. Only kills and power cuts lose data.
         let mut halts = fault_spans(history);
         halts.retain(|halt| {
             !halt.is_skipped()

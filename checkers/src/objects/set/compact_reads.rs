@@ -17,8 +17,8 @@ pub(super) struct CompactReads {
     /// The reads in the order of their completions.
     pub reads: Vec<CompactRead>,
     numbers: FxHashMap<Value, u32>,
-    /// Each element, with the number of the one that followed it when it was last read. Most systems return
-    /// elements in the same order each time, so this saves looking them up.
+    /// The elements by number, each with the number of the element that followed it when it was last read.
+    /// Most systems return elements in the same order each time, so this saves a lookup in `numbers`.
     elements: Vec<(Value, u32)>,
     /// The bits of the read that is being added; all zero in between.
     scratch: Vec<u64>,
@@ -31,8 +31,8 @@ pub(super) struct CompactRead {
     /// The event index of the completion.
     pub completed: usize,
     bits: Bits,
-    /// The elements that no read had returned before, and two more copies of those that this one returned
-    /// twice.
+    /// The elements that no read had returned before, and two more copies of each element that this read
+    /// returned twice. See [`CompactReads::notable`].
     notable: Vec<Value>,
 }
 
@@ -54,12 +54,15 @@ impl CompactReads {
         let mut previous = usize::MAX;
         let mut guess = 0;
         for value in read.returned_values {
+            // Guess that the element is the same successor as last time. If it is not, look it up and correct
+            // the successor of the previous element.
             if self.elements.get(guess).is_none_or(|(guessed, _)| guessed != value) {
                 guess = self.number_or_new(*value, &mut notable);
                 if let Some((_, next)) = self.elements.get_mut(previous) {
                     *next = guess as u32;
                 }
             }
+            // Set the bit of the element. If it is already set, the read has returned the element twice.
             let word = &mut self.scratch[guess / 64];
             let bit = 1 << (guess % 64);
             if *word == 0 {
@@ -72,6 +75,7 @@ impl CompactReads {
             let (_, next) = self.elements[guess];
             guess = next as usize;
         }
+        // Move the words that are not zero out of `scratch`, which clears it for the next read.
         words.sort_unstable();
         let bits = words.iter().map(|word| (*word, std::mem::take(&mut self.scratch[*word as usize])));
         let invoked = read.invoked;
@@ -79,6 +83,7 @@ impl CompactReads {
         self.reads.push(CompactRead { invoked, completed, bits: bits.collect(), notable });
     }
 
+    /// Returns the number of an element. An element without one gets the next number and is added to `new`.
     fn number_or_new(&mut self, value: Value, new: &mut Vec<Value>) -> usize {
         *self.numbers.entry(value).or_insert_with(|| {
             new.push(value);
@@ -99,8 +104,9 @@ impl CompactReads {
         reads.collect()
     }
 
-    /// Returns for each of the `wanted` elements the first read of `order` that `contains` it, or that does
-    /// not. Each element is given with an event; only reads that completed after it count.
+    /// Returns for each of the `wanted` elements the first read in `order` that contains it, or, if
+    /// `contains` is false, the first read that lacks it. Each element is given with an event index; only
+    /// reads that completed after that event count.
     pub fn first_of<'r>(
         &self,
         order: &[&'r CompactRead],
@@ -109,33 +115,35 @@ impl CompactReads {
     ) -> Vec<Option<&'r CompactRead>> {
         // Elements that were never read get the numbers after all others.
         let known = self.elements.len();
-        let mut places = vec![0; known + wanted.len()];
-        let mut all = vec![0u64; places.len().div_ceil(64)];
-        for (place, (value, _)) in wanted.iter().enumerate() {
-            let number = self.numbers.get(value).map_or(known + place, |number| *number as usize);
-            places[number] = place;
-            all[number / 64] |= 1 << (number % 64);
+        let mut wanted_indexes = vec![0; known + wanted.len()];
+        // A bit for each wanted element whose read is still to be found. Such an element is *open*.
+        let mut undecided = vec![0u64; wanted_indexes.len().div_ceil(64)];
+        for (wanted_index, (value, _)) in wanted.iter().enumerate() {
+            let number = self.numbers.get(value).map_or(known + wanted_index, |number| *number as usize);
+            wanted_indexes[number] = wanted_index;
+            undecided[number / 64] |= 1 << (number % 64);
         }
 
-        // The last completion of each read and those after it: no later read counts for an element that was
-        // added after that.
+        // `ends[i]` is the latest completion in `order[i..]`. If an element was added after that, none of the
+        // remaining reads counts for it.
         let mut ends: Vec<usize> = order.iter().map(|read| read.completed).collect();
         for at in (1..ends.len()).rev() {
             ends[at - 1] = ends[at - 1].max(ends[at]);
         }
 
-        let mut search = FirstReads { wanted, places, found: vec![None; wanted.len()] };
+        let mut search = FirstReads { wanted, wanted_indexes, found: vec![None; wanted.len()] };
         let reads = order.iter().copied().zip(ends);
         if contains {
             // Lost elements stay open to the end, so only the words of each read are visited.
             for (read, end) in reads {
                 for (index, word) in &read.bits {
-                    let open = &mut all[*index as usize];
+                    let open = &mut undecided[*index as usize];
                     *open &= !search.decide(read, end, *index, *open & word);
                 }
             }
         } else {
-            let mut open: Bits = (0..).zip(all).collect();
+            // Visit only the words that still have open elements, and merge them with the words of each read.
+            let mut open: Bits = (0..).zip(undecided).collect();
             for (read, end) in reads {
                 let mut words = read.bits.iter().peekable();
                 open.retain_mut(|(index, open)| {
@@ -154,7 +162,7 @@ impl CompactReads {
 struct FirstReads<'r, 'w> {
     wanted: &'w [(Value, usize)],
     /// The index in `wanted` of each element, by its number.
-    places: Vec<usize>,
+    wanted_indexes: Vec<usize>,
     /// The first read of each wanted element.
     found: Vec<Option<&'r CompactRead>>,
 }
@@ -165,12 +173,13 @@ impl<'r> FirstReads<'r, '_> {
     fn decide(&mut self, read: &'r CompactRead, end: usize, index: u32, mut matching: u64) -> u64 {
         let mut decided = 0u64;
         while matching != 0 {
+            // Take the lowest set bit, and clear it.
             let bit = matching.trailing_zeros() as usize;
             matching &= matching - 1;
-            let place = self.places[index as usize * 64 + bit];
-            let (_, since) = self.wanted[place];
+            let wanted_index = self.wanted_indexes[index as usize * 64 + bit];
+            let (_, since) = self.wanted[wanted_index];
             if read.completed > since {
-                self.found[place] = Some(read);
+                self.found[wanted_index] = Some(read);
                 decided |= 1 << bit;
             } else if end <= since {
                 decided |= 1 << bit;

@@ -42,6 +42,7 @@ pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
 struct Add {
     invoked: u32,
     returned: u32,
+    /// The stage just before the smallest read that contains the element; `None` if no read does.
     stage: Option<u64>,
 }
 
@@ -67,6 +68,8 @@ fn in_order(adds: &mut FxHashMap<Value, Add>, reads: &[Read<'_>]) -> Result<(), 
         stages.push(Staged { invoked: read.invoked, returned: read.returned, stage: 2 * rank });
         before = read.all;
     }
+    // An element that no read contains was added after all reads, unless its addition need not have taken
+    // effect.
     let last = 2 * reads.len() as u64 + 1;
     for add in adds.values().filter(|add| add.stage.is_some() || add.returned != NEVER) {
         let stage = add.stage.unwrap_or(last);

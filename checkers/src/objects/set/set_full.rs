@@ -38,7 +38,7 @@ struct Element<'r> {
     known: Option<usize>,
     /// The latest read that returned it, among those that ended after it was added.
     present: Option<&'r CompactRead>,
-    /// The latest read that missed it, among the same.
+    /// The latest read that missed it, among those that ended after it was added.
     absent: Option<&'r CompactRead>,
 }
 
@@ -46,6 +46,8 @@ struct Element<'r> {
 fn elements<'r>(additions: &BTreeMap<Value, Addition<'_>>, reads: &'r CompactReads) -> Vec<Element<'r>> {
     let added: Vec<(Value, usize)> =
         additions.iter().filter_map(|(value, of)| Some((*value, of.possible?))).collect();
+    // The reads are stored by completion, so the first search finds the first read that returned each
+    // element. After the sort, the searches find the latest reads with and without it.
     let mut order: Vec<&CompactRead> = reads.reads.iter().collect();
     let first = reads.first_of(&order, true, &added);
     order.sort_unstable_by_key(|read| Reverse(read.invoked));
@@ -225,6 +227,7 @@ impl SetFull {
         }
     }
 
+    /// Counts an element in `tally` as stable, lost or never read, and adds its anomaly if it has one.
     fn classify(
         &self,
         key: Key,

@@ -8,6 +8,9 @@
 //! * Damage stays in the files, unless its repair restores them. It explains that a node does not start, and
 //!   an exit that names it.
 //! * A memory limit explains a SIGKILL, with which the kernel enforces it, and nothing else.
+//!
+//! A *request* is the event that asks for a fault or a repair, and its result is *reported* in a later event.
+//! A *moment* is [`REACTION_TIME`], extended while the process is paused or lacks CPU time.
 
 use super::losses::Losses;
 use crate::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
@@ -25,8 +28,9 @@ pub(super) const NOTICE_DELAY: Duration = Duration::from_secs(1);
 /// How long a running process may take to exit because of an error.
 const REACTION_TIME: Duration = Duration::from_secs(3);
 
-/// Words with which programs report the errors of a disk, and damaged files, in lower case.
+/// Words with which programs report the errors of a disk, in lower case.
 const DISK_ERRORS: [&str; 5] = ["input/output error", "i/o error", "no space left", "eio:", "enospc"];
+/// Words with which programs report damaged files, in lower case.
 const DAMAGE_ERRORS: [&str; 4] = ["corrupt", "damage", "checksum", "crc"];
 
 /// The end of a process that no kill had requested.
@@ -48,7 +52,8 @@ impl Exit<'_> {
         number_after(self.status(), "signal")
     }
 
-    /// Returns whether the program has ended on purpose, and its log ends with one of these words.
+    /// Returns whether the program exited or aborted by itself, and its status or log tail contains one of
+    /// these words.
     fn reports(&self, words: &[&str]) -> bool {
         let how = self.how.to_ascii_lowercase();
         self.signal().is_none_or(|signal| signal == SIGABRT) && words.iter().any(|word| how.contains(word))
@@ -81,7 +86,7 @@ pub(super) struct Injections<'h> {
 
 /// What the history shows about the process that exits.
 struct Process {
-    /// The last exit of its node before it, if no kill came after that.
+    /// The event of the previous exit on the same node, unless a kill came after that exit.
     exit_before: Option<usize>,
     /// The earliest event at which it may have been started.
     born: usize,
@@ -107,6 +112,7 @@ impl<'h> Injections<'h> {
         let process = self.process(exit);
         let explanations =
             [self.by_disk(exit, &process), self.by_damage(exit, &process), self.by_limit(exit)];
+        // A certain explanation is preferred, because `false` sorts before `true`.
         explanations
             .into_iter()
             .flatten()
@@ -149,6 +155,7 @@ impl<'h> Injections<'h> {
         self.exits.iter().filter(move |(_, exited)| *exited == node).map(|(at, _)| *at)
     }
 
+    /// Explains an exit by the last disk fault on its node.
     fn by_disk(&self, exit: &Exit<'_>, process: &Process) -> Option<Explanation> {
         let explained = Some(Explanation::Fault(ExitCause::FailingDisk));
         let fault = self.causes(exit, ExitCause::FailingDisk).next_back()?;
@@ -163,11 +170,13 @@ impl<'h> Injections<'h> {
             return Some(Explanation::Perhaps("the disk errors that the process had before"));
         }
 
+        // The process began after the repair, so only files that the errors left behind can affect it.
         let is_first_start = process.born == repair.requested_at || process.exit_before.is_some();
         let left_files = Explanation::Perhaps("files that disk errors had left incomplete");
         if process.is_starting && is_first_start { Some(left_files) } else { None }
     }
 
+    /// Explains an exit by the last file corruption on its node whose files were not restored.
     fn by_damage(&self, exit: &Exit<'_>, process: &Process) -> Option<Explanation> {
         let fault =
             self.causes(exit, ExitCause::CorruptedData).rfind(|fault| !self.is_restored(fault, exit))?;
@@ -179,6 +188,7 @@ impl<'h> Injections<'h> {
         }
     }
 
+    /// Explains an exit by the last memory limit on its node.
     fn by_limit(&self, exit: &Exit<'_>) -> Option<Explanation> {
         let fault = self.causes(exit, ExitCause::MemoryLimit).next_back()?;
         let lifted = self.repaired_at(fault, exit);
@@ -200,6 +210,8 @@ impl<'h> Injections<'h> {
         is_repaired && self.exits_of(exit.node).any(|at| during_start.contains(&at))
     }
 
+    /// Determines when the exiting process was started: by the first request that may have started its node
+    /// after the previous process ended.
     fn process(&self, exit: &Exit<'_>) -> Process {
         let exit_before = self.exits_of(exit.node).rfind(|at| *at < exit.index);
         // The exit of a process that crashed just before a kill is recorded before the result of that kill.

@@ -1,5 +1,8 @@
-//! Reads from the evidence of a power cut what it has taken from one node. A history has evidence only as
-//! words.
+//! Finds out which files a node lost in a power cut.
+//!
+//! A history has the evidence of a fault only as text, so this module parses that text. Its parts are
+//! separated by `; `, and the part about the disk of a node ends with `(disk model …)`. Within these
+//! parentheses, the lost files follow the first comma.
 
 use crate::faults::FaultSpan;
 use history::internal::FIRST_START_LOSSES;
@@ -18,7 +21,7 @@ impl<'h> Losses<'h> {
     /// Returns `None` unless the fault is a power cut that has reached the files of this node.
     pub fn of(request: &FaultSpan<'h>, node: NodeId) -> Option<Losses<'h>> {
         let Fault::Crash { nodes, .. } = request.fault else { return None };
-        let place = nodes.iter().position(|victim| *victim == node)?;
+        let index = nodes.iter().position(|victim| *victim == node)?;
         let (_, result) = request.result?;
         let evidence = match result {
             Injection::Installed(evidence) => &evidence.0,
@@ -28,13 +31,13 @@ impl<'h> Losses<'h> {
 
         let disk = match evidence.split_once(&format!("{node}: process ")) {
             Some((_, rest)) => disk_of(rest.split("; ").nth(1)?)?,
-            // Nodes for Maelstrom have other names there.
+            // Maelstrom nodes have other names in the evidence, so they are matched by position.
             None => {
                 let disks: Vec<&str> = evidence.split("; ").filter_map(disk_of).collect();
                 if disks.len() != nodes.len() {
                     return None;
                 }
-                disks[place]
+                disks[index]
             }
         };
         Some(Losses {

@@ -121,7 +121,11 @@ fn base(root: &Json) -> String {
 type Parameters<'d> = BTreeMap<(&'d str, &'d str), Field>;
 
 fn parameters_in(parameters: &Parameters<'_>, wanted: &str) -> Vec<Field> {
-    parameters.iter().filter(|((place, _), _)| *place == wanted).map(|(_, field)| field.clone()).collect()
+    parameters
+        .iter()
+        .filter(|((location, _), _)| *location == wanted)
+        .map(|(_, field)| field.clone())
+        .collect()
 }
 
 /// Returns whether a header gets its value from the definition, and so is not drawn.
@@ -144,19 +148,20 @@ fn parts<'d>(
     let method = schemas.resolve(method)?;
     for parameter in elements(&item["parameters"]).chain(elements(&method["parameters"])) {
         let parameter = schemas.resolve(parameter)?;
-        let place = parameter["in"].as_str().unwrap_or_default();
+        let location = parameter["in"].as_str().unwrap_or_default();
         let key = parameter["name"].as_str().unwrap_or_default();
-        let is_required = parameter["required"] == true || place == "path";
+        let is_required = parameter["required"] == true || location == "path";
         // The optional parameters of a read mostly filter.
         let is_wanted = is_required
             || options.values.contains_key(key)
-            || (!name.starts_with("GET ") && place != "header");
-        if is_wanted && place != "cookie" {
+            || (!name.starts_with("GET ") && location != "header");
+        if is_wanted && location != "cookie" {
             let shape = schemas.shape(parameter.get("schema").unwrap_or(parameter), key, 0)?;
-            parameters.insert((place, key), Field { is_required, ..Field::required(key, shape) });
+            parameters.insert((location, key), Field { is_required, ..Field::required(key, shape) });
         }
     }
 
+    // The request is assembled in the order of its text: path, query, headers, body.
     let mut parts = Vec::new();
     let mut rest = name.split('#').next().unwrap_or(name);
     while let Some((before, hole)) = rest.split_once('{')
@@ -211,6 +216,7 @@ fn parts<'d>(
 /// Returns the media type and the shape of a `requestBody`.
 fn body<'d>(schemas: &mut Schemas<'d>, body: &'d Json) -> Result<Option<(&'d str, Shape)>, String> {
     let content = &schemas.resolve(body)?["content"];
+    // The media types that can be generated, in the order of preference.
     let mut usable = ["application/json", "json", "*/*", FORM, "text/plain", "octet-stream"].into_iter();
     match usable.find_map(|part| entries(content).find(|(kind, _)| kind.contains(part))) {
         Some((kind, media)) => {

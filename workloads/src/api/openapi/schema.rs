@@ -1,4 +1,8 @@
-//! Gives each schema a tiny domain of values, so that requests collide.
+//! Converts JSON schemas to [`Shape`]s, each with a tiny domain of values, so that requests collide.
+//!
+//! Most numbers and strings get just two values. Strings contain the name of the space where they can, so
+//! that experiments do not share names, and fields that look like addresses point to the node under test.
+//! Schemas may be huge or recursive, so optional fields are left out beyond a certain depth and size.
 
 use crate::api::ids::words;
 use crate::api::operation::{Field, Shape, texts};
@@ -25,6 +29,7 @@ const TEXT_LENGTH: u64 = 12;
 /// Reads the schemas of one operation.
 pub struct Schemas<'d> {
     root: &'d Json,
+    /// The number of schemas read so far.
     size: usize,
 }
 
@@ -124,6 +129,7 @@ impl<'d> Schemas<'d> {
         }
     }
 
+    /// Returns the shape of a schema with `properties` or `allOf`. Read-only properties are left out.
     fn object(&mut self, schema: &'d Json, name: &str, depth: usize) -> Result<Shape, String> {
         let mut fields = Vec::<Field>::new();
         // The first part of an `allOf` that is no object.
@@ -202,6 +208,7 @@ fn either(one: &str, other: &str) -> Shape {
     Shape::Choice(vec![one.into(), other.into()])
 }
 
+/// Returns the values of a string field, chosen by its format and by the last word of its name.
 fn strings(schema: &Json, name: &str) -> Shape {
     let format = schema["format"].as_str().unwrap_or_default();
     let last = words(name).pop().unwrap_or_default();
