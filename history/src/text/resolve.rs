@@ -1,4 +1,9 @@
 //! Infers the kind of each object from how the history uses it.
+//!
+//! The compact notation is ambiguous in two places. `add` and `r` may use a counter: they do if the key is
+//! incremented or counted, or if it is both added to and read, and never used as a set. And `rx1` in a
+//! transaction may return a register's value or a list of one element. The first pass collects how each key
+//! is used, and the second rewrites these calls and results.
 
 use super::parser::Parsed;
 use crate::{Call, Key, Mop, MopResult, Reply};

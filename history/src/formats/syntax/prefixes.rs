@@ -41,7 +41,8 @@ impl Prefixes {
     }
 }
 
-/// Returns the bits of a text in the filter.
+/// Returns the two bits of a text in the filter, each as the index of a word and a mask. They come from the
+/// two halves of one hash.
 fn places(text: &[u8]) -> impl Iterator<Item = (usize, u64)> {
     let hash = BuildHasherDefault::<rustc_hash::FxHasher>::default().hash_one(text);
     [hash, hash >> 32].into_iter().map(|hash| {

@@ -61,6 +61,7 @@ impl Viewstamped {
         if op > self.log.len() {
             self.early.insert(op, entry);
         }
+        // Append the buffered operations that now follow the log without a gap.
         while let Some(first) = self.early.first_entry() {
             if *first.key() > self.log.len() + 1 {
                 break;
@@ -142,6 +143,7 @@ impl Viewstamped {
         let held = primary.backups.values().map(|backup| backup.op.min(self.log.len()));
         let mut held: Vec<usize> = held.chain([self.log.len()]).collect();
         held.sort_unstable_by(|one, other| other.cmp(one));
+        // The log lengths are in descending order, so a quorum has at least the length at this index.
         if let Some(&agreed) = held.get(self.quorum() - 1) {
             self.execute(agreed, out);
         }
@@ -235,6 +237,7 @@ impl Viewstamped {
         let mut last_contact: Vec<Time> =
             primary.backups.values().map(|backup| backup.last_contact).collect();
         last_contact.sort_unstable_by(|one, other| other.cmp(one));
+        // The primary counts itself, so it needs `quorum - 1` backups. The last of these has this index.
         self.quorum().checked_sub(2).and_then(|at| last_contact.get(at)).copied().unwrap_or(Time::ZERO)
     }
 

@@ -1,5 +1,7 @@
-//! The calls of a workload for any API. They contain their requests, and their results are the unjudged
-//! answers.
+//! The calls of a workload that generates its own requests, for an API without declared operations.
+//!
+//! Such a call contains its whole request, with the placeholders `${node}`, `${ip}` and `${password}`. The
+//! driver does not interpret the answer: its status and body become the result of the call.
 
 use super::ClientEndpoint;
 use history::{Call, Outcome, Reply, UnknownReason};

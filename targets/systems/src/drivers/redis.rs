@@ -296,6 +296,7 @@ impl Connection {
         if let Resp::Error(why) = self.receive().await? {
             return Err(io::Error::other(why));
         }
+        // The server answers `ROLE` and each command with `QUEUED` or an error, and then answers `EXEC`.
         let mut refused = None;
         for _ in 0..=commands.len() {
             if let Resp::Error(why) = self.receive().await? {
@@ -387,6 +388,7 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
 
         let kind = line.as_bytes()[0];
         match kind {
+            // A simple string, or one of RESP3's double, boolean and big number.
             b'+' | b',' | b'#' | b'(' => return Ok(Resp::Text(rest.to_owned())),
             b'_' => return Ok(Resp::Nil),
             b'-' => return Ok(Resp::Error(rest.to_owned())),
@@ -398,12 +400,14 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
         match kind {
             b':' => Ok(Resp::Integer(number)),
             b'$' | b'*' if number < 0 => Ok(Resp::Nil),
+            // A bulk string, which is followed by CR LF.
             b'$' if number <= MAX_RESPONSE as i64 => {
                 let mut text = vec![0; number as usize + 2];
                 stream.read_exact(&mut text).await?;
                 text.truncate(text.len() - 2);
                 Ok(Resp::Text(String::from_utf8_lossy(&text).into_owned()))
             }
+            // An array, or one of RESP3's set and map.
             b'*' | b'~' | b'%' if depth > 0 => {
                 let is_map = kind == b'%';
                 let length = if is_map { number.saturating_mul(2) } else { number };

@@ -64,7 +64,8 @@ const DETAILS: &[&str] = &[
 /// What to do if a response is not understood.
 const CONDITIONS: &str = "`ok_if`, `fail_if` and `missing_if` in the definition can say what it means";
 
-/// What a part of a response says about a change. Of several parts, the greatest counts.
+/// What a part of a response says about a change. For a whole response, the maximum counts, so one unclear
+/// part makes it unclear.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Meaning {
     Nothing,
@@ -83,9 +84,9 @@ pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outco
     }
 }
 
-/// Returns whether a response meets a condition of the definition. What the body of a server's error lacks or
-/// denies proves nothing. So unless the status `is_usual` for this kind of condition, the condition must have
-/// been written with the status in mind.
+/// Returns whether a response meets a condition of the definition. `is_usual` says whether the status is one
+/// that such a condition expects. With any other status, such as 500, the body proves nothing, so the
+/// condition counts only if it uses the variable `status`.
 fn holds(
     condition: Option<&Condition>,
     values: &TemplateValues<'_>,
@@ -96,8 +97,8 @@ fn holds(
     (is_usual || condition.uses("status")) && values.meet(condition, response)
 }
 
-/// Returns the reply; `None` if the call certainly had no effect. The error is what leaves the outcome open,
-/// unless the status shows that.
+/// Returns the reply to a successful call, or `None` if the call certainly had no effect. An error means that
+/// the outcome is unknown. Its text is the reason, and is empty if the status alone is the reason.
 fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
     let values = TemplateValues::of(call);
     let status = response.status;
@@ -105,6 +106,7 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     // After a timeout (408), the server may have executed the request.
     let is_refused = (400..500).contains(&status) && status != 408;
 
+    // First apply what the definition says: `missing`, `fail` and the three conditions.
     let is_missing = holds(operation.missing_if.as_ref(), &values, response, is_finished || status == 404);
     let has_failed = holds(operation.fail_if.as_ref(), &values, response, is_finished || is_refused);
     if operation.missing.contains(&status) || (is_missing && !has_failed) {
@@ -151,6 +153,7 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
             Err(CONDITIONS.to_owned())
         };
     }
+    // For a built-in call, the body must be a valid result, or else show that the change was executed.
     let result = numbers(result.clone());
     if has_result(call) {
         let is_empty =
