@@ -1,4 +1,12 @@
 //! The description of a kind of fault: all that the notation, the planner and the executor know about it.
+//!
+//! Each kind is a constant `FaultType` in `faults/`. A fault passes through its functions in this order:
+//!
+//! 1. `check` validates the user's request, such as `partition:isolate`.
+//! 2. `draw` fills in at random what the request leaves open. The result is an *intent*, a step of the plan.
+//! 3. `resolve` chooses the nodes when the step is due, and returns the concrete faults.
+//!
+//! A *swarm* is the random subset of the requested faults that a run with `--swarm` gets.
 
 use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter};

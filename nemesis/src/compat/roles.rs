@@ -57,6 +57,8 @@ fn expand(item: &str, roles: &Roles) -> Result<Vec<String>, String> {
         return Err(format!("{size} nodes have no minority; use `one`"));
     }
 
+    // A selector within a role becomes one item for each window of `count` consecutive nodes, which wraps
+    // around.
     let starts = if count == size { 1 } else { size };
     let mut items = Vec::new();
     for first in 0..starts {

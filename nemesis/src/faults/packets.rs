@@ -89,8 +89,9 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     Intent { parameters, ..draw.intent("").of(of) }
 }
 
-/// Draws one link fault, or several at once. The rate of 20 % is the default of Jepsen's packet nemesis. Of
-/// one kind of messages, sometimes all are lost.
+/// Draws the link fault of a variant. An empty name draws the variant too, perhaps a mix of several. Shares
+/// are in thousandths, and 200 is the default of Jepsen's packet nemesis. A loss that affects only one kind
+/// of message is total in half of the cases.
 fn draw_link_fault(variant: &str, only: Option<MessageKind>, rng: &mut Rng) -> LinkFault {
     let none = LinkFault { only, ..LinkFault::default() };
     let delay_ms = rng.between(10, 100) as u32;

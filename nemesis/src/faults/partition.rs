@@ -69,7 +69,7 @@ fn check(intent: &Intent) -> Result<(), String> {
 }
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
-    // Isolating all nodes together, or making all of them deaf, would cut no link: use a minority instead.
+    // Isolating all nodes together, or making all of them deaf, would cut no link. Use a minority instead.
     let some = match &draw.of {
         Selector::All | Selector::Majority if draw.is_open => Selector::MinorityThird,
         selector => selector.clone(),
@@ -145,6 +145,7 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
             down.push(fallback);
         }
 
+        // Each change after the first is moved at random by up to half a period.
         let mut at = every * number;
         if number > 0 {
             at += rng.span(Duration::ZERO, every);
@@ -153,6 +154,7 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
         }
         series.push((at, cut(intent, down)));
 
+        // Draw the state of about half of the links again.
         for (_, is_cut) in &mut links {
             if rng.coin(0.5) {
                 *is_cut = rng.permille(share);

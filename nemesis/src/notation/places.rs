@@ -1,4 +1,8 @@
-//! The words of a fault that belong to its place.
+//! Reads, checks and prints the words of a fault that waits for a *place*, a point in the code of a node.
+//!
+//! In `kill:nth=3:held=150ms:after=100ms@function:flush`, the fault waits until the place is reached for the
+//! third time. The thread is then stopped for 150 ms, and the kill comes 100 ms after the place was reached.
+//! The fault `hold` only stops the thread, and has `for=` in place of `held=`.
 
 use super::values;
 use crate::DurationRange;
@@ -65,7 +69,8 @@ pub fn check(request: &Request) -> Result<(), String> {
     }
 }
 
-/// Refuses a list that reads as if a fault followed a certain hold.
+/// Refuses a list with both a hold at a named place and a fault `@held`. It reads as if the fault followed
+/// that hold, but the fault would hold another thread at a place that it chooses itself.
 pub fn check_together(requests: &[Request]) -> Result<(), String> {
     let named = requests
         .iter()

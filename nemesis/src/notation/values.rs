@@ -11,7 +11,8 @@ pub const TRUE: &str = "true";
 /// What stands between the lowest and the highest value.
 const RANGE: &str = "..";
 
-/// The characters of a text that would end it, each with what stands for it. The last one begins the others.
+/// The characters that would end a text value, each with its escape. `%` must be last: it is escaped first,
+/// and unescaped last.
 const ESCAPES: [(&str, &str); 5] = [(":", "%3A"), (",", "%2C"), ("@", "%40"), (" ", "%20"), ("%", "%25")];
 
 /// Reads the value of a parameter that names no links.
@@ -123,7 +124,7 @@ fn milliseconds(text: &str) -> Result<i64, String> {
     let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let span = crate::duration(rest)?;
 
-    // A number of seconds such as 0.3 is a nanosecond off.
+    // A decimal number of seconds, such as 0.3, may be parsed one nanosecond off. Tolerate that either way.
     let nanoseconds = span.as_nanos() + 1;
     match i64::try_from(nanoseconds / 1_000_000) {
         Ok(milliseconds) if nanoseconds % 1_000_000 <= 2 => Ok(sign * milliseconds),

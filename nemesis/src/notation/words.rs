@@ -1,4 +1,9 @@
 //! Reads the words that follow the kind of a fault.
+//!
+//! The words of `kill:loop:primaries:times=3` are `loop`, `primaries` and `times=3`. A word with `=` sets a
+//! parameter, and a word with `/` names links. Any other word is a variant, a list of nodes or roles, or a
+//! selector. A list together with a selector, as in `kill:db:one`, yields one request for each choice of
+//! nodes.
 
 use super::{nodes, places, values};
 use crate::Selector;

@@ -1,4 +1,8 @@
 //! The node of this machine: its directory and its process.
+//!
+//! The node is a child of the agent and leads its own process group. Signals go to that group and to all
+//! descendants. Its directory has the data directory `data`, the log, and the file `ready`, in which the node
+//! lists its addresses once it listens.
 
 use crate::protocol::{Command as Line, ProcessExit, ProcessState, ProcessStatus};
 use crate::systemd;
@@ -19,8 +23,8 @@ pub const LOG: &str = "node.log";
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the piece of a log in one answer, in bytes.
 const MAX_LOG_PIECE: u64 = 64 << 10;
-/// The lower bits of a position in the log are its offset. The others count how often the log had been
-/// shortened.
+/// A position in the log, as the controller gets it, has the byte offset in this many low bits. The high bits
+/// count how often the log had been shortened, so that an outdated offset is recognised.
 const OFFSET_BITS: u32 = 40;
 
 /// The node that the agent runs on this machine: its process, if there is one, and its directory.
@@ -163,6 +167,8 @@ impl Node {
         })
     }
 
+    /// Waits until the process has the state `wanted`. Fails after `SIGNAL_TIMEOUT`, or if the process ends
+    /// instead.
     fn until(&mut self, wanted: ProcessState) -> Result<ProcessStatus, String> {
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
@@ -249,6 +255,7 @@ impl Node {
     /// If the log cannot be read.
     pub fn read_log(&self, begin: u64) -> Result<(String, u64), String> {
         let mut offset = begin % (1 << OFFSET_BITS);
+        // If the middle of the log was removed since, only offsets in its head are still valid.
         if begin >> OFFSET_BITS != self.shortenings {
             offset = offset.min(log_file::HEAD);
         }

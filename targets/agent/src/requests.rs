@@ -1,4 +1,8 @@
 //! Executes the controller's requests.
+//!
+//! The controller is the process that runs the test. `RequestHandler` dispatches each of its requests to the
+//! node's process (`node.rs`), to the packet filter, or to the faults of clocks, disks and resources
+//! (`faults/`).
 
 use crate::faults::disk;
 use crate::faults::node_faults::NodeFaults;

@@ -1,4 +1,11 @@
 //! The agent's main loop: requests, answers and the lease.
+//!
+//! The agent runs on the host of a node. The *controller*, the process that runs the test, sends it one JSON
+//! request per line on standard input, and reads the answers from standard output. One thread reads, one
+//! executes and one writes, so neither a slow request nor a blocked connection stops the others.
+//!
+//! The *lease* is a timeout: if the controller sends nothing for that long, the agent removes all faults,
+//! kills the node and exits.
 
 use crate::AgentArgs;
 use crate::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};

@@ -115,7 +115,7 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
     for (_, place) in notes {
         remove_build_id(loaded.get_mut(place)?)?;
     }
-    // There are no more sections: where their table is, how many it has, and which one has their names.
+    // Remove the section table from the ELF header: clear `e_shoff`, and `e_shnum` with `e_shstrndx`.
     for field in [40..48, 60..64] {
         loaded.get_mut(field)?.fill(0);
     }
@@ -124,6 +124,8 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
 
 /// Overwrites the id of the build with zeros.
 fn remove_build_id(mut notes: &mut [u8]) -> Option<()> {
+    // A note has the length of its name, the length of its content and its type (4 bytes each). The name and
+    // the content follow, each padded to 4 bytes.
     while !notes.is_empty() {
         let name = number(notes, 0, 4)?;
         let length = number(notes, 4, 4)?;
@@ -143,6 +145,7 @@ fn interpreter(program: &[u8]) -> Option<(usize, Range<usize>)> {
     let mut segments = elf::segments(program)?.into_iter().enumerate();
     let (index, (_, path)) =
         segments.find(|(_, (kind, path))| *kind == elf::INTERPRETER && path.end <= program.len())?;
+    // The ELF header has `e_phoff` at offset 32, and `e_phentsize` at 54.
     Some((number(program, 32, 8)? + index * number(program, 54, 2)?, path))
 }
 
@@ -152,6 +155,7 @@ fn text(terminated: &[u8]) -> String {
 
 /// Returns the offset of the entry with this tag in the dynamic section, which is at `dynamic`.
 fn dynamic_entry(program: &[u8], dynamic: &Range<usize>, tag: usize) -> Option<usize> {
+    // An entry has a tag and a value, of 8 bytes each.
     dynamic.clone().step_by(16).find(|at| number(program, *at, 8) == Some(tag))
 }
 
@@ -171,9 +175,12 @@ fn relinked(mut program: Vec<u8>, folder: &str) -> Option<Vec<u8>> {
     let replaced = [DT_RUNPATH, DT_RPATH, DT_DEBUG]
         .into_iter()
         .find_map(|tag| dynamic_entry(&program, &dynamic, tag))?;
+    // The value of `DT_RPATH` is an offset from the string table. It is made to point at the address of the
+    // old loader path, which is `p_vaddr` at offset 16 of the program header.
     let strings = number(&program, dynamic_entry(&program, &dynamic, DT_STRTAB)? + 8, 8)?;
     let from_strings = number(&program, header + 16, 8)?.wrapping_sub(strings);
 
+    // Write the tag and the value of the dynamic entry, and `p_offset` and `p_filesz` of the loader path.
     let fields = [
         (replaced, DT_RPATH),
         (replaced + 8, from_strings),

@@ -1,5 +1,10 @@
 //! Identities, states and signals of processes and process trees, and processes that get a signal when their
 //! parent ends.
+//!
+//! All information comes from `/proc`. A process is identified by its pid and its start time, and is
+//! signalled through a pidfd where possible, so that a reused pid gets no signal. The processes of a systemd
+//! service do not descend from the `tribunal unit` process that starts the service. They are found by their
+//! cgroup, and count as part of the tree of that process.
 #![expect(unsafe_code, reason = "prctl(2) between fork(2) and execve(2), kill(2)")]
 
 use crate::pidfd::ProcessHandle;
@@ -154,8 +159,8 @@ pub fn tree_and_group(pid: u32) -> Vec<Process> {
     gather(pid, |stat| stat.group == pid)
 }
 
-/// Returns a process (first), every process that `belongs`, and the descendants of all of these, with the
-/// cgroups for which they stand.
+/// Returns the process `pid` (first), every process that `belongs`, and all their descendants. For a
+/// `tribunal unit` process, the members of the cgroup of its service are included.
 fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     let all = all();
     if !all.contains_key(&pid) {
@@ -165,6 +170,7 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     found.extend(
         all.iter().filter(|(number, stat)| **number != pid && belongs(stat)).map(|(number, _)| *number),
     );
+    // Search breadth-first, with `found` as the queue.
     let mut known: BTreeSet<u32> = found.iter().copied().collect();
     let mut next = 0;
     while let Some(parent) = found.get(next).copied() {

@@ -15,7 +15,7 @@ const END_HEADERS: u8 = 0x04;
 /// What a status has besides its code.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// The code for a call of gRPC; `None` for the one that its clients take that of HTTP for.
+    /// The gRPC status code; `None` for the code to which gRPC clients map the HTTP status.
     pub grpc: Option<u8>,
     /// Further headers, with their values.
     pub headers: Vec<(String, String)>,
@@ -23,7 +23,8 @@ pub struct Status {
     pub body: String,
 }
 
-/// What a caller expects next.
+/// The form that a forged response must have. `has_body` is false for `HEAD`. `has_head` is whether the
+/// server has already sent the response headers, so that only the trailers are missing.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Form {
     Http1 { has_body: bool },
@@ -74,8 +75,10 @@ impl Status {
         }
     }
 
+    /// Returns the HTTP/2 frames of a response on `stream`. The headers `first` precede those of the user.
     fn frames(&self, stream: u32, first: &[(&str, &str)], body: &str) -> Vec<u8> {
-        // The size 0 for the table suits any that the caller has requested.
+        // The HPACK block begins by setting the size of the dynamic table to 0, which is within any limit of
+        // the caller. Each header is then a literal that is not indexed, which the byte 0 announces.
         let mut block = vec![0x20];
         for (name, value) in
             first.iter().copied().chain(self.headers.iter().map(|(name, value)| (&**name, &**value)))

@@ -1,10 +1,14 @@
 //! The clocks of one node's processes.
+//!
+//! A `Skew` changes the clocks of one process. This file keeps one for the node's process and one for each
+//! descendant. A change is applied to the node's process, and the descendants are then set to the same
+//! clocks.
 
 use linux::clock::{ClockChange, ClockError, ClockShifts, Jump, Restored, Shift, Skew};
 use linux::process;
 
 /// Clocks of two processes that differ by less than this, in nanoseconds, show the same time.
-const SAME: i64 = 1_000_000;
+const TOLERANCE_NS: i64 = 1_000_000;
 
 /// The clocks of a node's process and its descendants. They show the true time until a clock fault changes
 /// them, and again when this is dropped.
@@ -107,7 +111,7 @@ fn at_true_rate(ahead_ns: i64) -> Shift {
 }
 
 fn is_same(one: Shift, other: Shift) -> bool {
-    one.rate_ppm == other.rate_ppm && (one.ahead_ns - other.ahead_ns).abs() < SAME
+    one.rate_ppm == other.rate_ppm && (one.ahead_ns - other.ahead_ns).abs() < TOLERANCE_NS
 }
 
 /// Changes the clocks of a process to those of another, unless it shares them as its forked child.

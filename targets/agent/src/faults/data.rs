@@ -1,4 +1,8 @@
 //! The data directory of a node, and the corruption and rollback of its files.
+//!
+//! The faults flip a bit, truncate a file, or roll the directory back to a snapshot. *Rot* is a bit flip in
+//! the first half of a file, so that a node cannot take it for a torn write at the end of its log. The
+//! directory is copied before each corruption, so that the corruption can be undone.
 
 use history::wildcards::matches_pattern;
 use history::{FileCorruption, Rng};

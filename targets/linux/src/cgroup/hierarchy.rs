@@ -1,4 +1,8 @@
 //! Finding the cgroups of processes, in versions 1 and 2.
+//!
+//! Version 1 has several hierarchies, each mounted with some controllers. Version 2 has one, the *unified*
+//! hierarchy. `/proc/self/mountinfo` shows where they are mounted, and `/proc/PID/cgroup` shows the group of
+//! a process in each of them.
 
 use super::error::CgroupError;
 use std::fs;
@@ -68,6 +72,7 @@ impl Hierarchy {
         })
     }
 
+    /// Converts the path of a cgroup in the hierarchy to its directory; `None` if the mount does not show it.
     fn below(&self, group: &str) -> Option<PathBuf> {
         let inside = Path::new(group).strip_prefix(&self.root).ok()?;
         // The process is outside of this process's cgroup namespace.

@@ -1,4 +1,8 @@
 //! Limits on the CPU time and memory of processes.
+//!
+//! A limit is set by writing the control files of a cgroup, in version 1 or 2. Either the processes are moved
+//! to a new cgroup, which is removed with the limit, or their existing cgroup is changed, and its old
+//! settings are restored afterwards. Freezing counts as a limit, too.
 
 use super::error::CgroupError;
 use super::hierarchy::{Controller, Hierarchy};
@@ -13,7 +17,7 @@ use std::time::{Duration, Instant};
 /// The kernel allots CPU time in periods of 100 ms, and at least 1 ms per period.
 const PERIOD_US: u64 = 100_000;
 const LEAST_US: u64 = 1_000;
-/// How often a limit is computed and set.
+/// How often a limit is computed and written if the kernel reports `EBUSY`.
 const ATTEMPTS: usize = 20;
 /// How long freezing and thawing may take.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -131,6 +135,7 @@ impl AppliedLimit {
         Ok(limit)
     }
 
+    /// Returns the state for a limit that has not been written to its cgroup yet.
     fn unset(limit: Limit, hierarchy: Hierarchy, group: PathBuf, owns_group: bool) -> AppliedLimit {
         AppliedLimit {
             limit,
@@ -213,6 +218,7 @@ impl AppliedLimit {
         done
     }
 
+    /// Saves the current settings, passes them to `note`, and then writes the limit.
     fn set(
         &mut self,
         note: impl FnOnce(&SavedSettings) -> Result<(), CgroupError>,

@@ -1,4 +1,7 @@
 //! Moving processes into a cgroup of this program, and back to their original groups.
+//!
+//! The original groups are stored in an extended attribute of the new cgroup, not in memory. So another
+//! process can move the members back and remove the group if this process is killed.
 
 use super::attributes;
 use super::error::CgroupError;
@@ -39,6 +42,7 @@ impl Origins {
         Origins { most, others: others.collect() }
     }
 
+    /// Returns the text of the attribute, as `parse` reads it.
     fn note(&self) -> String {
         let others = self.others.iter().map(|(pid, group)| format!("\n{pid} {}", group.display()));
         self.most.display().to_string() + &others.collect::<String>()
@@ -48,7 +52,8 @@ impl Origins {
         attributes::get(group, ORIGINS).map(|note| Origins::parse(&note))
     }
 
-    /// In version 1 this may fail, because there the parent group accepts every process.
+    /// Writes the attribute to `group`. In version 1 a failure is ignored, because the processes can always
+    /// be moved to the parent group there.
     fn keep(&self, group: &Path, unified: bool) -> Result<(), CgroupError> {
         attributes::set(group, ORIGINS, &self.note()).or_else(|why| if unified { Err(why) } else { Ok(()) })
     }

@@ -1,4 +1,8 @@
 //! The FUSE interface: passes each request of the kernel to the [`Volume`].
+//!
+//! The methods only translate arguments and replies. A sync that has to wait runs in its own thread, so that
+//! it does not block the few threads that serve requests. FUSE does not pass on sync(2) and syncfs(2), so
+//! these arrive as ioctls (`whole_syncs.rs`).
 
 use super::durability::{Event, SyncScope};
 use super::kernel;
@@ -38,6 +42,7 @@ pub struct LossyFilesystem {
     mappings: Arc<Mappings>,
     /// The directories that are open, with their content at the time when they were opened.
     listings: Mutex<BTreeMap<u64, Listing>>,
+    /// The handle that the next opened directory gets.
     opened: AtomicU64,
 }
 
@@ -92,7 +97,8 @@ fn run_sync(volume: &Volume, mappings: &Mappings, sync: SyncRequest, reply: impl
     reply(volume.sync(sync).map_err(|error| refusal(volume, sync.caller, &error)));
 }
 
-/// Returns the number with which the thread `caller` gets an error.
+/// Returns the `errno` for the thread `caller`. An error without one is a failure of the disk itself, which
+/// is reported as `EIO` after a delay.
 fn refusal(volume: &Volume, caller: u32, error: &io::Error) -> Errno {
     Errno::from_i32(error.raw_os_error().unwrap_or_else(|| {
         volume.hold_failure(caller);
@@ -360,6 +366,8 @@ impl Filesystem for LossyFilesystem {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        // A write from the page cache comes from a memory mapping. Its data may be as old as the interval at
+        // which mappings are collected.
         let event = if origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
             Event::Written(COLLECT_INTERVAL)
         } else if flags.0 & libc::O_DIRECT != 0 {
@@ -516,6 +524,8 @@ impl Filesystem for LossyFilesystem {
             let kind = kind.and_then(FileType::from_std).unwrap_or(FileType::RegularFile);
             (INodeNo(*number), kind, name.as_os_str())
         });
+        // The offset of an entry is its position from 1. The kernel passes it back to continue after that
+        // entry.
         let all = dots.into_iter().chain(rest).zip(1..).skip(usize::try_from(offset).unwrap_or(usize::MAX));
         for ((number, kind, name), next) in all {
             if reply.add(number, next, kind, name) {

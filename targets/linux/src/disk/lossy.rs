@@ -1,4 +1,9 @@
 //! A mounted disk that can lose its unsynced data.
+//!
+//! `LossyDisk` owns the FUSE mount and its threads, and is the interface by which the harness sets faults and
+//! cuts the power. The files themselves are handled by `Volume`. The kernel caches pages and names of the
+//! mount, so a power cut empties that cache twice: before, to receive what was written through mappings, and
+//! afterwards, so that programs see the losses.
 
 use super::durability::DiskModel;
 use super::error::DiskError;

@@ -1,4 +1,9 @@
 //! Changes of names in directories that a power cut would undo.
+//!
+//! A creation, removal or rename is applied to the backing directory at once, and recorded in an undo log,
+//! the `Journal`. A removed or replaced file is moved to a directory beside the disk, the *attic*, so that it
+//! can come back. A commit drops the oldest records and deletes their files from the attic. A power cut
+//! undoes the remaining records, newest first.
 
 use super::kernel;
 use std::collections::BTreeMap;
@@ -220,12 +225,14 @@ impl Journal {
         Ok(touched)
     }
 
+    /// Appends a change to the journal. If names are always durable, commits it at once.
     fn note(&mut self, child: u64, what: ChangeKind) -> io::Result<()> {
         self.changes.push(Change { child, what, time: self.now });
         self.made += 1;
         if self.names == NameDurability::Kept { self.commit(1) } else { Ok(()) }
     }
 
+    /// Moves the file at `path`, which has this inode number, to the attic.
     fn store(&mut self, number: u64, path: &Path) -> io::Result<Stored> {
         match fs::create_dir(&self.attic) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
@@ -268,6 +275,8 @@ impl Journal {
 }
 
 impl Change {
+    /// Returns whether the inode with this number is the changed file, or a directory that the change
+    /// modifies.
     fn concerns(&self, number: u64) -> bool {
         let within = match &self.what {
             ChangeKind::Made { place } | ChangeKind::Removed { place, .. } => place.number == number,

@@ -1,5 +1,15 @@
 //! The files of a lossy disk with their unsynced changes: makes durable what the rules say, and loses the
 //! rest in a power cut.
+//!
+//! A change passes through up to three stages:
+//!
+//! 1. While a sync is in progress, the change waits in the `Backlog`, so that this sync does not cover it.
+//! 2. It is then unsynced: data is kept in memory (`Inodes`), and a change of names can be undone
+//! (`Journal`).
+//! 3. The *rules* (`Durability`) return steps that make it durable in the backing directory.
+//!
+//! There is no timer. Every request runs in `State::guarded`, which first takes the steps that have become
+//! due.
 
 use super::backlog::{Backlog, Barrier, Effect, Entry, Moment};
 use super::durability::{DiskModel, Durability, Event, Step, SyncScope};
@@ -42,7 +52,7 @@ pub struct State {
     pub failure: Option<(Instant, String)>,
     /// The moment from which the rules count the time.
     pub epoch: Instant,
-    /// The time at which a test has stopped the clock.
+    /// The time of the rules, if a test or the simulator sets it. With `None`, real time is used.
     pub stopped: Option<Duration>,
     /// How many bytes were written since the memory was measured.
     unmeasured: u64,
@@ -184,8 +194,8 @@ impl State {
         Ok(self.backlog.size(number, self.inodes.size(number)?))
     }
 
-    /// Takes all steps that are possible, and returns the first error. No step may fail, so it has no error
-    /// number.
+    /// Executes all steps, even after an error, and returns the first error. That error has no `errno`, which
+    /// marks it as a failure of the disk itself.
     fn take(&mut self, steps: Vec<Step>) -> io::Result<()> {
         let mut result = Ok(());
         for step in steps {
@@ -252,6 +262,7 @@ impl State {
         self.power_cuts += 1;
         self.is_off = false;
 
+        // With torn writes on ext4, the journal may have been committed just before the power cut.
         let commits = model == DiskModel::Ext4 && rng.as_mut().is_some_and(|rng| rng.coin(LAST_COMMIT));
         if commits {
             let steps = self.rules.commit();
@@ -264,6 +275,7 @@ impl State {
         let mut numbers: Vec<u64> = self.unsynced().map(|(number, _)| number).collect();
         numbers.sort_by_cached_key(|number| self.inodes.get(*number).ok()?.path().map(Path::to_owned));
 
+        // Discard or tear the unsynced data of each file, and count what is lost.
         let mut files = Vec::new();
         for number in numbers {
             let file = self.inodes.open(number)?;
@@ -288,6 +300,8 @@ impl State {
         files.sort_by(|(lost, path), (other_lost, other_path)| (other_lost, path).cmp(&(lost, other_path)));
         cut.files = files.into_iter().map(|(_, path)| path).collect();
 
+        // With torn writes under POSIX, a random prefix of the changes of names survives. All changes of
+        // names that are still unsynced are then undone.
         if let (Some(rng), DiskModel::Posix) = (&mut rng, model) {
             self.names.commit(rng.below(self.names.len() as u64 + 1) as usize)?;
         }
@@ -325,11 +339,11 @@ impl State {
         let injected = self.counters.errors;
         self.catch_up().and_then(|()| action(self)).map_err(|error| {
             use libc::{EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC, EROFS};
-            let is_own = matches!(
+            let is_disk_failure = matches!(
                 error.raw_os_error(),
                 None | Some(EMFILE | ENFILE | ENOMEM | ENOSPC | EDQUOT | EIO | EROFS)
             );
-            if !is_own || self.counters.errors != injected {
+            if !is_disk_failure || self.counters.errors != injected {
                 return error;
             }
             self.failure.get_or_insert_with(|| (Instant::now(), error.to_string()));

@@ -1,4 +1,9 @@
 //! The unsynced changes of one file, which a power cut would destroy.
+//!
+//! The *synced file* is the file in the backing directory, which holds the durable state. `Unsynced` keeps
+//! the later writes and the new length in memory, and lays them over the synced file for reads. A sync writes
+//! them back. A power cut drops them, or writes a random part of them (a torn write): `tear_in_order` follows
+//! the guarantees of ext4, and `tear` only those of POSIX.
 
 use super::extents::Extents;
 use super::kernel;
@@ -185,6 +190,7 @@ impl Unsynced {
     /// If the synced file cannot be written.
     pub fn tear_in_order(&self, synced: &File, committed: bool, rng: &mut Rng) -> io::Result<u64> {
         let old = self.valid_until;
+        // Draw the length after the power cut: the old one, the new one, or a page boundary between them.
         let length = match rng.below(6) {
             _ if !committed => old,
             0 => old,
@@ -220,11 +226,11 @@ impl Unsynced {
         let shortened = synced.metadata()?.len() > self.valid_until;
         // The journal of a file system keeps its order: without the truncation there is no later length
         // either, and nothing can be where the truncated part still is.
-        let reached = !shortened || rng.coin(0.5);
-        if shortened && reached {
+        let is_truncation_durable = !shortened || rng.coin(0.5);
+        if shortened && is_truncation_durable {
             synced.set_len(self.valid_until)?;
         }
-        let limit = if reached { u64::MAX } else { self.valid_until };
+        let limit = if is_truncation_durable { u64::MAX } else { self.valid_until };
         let fate = SurvivingSectors::draw(self.size, rng);
         let mut kept = 0;
         for (offset, piece) in self.written.iter() {
@@ -235,7 +241,7 @@ impl Unsynced {
                 }
             }
         }
-        if reached && synced.metadata()?.len() < self.size && rng.coin(0.5) {
+        if is_truncation_durable && synced.metadata()?.len() < self.size && rng.coin(0.5) {
             synced.set_len(self.size)?;
         }
         Ok(kept)
@@ -270,6 +276,8 @@ impl SurvivingSectors {
             SurvivingSectors::Lost => false,
             SurvivingSectors::Kept => true,
             SurvivingSectors::Prefix(end) => offset < *end,
+            // Each page is lost, kept, or torn into sectors. The choice depends only on the seed and the
+            // offset, so it is the same for all writes to one sector.
             SurvivingSectors::Torn(seed) => match Rng::new(seed ^ (offset / PAGE)).below(3) {
                 0 => false,
                 1 => true,

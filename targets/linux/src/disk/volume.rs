@@ -1,4 +1,9 @@
 //! The effect of each request to a lossy disk, independent of the FUSE protocol.
+//!
+//! A *lossy disk* keeps unsynced changes in memory, so that a simulated power cut can lose them. `Volume` has
+//! one method for each file operation. Each locks the `State`, checks the injected faults, makes the change,
+//! and reports an `Event` to the rules that decide when it becomes durable. Both the FUSE server
+//! (`filesystem.rs`) and the simulator's disk (`mirror/`) call these methods.
 
 use super::backlog::Effect;
 use super::durability::{DiskModel, Durability, Event, SyncScope};
@@ -455,6 +460,7 @@ impl Volume {
             (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         }
 
+        // During a power cut, the sync must not return to a process that is still running.
         state = self
             .hold(state, request.caller, Instant::now(), |state| state.is_off && !request.is_cut_off(state));
         state.counters.syncs += 1;
@@ -477,8 +483,9 @@ impl Volume {
         synced.or_else(|error| self.serve(|_| Err(io::Error::other(error))))
     }
 
-    /// Keeps an answer from the thread `caller` while `condition` holds, until that thread is killed. A
-    /// process that waits for an answer cannot exit, so this cannot wait for the exit.
+    /// Blocks the reply to the thread `caller` while `condition` holds, but only until SIGKILL is pending for
+    /// that thread, or `HOLD_TIMEOUT` has passed since `since`. It cannot wait for the exit, because a
+    /// process that waits for a FUSE reply cannot exit.
     fn hold<'v>(
         &'v self,
         mut state: MutexGuard<'v, State>,
@@ -493,8 +500,8 @@ impl Volume {
         state
     }
 
-    /// Keeps a failure of the disk itself from the thread `caller`, which is no part of this process, until
-    /// the run has ended because of it. So the node cannot be blamed for its reaction.
+    /// Delays the error reply to `caller` after a failure of the disk itself, so that the run ends first. The
+    /// node is then not blamed for its reaction to a harness error. Threads of this process are not delayed.
     pub fn hold_failure(&self, caller: u32) {
         let state = self.state();
         let is_own = Path::new(&format!("/proc/self/task/{caller}")).exists();
@@ -587,6 +594,7 @@ fn is_directory(place: &DirectoryEntry) -> bool {
 
 fn attributes(state: &mut State, number: u64) -> io::Result<Attributes> {
     let durable = state.inodes.metadata(number)?;
+    // Links in the attic, which keeps removed files for an undo, are hidden from programs.
     let links = match state.names.removed_links(number) {
         1.. if durable.is_dir() => 0,
         removed => durable.nlink().saturating_sub(removed),
@@ -635,6 +643,7 @@ fn is_being_killed(thread: u32) -> bool {
         // The id is 0 for requests of the kernel itself, and of processes that this one cannot see.
         Err(error) => return error.kind() == io::ErrorKind::NotFound,
     };
+    // These lines are the pending signals of the thread and of its process. Signal `n` has bit `n - 1`.
     let masks =
         status.lines().filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
     masks

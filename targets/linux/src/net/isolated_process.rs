@@ -1,4 +1,8 @@
 //! A process in its own namespaces: network, host name, mounts and processes.
+//!
+//! The child that `Command` forks is PID 1 of a new PID namespace. Before `exec`, it forks again: the second
+//! process executes the program, and the first stays as a minimal init. The init reaps orphans, writes the
+//! program's wait status to a pipe, and exits, whereupon the kernel kills the rest of the namespace.
 #![expect(unsafe_code, reason = "namespaces, and what must happen between fork and exec")]
 
 use super::namespace::{Namespace, unshare};

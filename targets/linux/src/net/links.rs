@@ -60,6 +60,7 @@ impl Links {
     pub fn all(&mut self) -> Result<BTreeMap<String, u32>, NetError> {
         let message = Message::new(libc::RTM_GETLINK, LIST, &link(0, 0), "list the network interfaces");
         let links = self.socket.list(message)?;
+        // Each item is a `struct ifinfomsg` of 16 bytes, with the index at offset 4, and then attributes.
         let named = links.iter().filter_map(|link| {
             let index = u32::from_ne_bytes(*link.get(4..8)?.first_chunk()?);
             let name = attribute(link.get(16..)?, libc::IFLA_IFNAME)?;
@@ -179,6 +180,7 @@ impl Links {
         // No other host can have the address, so duplicate address detection would only cost a second.
         let flags = u8::try_from(libc::IFA_F_NODAD).expect("a flag of one byte");
         let [a, b, c, d] = index.to_ne_bytes();
+        // `struct ifaddrmsg`
         let fixed = [family, bits, flags, 0, a, b, c, d];
         let operation = format!("add the address {address}/{bits} to the network interface {name}");
         let mut message = Message::new(libc::RTM_NEWADDR, CREATE, &fixed, operation);

@@ -1,4 +1,8 @@
 //! The format of netlink messages: headers, fixed parts, attributes. No system calls here.
+//!
+//! A message has a header, a fixed struct that depends on its type, and then attributes. An attribute has a
+//! length (2 bytes, which counts these 4 bytes too), a type (2 bytes) and a value, which may be a list of
+//! further attributes. Messages and attributes are aligned to 4 bytes. See netlink(7).
 
 /// The length in bytes of the header of a netlink message (`struct nlmsghdr`): length, type, flags, sequence
 /// number and port.
@@ -138,6 +142,7 @@ pub fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
         let length = usize::from(u16::from_ne_bytes([a, b]));
         let value = bytes.get(4..length)?;
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
+        // The two highest bits of the type are flags (`NLA_F_NESTED` and `NLA_F_NET_BYTEORDER`).
         Some((u16::from_ne_bytes([c, d]) & 0x3fff, value))
     })
 }

@@ -1,4 +1,8 @@
 //! Requests to the kernel over a netlink socket.
+//!
+//! Each request gets a sequence number, which the kernel repeats in its replies. A change is acknowledged by
+//! an `NLMSG_ERROR` message, with the code 0 for success. A list (a dump) is a series of messages that ends
+//! with `NLMSG_DONE`. `message.rs` has the format of the messages.
 #![expect(unsafe_code, reason = "the sockets of netlink have no safe interface in the standard library")]
 
 use super::message::{Answer, Message, answers, attribute};
@@ -10,7 +14,7 @@ use std::time::Duration;
 /// The kernel answers at once; after this time without an answer, the answer must have been lost.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of the buffer for one answer.
-const ROOM: usize = 256 << 10;
+const BUFFER_SIZE: usize = 256 << 10;
 /// The flag of an acknowledgement that contains an error message (`NLM_F_ACK_TLVS`).
 const WITH_TEXT: u16 = 0x200;
 /// The attribute with that message (`NLMSGERR_ATTR_MSG`).
@@ -40,6 +44,7 @@ impl NetError {
 #[derive(Debug)]
 pub struct Socket {
     fd: OwnedFd,
+    /// The sequence number of the last request.
     last: u32,
 }
 
@@ -56,6 +61,7 @@ impl Socket {
         }
         // SAFETY: a fresh descriptor that nothing else owns.
         let socket = Socket { fd: unsafe { OwnedFd::from_raw_fd(fd) }, last: 0 };
+        // Acknowledgements omit the copy of the request body, and include the error text of the kernel.
         socket.option(libc::SOL_NETLINK, libc::NETLINK_CAP_ACK, &1i32)?;
         socket.option(libc::SOL_NETLINK, libc::NETLINK_EXT_ACK, &1i32)?;
         let timeout = libc::timeval { tv_sec: TIMEOUT.as_secs().cast_signed(), tv_usec: 0 };
@@ -170,10 +176,10 @@ impl Socket {
     }
 
     fn receive(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; ROOM];
+        let mut bytes = vec![0; BUFFER_SIZE];
         loop {
-            // SAFETY: the kernel writes at most `ROOM` bytes into a buffer of that size.
-            let got = unsafe { libc::recv(self.fd.as_raw_fd(), bytes.as_mut_ptr().cast(), ROOM, 0) };
+            // SAFETY: the kernel writes at most `BUFFER_SIZE` bytes into a buffer of that size.
+            let got = unsafe { libc::recv(self.fd.as_raw_fd(), bytes.as_mut_ptr().cast(), BUFFER_SIZE, 0) };
             match usize::try_from(got) {
                 Ok(length) => {
                     bytes.truncate(length);

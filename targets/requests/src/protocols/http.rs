@@ -1,4 +1,8 @@
 //! HTTP/1.0 and 1.1 (RFC 9112). The head of the final response shows the outcome of a request.
+//!
+//! The *head* of a message is its first line and its headers. A request is reported as soon as its head is
+//! complete, so that a fault can act before the body arrives. Responses come in the order of the requests.
+//! Bodies are skipped by their `Content-Length` or their chunks.
 
 use super::frames::{Line, take};
 use super::{Event, FULL_SEGMENT, Id, Log, Opaque, Reader, Switch, is_among};
@@ -35,7 +39,7 @@ struct Message {
     part: Part,
     /// The part that follows the head, as far as the headers have announced it.
     announced: Option<Part>,
-    /// The digest of what a repetition of it would have too.
+    /// The digest of the message without its `VOLATILE` headers, which is the same for a retry.
     content: DefaultHasher,
 }
 
@@ -43,10 +47,10 @@ struct Message {
 enum Part {
     #[default]
     Head,
-    /// So many bytes are missing.
+    /// In a body of known length, of which this many bytes are missing.
     Body(usize),
     ChunkSize,
-    /// So many bytes are missing, with the end of the line.
+    /// In a chunk, of which this many bytes are missing, including its CRLF.
     Chunk(usize),
     Trailer,
     Done,
@@ -64,7 +68,8 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     }
 }
 
-/// `CONNECT` only opens a tunnel.
+/// Returns whether a word can be the method of a request. `CONNECT` is excluded, because it only opens a
+/// tunnel.
 fn is_method(word: &str) -> bool {
     (3..=16).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_uppercase()) && word != "CONNECT"
 }
@@ -86,7 +91,7 @@ fn request_of(line: &str) -> Option<Request> {
     }
 }
 
-/// `is_whole` is whether the caller has sent all of the request.
+/// Returns the outcome that a status code shows. `is_whole` is whether the caller has sent the whole request.
 pub(super) fn outcome(status: u16, is_whole: bool) -> Outcome {
     match status {
         // The server may answer the request in the new protocol (RFC 7540, 3.2).

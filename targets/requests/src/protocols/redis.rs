@@ -1,5 +1,9 @@
 //! The protocol of Redis, RESP2 and RESP3. Each command has one reply, in order. One in a transaction is
 //! executed only at `EXEC`.
+//!
+//! A RESP value begins with a line, and the first character gives its type. Aggregates (`*`, `~`, `>`, `%`,
+//! `|`) announce how many values follow, and bulk strings (`$`, `=`, `!`) how many bytes. The reader builds
+//! no tree: it only counts the values and bytes that are still missing.
 
 use super::frames::{Line, take};
 use super::{Id, Log, Reader, Switch, is_among};
@@ -35,12 +39,15 @@ struct Redis {
 #[derive(Debug, Default, Clone)]
 struct Value {
     line: Line,
-    /// Its first line, and the beginnings of its first two strings.
+    /// The first line of the value.
     first: String,
+    /// The beginnings of its first two strings.
     words: Vec<Vec<u8>>,
-    /// How many values are missing, and how many bytes of the current string with its end.
+    /// How many nested values are missing.
     values: usize,
+    /// How many bytes of the current bulk string are missing, including its CRLF.
     bytes: usize,
+    /// Whether the current bulk string is one of `words`.
     is_kept: bool,
     hasher: DefaultHasher,
 }
@@ -174,6 +181,7 @@ impl Reader for Redis {
             error if is_error && is_among("EVAL EVALSHA FCALL", &verb) && !error.starts_with("-NOSCRIPT") => {
                 Outcome::Unknown(Doubt::Failure)
             }
+            // A nil reply to `EXEC` means that the transaction was aborted.
             "*-1" | "_" if is_among("EXEC", &verb) => Outcome::Refused,
             _ if is_error => Outcome::Refused,
             _ => Outcome::Executed,

@@ -10,9 +10,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, lchown, symlink};
 use std::path::Path;
 
-/// The unit in which the kernel writes back what was changed through a mapping, and how much is compared or
-/// copied at once.
+/// The unit in which the kernel writes back what was changed through a mapping.
 pub const PAGE: usize = 4096;
+/// How many bytes are compared or copied at once.
 pub const CHUNK: usize = 64 * PAGE;
 
 /// The owner, the permissions, the times and the extended attributes of a file.
@@ -23,7 +23,7 @@ pub struct SavedAttributes {
 }
 
 impl SavedAttributes {
-    /// Returns those of the file at `path`, which has this metadata.
+    /// Saves the attributes of the file at `path`, which has this metadata.
     pub fn of(path: &Path, metadata: &Metadata) -> SavedAttributes {
         // These calls follow symbolic links, and fail on file systems without extended attributes.
         let names = if metadata.is_symlink() {
@@ -36,7 +36,7 @@ impl SavedAttributes {
         SavedAttributes { metadata: metadata.clone(), extended: extended.collect() }
     }
 
-    /// Gives them to the file at `path`.
+    /// Sets the saved attributes on the file at `path`.
     pub fn give_to(&self, path: &Path) -> io::Result<()> {
         let handle = Handle::of(path)?;
         let saved = &self.metadata;
@@ -84,7 +84,7 @@ pub fn data_chunks(file: &File) -> io::Result<Vec<u64>> {
 }
 
 pub fn copy_contents(from: &File, to: &File) -> io::Result<()> {
-    // ext4 would write a file to the real disk when it is closed after this.
+    // Avoid a needless truncation to zero: ext4 would then write the file to the real disk when it is closed.
     if to.metadata()?.len() > 0 {
         to.set_len(0)?;
     }

@@ -1,8 +1,10 @@
-//! The files in the layers of a container, whose contents share the fate of its disk.
+//! Lets a power cut also affect the files that a container writes to its overlayfs layers.
 //!
-//! overlayfs changes names and copies files without any traced call. So names there are durable at once, and
-//! a file gets a twin only when it is written. One that loses its twin keeps all that it has, as if the
-//! kernel had just written it back.
+//! A *twin* is the file in the simulated volume that tracks which data of a real file is durable (`mod.rs`).
+//!
+//! overlayfs changes names and copies files without any traced call. So names in layers are durable at once,
+//! and a file gets a twin (is *adopted*) only when it is written. A file that loses its twin (is *released*)
+//! keeps all its data, as if the kernel had just written it back.
 
 use super::copies::copy_contents;
 use super::{Change, FileId, Mirror, NewFileAttributes, ROOT, SyncScope, Twin, id_of};
@@ -13,9 +15,10 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// How the names of their twins begin, which have no ordinary file.
+/// The prefix of the names of these twins. They lie in the root of the volume, where no ordinary file
+/// corresponds to them.
 const PREFIX: &str = "(layer) ";
-/// Each takes two descriptors.
+/// How many files of layers have twins at a time. Each needs two descriptors.
 const MAX_FILES: usize = 256;
 
 #[derive(Debug, Default)]
@@ -23,13 +26,16 @@ pub struct Layers {
     files: BTreeMap<FileId, Adopted>,
     /// The files that programs have mapped, and so can change unseen.
     mapped: BTreeSet<FileId>,
+    /// How many files were ever adopted.
     count: u64,
 }
 
+/// A file of a layer that has a twin.
 #[derive(Debug)]
 struct Adopted {
     number: u64,
     name: OsString,
+    /// Its position in the order of adoption. The oldest file is released first.
     order: u64,
     file: File,
     durable: File,
@@ -51,7 +57,9 @@ impl Layers {
 }
 
 impl Mirror {
-    /// Gives a twin to a file of a layer before it is written. `link` is that of its descriptor.
+    /// Creates the twin of a file in a layer, before the file is written. `link` is the symbolic link of its
+    /// descriptor in `/proc`. Deleted and mapped files are skipped, as are files that their owner cannot both
+    /// read and write.
     pub fn adopt_of_layer(&mut self, link: &Path) -> io::Result<()> {
         let found = link.metadata()?;
         if found.nlink() == 0 || found.mode() & 0o600 != 0o600 || self.layers.mapped.contains(&id_of(&found))
@@ -109,7 +117,7 @@ impl Mirror {
         self.release(file)
     }
 
-    /// Takes the twins from all, because the layers are mounted anew, and their files get other ids.
+    /// Releases all files, because the layers are mounted again, and their files then get other ids.
     pub fn release_layers(&mut self) -> io::Result<()> {
         self.layers.mapped.clear();
         let in_order: BTreeMap<_, _> =

@@ -3,6 +3,12 @@
 //! The programs work on ordinary files. Each change is repeated on a [`Volume`] over a second directory,
 //! which therefore has what is durable, by the rules of the mounted disk. After a power cut, the ordinary
 //! files are made equal to those.
+//!
+//! An *ordinary* file is one that the programs see. Its *twin* is the file that stands for it in the volume,
+//! and its *number* is the inode number of that twin. For each traced call, `Mirror::refusal` first decides
+//! whether a fault fails it. Otherwise the kernel executes the call, and `Mirror::repeat` applies it to the
+//! twin. Writes through memory mappings are not traced: they are *collected* by comparing the file with its
+//! twin.
 
 mod change;
 mod copies;
@@ -42,7 +48,7 @@ const OPEN_FILES: usize = 32;
 #[derive(Debug)]
 pub struct PendingSync(Option<BegunSync>);
 
-/// What the volume has for an ordinary file.
+/// The file in the volume that stands for an ordinary file.
 #[derive(Debug, Clone, Copy)]
 struct Twin {
     number: u64,
@@ -67,6 +73,7 @@ pub struct Mirror {
     mapped: BTreeMap<u64, File>,
     layers: layers::Layers,
     now: Duration,
+    /// When the writes through mappings were last collected from all files.
     collected_at: Duration,
 }
 
@@ -99,14 +106,16 @@ impl Mirror {
         Ok(mirror)
     }
 
-    /// Takes over what was put into the empty disk without a traced call.
+    /// Creates twins for the files that were put into the empty disk without a traced call.
     pub fn adopt_all(&mut self) -> io::Result<()> {
         self.adopt(ROOT, &self.ordinary.clone())
     }
 
-    /// Gives a twin to all that the ordinary directory with this number contains.
+    /// Creates twins for everything below the ordinary directory at `path`. `directory` is the number of its
+    /// twin.
     fn adopt(&mut self, directory: u64, path: &Path) -> io::Result<()> {
-        // The real order differs between file systems, and would decide the numbers.
+        // The order of a listing differs between file systems. Sorting makes the order of creation
+        // reproducible.
         let mut entries = fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
         entries.sort_by_cached_key(fs::DirEntry::file_name);
         for entry in entries {
@@ -176,8 +185,8 @@ impl Mirror {
         DiskCounters { unsynced_files, unsynced_bytes, unsynced_names, ..self.counters }
     }
 
-    /// Returns the error number with which the faults refuse a change, if they do. It must be called before
-    /// the kernel makes the change, which may take the attributes of a file with it.
+    /// Returns the `errno` with which a disk fault fails this change, if it does. Call it before the kernel
+    /// makes the change: it also saves the attributes of a file that the change deletes.
     pub fn refusal(&mut self, change: &Change) -> Option<i32> {
         let grows = match change {
             Change::Write { file, range, .. } | Change::Allocate { file, range, .. } => {
@@ -298,7 +307,7 @@ impl Mirror {
         Ok(())
     }
 
-    /// Repeats what programs have changed in a file through memory.
+    /// Copies to the twin the pages of a mapped file that differ from it.
     fn collect(&self, number: u64) -> io::Result<()> {
         let Some(file) = self.mapped.get(&number) else { return Ok(()) };
         let event = Event::Written(self.now - self.collected_at);

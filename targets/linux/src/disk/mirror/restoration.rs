@@ -1,5 +1,13 @@
 //! Makes the ordinary files equal to the durable ones after a power cut. Attributes are durable at once, so
 //! each file keeps those that it had last.
+//!
+//! The *ordinary* files are those that programs see, and their *twins* in the volume hold the durable state.
+//! The restoration has four passes:
+//!
+//! 1. `list_durable` lists the durable tree.
+//! 2. `prune` removes the ordinary names that are not in that tree.
+//! 3. `complete` creates the missing names, and copies the contents of the files that have changed.
+//! 4. The saved attributes are put back.
 
 use super::copies::{SavedAttributes, copy_contents, make_like};
 use super::{FileId, Mirror, Twin, id_of};
@@ -40,7 +48,8 @@ impl Restoration<'_> {
         restoration.prune(Path::new(""), true)?;
         let twins = restoration.complete()?;
 
-        // Last, and from below, because new entries change the time of a directory and need its permissions.
+        // Attributes are restored last, and children before parents: a new entry changes the time of its
+        // directory, and needs write permission there.
         for (path, (number, _)) in restoration.durable.iter().rev() {
             if let Some(attributes) = restoration.attributes.remove(number) {
                 attributes.give_to(&mirror.ordinary.join(path))?;
@@ -77,7 +86,7 @@ impl Restoration<'_> {
             Some(number) if !stays || metadata.is_dir() || self.changed.contains(&number) => {
                 self.attributes.insert(number, SavedAttributes::of(&ordinary, &metadata));
             }
-            // An attempt to delete it may have left older ones.
+            // The file stays untouched. Drop any outdated attributes that an attempt to delete it has saved.
             Some(number) => {
                 self.attributes.remove(&number);
             }

@@ -1,5 +1,10 @@
 //! The frames in transit over one impaired link, which delays, loses or changes them. Nothing here waits or
 //! reads a clock: time is an argument.
+//!
+//! `admit` draws the fate of each frame, computes its arrival time from the delay, the jitter and the rate
+//! limit, and appends it to a FIFO queue. `take_due` returns the frames that have arrived. Jitter never
+//! reorders frames. To reorder, one frame is set aside until the next frame has overtaken it, or until a
+//! timeout.
 
 use super::impairment::{FrameCounts, Impairment};
 use history::Rng;
@@ -165,11 +170,13 @@ impl<F: Frame> ImpairedLink<F> {
         waiting.map(|(due, _)| *due).min()
     }
 
+    /// Appends a frame to the queue. It never arrives before the frame in front of it.
     fn enqueue(&mut self, due: Instant, frame: F) {
         let last = self.queue.back().map_or(due, |(last, _)| *last);
         self.queue.push_back((due.max(last), frame));
     }
 
+    /// Returns the arrival time of a frame of `length` bytes that is sent `now`, and counts it if it is late.
     fn due(&mut self, now: Instant, length: usize) -> Instant {
         let jitter = u64::try_from(self.impairment.jitter.as_nanos()).unwrap_or(u64::MAX - 1);
         let mut due = now + self.impairment.delay + Duration::from_nanos(self.rng.below(jitter + 1));

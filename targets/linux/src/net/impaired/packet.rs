@@ -12,7 +12,7 @@ use std::time::Duration;
 pub struct PacketSocket(OwnedFd);
 
 /// The size of the receive and send buffers in bytes.
-const ROOM: i32 = 16 << 20;
+const BUFFER_SIZE: i32 = 16 << 20;
 
 impl PacketSocket {
     /// Opens a packet socket on the network interface with the index `link`, in the calling thread's network
@@ -34,8 +34,8 @@ impl PacketSocket {
         for (forced, usual) in
             [(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF), (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF)]
         {
-            let room = tap.option(libc::SOL_SOCKET, forced, ROOM);
-            room.or_else(|_| tap.option(libc::SOL_SOCKET, usual, ROOM))?;
+            let room = tap.option(libc::SOL_SOCKET, forced, BUFFER_SIZE);
+            room.or_else(|_| tap.option(libc::SOL_SOCKET, usual, BUFFER_SIZE))?;
         }
         tap.bind(link)?;
         Ok(tap)
@@ -100,9 +100,9 @@ impl std::os::fd::AsFd for PacketSocket {
 /// that neither routes nor links affect them.
 #[derive(Debug)]
 pub struct Injector {
-    four: OwnedFd,
+    ipv4: OwnedFd,
     /// `None` on kernels without IPv6, where there are no IPv6 packets to inject.
-    six: Option<OwnedFd>,
+    ipv6: Option<OwnedFd>,
 }
 
 impl Injector {
@@ -111,7 +111,7 @@ impl Injector {
     /// # Errors
     /// If the kernel refuses.
     pub fn open() -> io::Result<Injector> {
-        Ok(Injector { four: raw(libc::AF_INET)?, six: raw(libc::AF_INET6).ok() })
+        Ok(Injector { ipv4: raw(libc::AF_INET)?, ipv6: raw(libc::AF_INET6).ok() })
     }
 
     /// Delivers an IP packet, with its headers, to this machine. Its destination must be an address of this
@@ -120,22 +120,23 @@ impl Injector {
     /// # Errors
     /// If it is not an IP packet, or cannot be delivered.
     pub fn inject(&self, packet: &[u8]) -> io::Result<()> {
-        match (packet.first().map(|first| first >> 4), &self.six) {
+        // The first four bits are the IP version. The destination is at offset 16 in IPv4, and 24 in IPv6.
+        match (packet.first().map(|first| first >> 4), &self.ipv6) {
             (Some(4), _) => {
                 let to = packet.get(16..).and_then(<[u8]>::first_chunk).ok_or(io::ErrorKind::InvalidData)?;
                 // SAFETY: a structure of numbers, for which zeros are good values.
                 let mut address: libc::sockaddr_in = unsafe { std::mem::zeroed() };
                 address.sin_family = libc::AF_INET as u16;
                 address.sin_addr.s_addr = u32::from_ne_bytes(*to);
-                send_to(&self.four, packet, &address)
+                send_to(&self.ipv4, packet, &address)
             }
-            (Some(6), Some(six)) => {
+            (Some(6), Some(ipv6)) => {
                 let to = packet.get(24..).and_then(<[u8]>::first_chunk).ok_or(io::ErrorKind::InvalidData)?;
                 // SAFETY: a structure of numbers, for which zeros are good values.
                 let mut address: libc::sockaddr_in6 = unsafe { std::mem::zeroed() };
                 address.sin6_family = libc::AF_INET6 as u16;
                 address.sin6_addr.s6_addr = *to;
-                send_to(six, packet, &address)
+                send_to(ipv6, packet, &address)
             }
             _ => Err(io::ErrorKind::InvalidData.into()),
         }
