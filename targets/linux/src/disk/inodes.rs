@@ -245,8 +245,8 @@ impl Inodes {
         self.all.iter().map(|(number, inode)| (*number, inode))
     }
 
-    /// Returns the unsynced changes of the file with this number, so that the caller can add one. That was
-    /// made at this `time` of day, and `at` this time of the rules.
+    /// Returns the unsynced changes of the file with this number, so that the caller can add one. `time` is
+    /// the wall-clock time of that change, and `at` its time on the clock of the durability rules.
     ///
     /// # Errors
     /// If the file system fails.

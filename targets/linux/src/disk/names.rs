@@ -67,6 +67,7 @@ struct Stored {
 
 #[derive(Debug)]
 struct Change {
+    /// The inode number of the file that was created, removed or renamed.
     child: u64,
     what: ChangeKind,
     time: Duration,
