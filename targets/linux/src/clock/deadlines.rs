@@ -1,8 +1,9 @@
-//! Waits for a time of day in processes whose wall clock is changed.
+//! Makes waits for a time of day end by the skewed wall clock of their process.
 //!
-//! The kernel would compare their deadline with the true time. A handler cannot change the arguments of a
-//! call, so it waits in place of the kernel. It cannot receive the wake-up of a futex, so it watches the
-//! futex's value.
+//! The kernel would compare the deadline with the true time. So a seccomp filter passes these calls to a
+//! handler. The handler cannot change their arguments, so it leaves the call unanswered until the skewed
+//! clock reaches the deadline. It cannot receive the wake-up of a futex either, so it polls the futex's
+//! value.
 
 use super::control_page::ControlPage;
 use super::{host, memory, skew};
@@ -84,6 +85,8 @@ impl Deadlines {
         for wait in std::mem::take(&mut self.waits) {
             let call = &wait.call;
             let is_futex = wait.call.number == libc::SYS_futex;
+            // A wait ends when its futex has changed or its deadline has passed. At the time of its review, a
+            // futex wait ends with a spurious wake-up, and the end of a sleep is computed again.
             if is_futex && has_changed(call) {
                 call.succeed();
             } else if now < wait.end.min(wait.review) {

@@ -32,6 +32,7 @@ pub fn rule() -> Rule {
 /// The programs that have started during a fault.
 #[derive(Default)]
 pub struct NewPrograms {
+    /// The programs that have been given the clocks of this process, and follow its later changes.
     heirs: Vec<Heir>,
     /// The threads whose call was interrupted in order to change their clocks. They repeat it, even if the
     /// change has failed.

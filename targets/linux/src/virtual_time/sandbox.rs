@@ -1,4 +1,9 @@
 //! One program in virtual time: runs its threads in turn, and moves its input and output.
+//!
+//! [`Sandbox::run`] lets the scheduler choose a ready thread, and runs that thread until it waits
+//! (`turn.rs`). When no thread is ready, it polls the descriptors for which threads wait, but only if the
+//! sandbox is *stirred*: if something may have made a descriptor ready. When still no thread is ready, it
+//! returns the next deadline, and its caller advances the time.
 
 use super::calls::Machine;
 use super::places::Places;
@@ -133,7 +138,7 @@ impl Sandbox {
             }
 
             match self.scheduler.order.choose(&self.scheduler.threads) {
-                Some(place) => self.is_stirred |= Turn::run(&mut self.scheduler, &mut self.machine, place),
+                Some(index) => self.is_stirred |= Turn::run(&mut self.scheduler, &mut self.machine, index),
                 None if self.is_stirred => self.exchange(output),
                 None => return Ok(State::Waiting(self.scheduler.due().min(self.machine.next_completion()))),
             }
@@ -195,6 +200,7 @@ impl Sandbox {
         let Some(thread) = self.scheduler.threads.iter_mut().find(|thread| thread.tracee == tracee) else {
             return;
         };
+        // The third and fourth arguments of the request are the buffer for the answer and its size.
         let Some([_, _, address, room, ..]) = thread.call.map(|call| call.arguments()) else { return };
 
         let is_written = answer.len() as u64 <= room && tracee.write(address, answer);

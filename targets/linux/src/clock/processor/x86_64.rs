@@ -1,7 +1,7 @@
 //! The machine code and the register conventions for clock faults on x86-64.
 //!
-//! The assembly is the *stub*, which is copied into a process to skew its clocks. It never runs in this
-//! program. The clock functions of the vDSO of that process are overwritten with a [`jump`] to it. Its
+//! The assembly is the *stub*, which is stored as data and copied into a process to skew its clocks. The
+//! clock functions in the vDSO of that process are overwritten with a [`jump`] to the copy. Its
 //! `clock_gettime` works in four steps:
 //!
 //! * It gets the true time with a system call. Clocks that are never skewed return that time.

@@ -51,6 +51,8 @@ pub const REQUESTS: &[i32] = &[
 /// How often a thread that waits for a lock looks whether another machine has released it.
 const FOREIGN_LOCKS: u64 = 100_000_000;
 
+/// Drops the supervisor's copies of descriptors that the call is about to close, and lets threads retry that
+/// wait for a lock or for a socket's queue.
 fn forget(call: &mut Call<'_>, numbers: RangeInclusive<u32>) -> Outcome {
     // Processes can share their descriptors, too.
     call.scheduler.descriptors.forget(numbers, None);
@@ -130,8 +132,8 @@ fn change_locks(call: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
-/// Waits until the call succeeds with these arguments, with which it does not block. `record` is the address
-/// of the `flock` of a lock that belongs to the process.
+/// Retries a lock with these non-blocking arguments (descriptor and command) until it succeeds. For a POSIX
+/// lock, `record` is the address of its `struct flock`, which is needed to detect deadlocks.
 fn lock(call: &mut Call<'_>, arguments: [u64; 2], record: Option<u64>) -> Outcome {
     if call.execute_with(&arguments) != Err(libc::EAGAIN) {
         return change_locks(call);
@@ -142,6 +144,8 @@ fn lock(call: &mut Call<'_>, arguments: [u64; 2], record: Option<u64>) -> Outcom
         Some(record) => Some(holder_of(call, arguments[0], record)?),
         None => None,
     };
+    // The wait begins without a time limit, so that a signal can restart the call. The limit that is set
+    // afterwards only makes the thread retry.
     call.limit(None);
     let outcome = call.wait(Waiting::Lock(holder), 0);
     call.limit(Some(FOREIGN_LOCKS));

@@ -30,7 +30,7 @@ pub struct Machine {
     pub has_places: bool,
     /// Whether `open` may have to wait. Until then, its path need not be looked up.
     pub has_named_pipes: bool,
-    /// Whether a program uses inotify(7), which calls that do not stop can make ready.
+    /// Whether a program uses inotify(7). Calls that are not intercepted can then make a descriptor ready.
     pub watches_files: bool,
     /// The length of the longest loop in which one of its threads has spun.
     pub longest_spin: usize,
@@ -42,8 +42,8 @@ pub struct Machine {
     /// Whether each device that a container has written to is one of its layers.
     pub(super) layers: BTreeMap<u64, bool>,
     pub(super) async_io: AsyncIo,
-    /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings,
-    /// with the ends.
+    /// The read-only shared mappings of files on simulated disks, which `mprotect` could make writable. The
+    /// key is the start address and the file, and the value is the end address.
     pub(super) protected: BTreeMap<(u64, FileId), u64>,
 }
 

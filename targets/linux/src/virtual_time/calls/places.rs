@@ -1,4 +1,9 @@
-//! The calls that are places, and those by which the breakpoints and hooks of other places work.
+//! Lets faults be injected at system calls and at lines of logs.
+//!
+//! A *place* is a named point in a program for which a fault can wait (`places/mod.rs`). A *crash point* is a
+//! kind of call, such as a sync, for which a fault can wait (`storage/crash_points.rs`). The handlers of such
+//! calls report them here. This file also handles the calls that the Python hook and the breakpoints of
+//! places depend on.
 
 use super::transfer::Transfer;
 use super::{Call, Outcome, Step, require};

@@ -1,4 +1,8 @@
-//! signalfd(2).
+//! Simulates signalfd(2).
+//!
+//! The program gets a *channel*, one end of a socket pair, which holds a byte (a *token*) while a signal of
+//! its mask is pending. So `poll` works on it. The signals stay in the kernel's queue: a `read` makes the
+//! program take them with `rt_sigtimedwait`, and converts the results.
 
 use super::transfer::Transfer;
 use super::{Call, Outcome, Step, require, signals};
@@ -33,8 +37,8 @@ pub fn signalfd4(call: &mut Call<'_>, mut number: i32, set: u64, size: u64, flag
     }
 
     let descriptor = call.descriptor(number)?;
-    let place = refresh(call, &descriptor).ok_or(libc::EINVAL)?;
-    call.scheduler.signal_files[place].signals = signals;
+    let index = refresh(call, &descriptor).ok_or(libc::EINVAL)?;
+    call.scheduler.signal_files[index].signals = signals;
     refresh(call, &descriptor);
     Ok(Step::Return(number.into()))
 }
@@ -42,10 +46,10 @@ pub fn signalfd4(call: &mut Call<'_>, mut number: i32, set: u64, size: u64, flag
 /// If a descriptor is a signalfd, lets it show the signals of the caller, and returns its index.
 pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<usize> {
     let files = &mut call.scheduler.signal_files;
-    let place = files
+    let index = files
         .iter()
         .position(|file| descriptor.kind == Kind::Socket && file.channel.inode == descriptor.id.inode)?;
-    let file = &mut files[place];
+    let file = &mut files[index];
     let pending = pending(call.tracee);
 
     if !file.users.contains(&call.thread.leader) {
@@ -55,19 +59,19 @@ pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<us
         take_token(&descriptor.file);
     }
     file.show(pending);
-    Some(place)
+    Some(index)
 }
 
-/// Reads the descriptor at this place.
-pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Outcome {
+/// Reads the signalfd with this index in `signal_files`.
+pub(super) fn read(call: &mut Call<'_>, index: usize, transfer: &Transfer) -> Outcome {
     require(transfer.length() >= INFO, libc::EINVAL)?;
     let mut done = 0;
-    while call.scheduler.signal_files[place].has_token && done + INFO <= transfer.length() {
+    while call.scheduler.signal_files[index].has_token && done + INFO <= transfer.length() {
         // The set, a time limit of zero, and the room for the result.
         let set = SCRATCH;
         let limit = SCRATCH + 8;
         let result = SCRATCH + 24;
-        call.write_words(set, [call.scheduler.signal_files[place].signals, 0, 0])?;
+        call.write_words(set, [call.scheduler.signal_files[index].signals, 0, 0])?;
         if done > 0 {
             call.system_call.enter_again();
         }
@@ -96,7 +100,7 @@ struct Field {
 
 /// Turns a `siginfo_t` into a `signalfd_siginfo`.
 fn converted(taken: &[u8]) -> [u8; INFO] {
-    let [signal, code] = [0, 2].map(|place| i32::from_ne_bytes(taken.as_chunks().0[place]));
+    let [signal, code] = [0, 2].map(|index| i32::from_ne_bytes(taken.as_chunks().0[index]));
     // A value is reported both as a number and as an address.
     let head = Field { from: 0, to: 0, length: 12 };
     let sender = Field { from: 16, to: 12, length: 8 };
@@ -108,6 +112,8 @@ fn converted(taken: &[u8]) -> [u8; INFO] {
     let band = Field { from: 16, to: 28, length: 4 };
     let descriptor = Field { from: 24, to: 20, length: 4 };
 
+    // `si_code` tells which fields are valid. Negative codes come from processes, as with `sigqueue`. The
+    // codes 1 to 6 are `CLD_…` for `SIGCHLD`, and are otherwise taken for `POLL_…`.
     let fields: &[Field] = match code {
         libc::SI_TIMER => &[head, timer, overruns, number, address],
         ..=-1 => &[head, sender, number, address],

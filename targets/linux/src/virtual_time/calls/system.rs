@@ -47,6 +47,7 @@ pub fn getrandom(call: &mut Call<'_>, buffer: u64, length: u64, flags: u32) -> O
 }
 
 pub fn uname(call: &mut Call<'_>, names: u64) -> Outcome {
+    // `utsname` has fields of this many bytes. The third and fourth are the release and the version.
     const FIELD: usize = 65;
     call.execute()?;
     call.write(names + 2 * FIELD as u64, format!("{RELEASE:\0<FIELD$}{VERSION:\0<FIELD$}").as_bytes())?;
@@ -95,7 +96,8 @@ pub fn rseq(_: &mut Call<'_>) -> Outcome {
     Err(libc::ENOSYS)
 }
 
-/// Passes a request of Tribunal on to its world. On a node, that is only the first process.
+/// Passes a request of Tribunal's own code on to the world, and waits for the answer. On a node, only the
+/// first process may make one.
 pub fn request(call: &mut Call<'_>, text: u64, length: u64) -> Outcome {
     let is_tribunal = call.machine.host == CONTROLLER || call.thread.leader == call.scheduler.first;
     require(call.machine.profile.has_network && is_tribunal, libc::ENOSYS)?;

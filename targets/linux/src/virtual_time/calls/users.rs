@@ -1,14 +1,15 @@
-//! The users of a container. An ordinary user's namespace has only one id, so the others exist only here.
+//! Simulates the user and group ids of the threads of a container.
 //!
-//! Each file seems to belong to the thread that looks at it, and the kernel checks permissions as for root.
+//! The user namespace of an unprivileged user maps only one id. Real further ids would need ranges in
+//! `/etc/subuid` and a privileged helper, and would leave files that the user cannot remove. So the ids exist
+//! only in the supervisor. Each file seems to belong to the thread that looks at it, and the kernel checks
+//! permissions as for root.
 //!
-//! A container in a world is an ordinary machine, whose supervisor has one thread that enters the image.
-//! Users are simulated in `calls/users.rs`: real ones would need ranges in `/etc/subuid` and a privileged
-//! helper, and would leave files that the user cannot remove.
+//! The handlers are generic over `OF`, which is [`USER`] or [`GROUP`].
 
 use super::{Call, Outcome, Step, require};
 
-/// Which of the ids a call concerns.
+/// The indices into `Credentials::ids`: first the user or the group, then the real or the effective id.
 pub const USER: usize = 0;
 pub const GROUP: usize = 1;
 pub const REAL: usize = 0;
@@ -35,6 +36,7 @@ pub fn get<const OF: usize, const WHICH: usize>(call: &mut Call<'_>) -> Outcome 
     Ok(Step::Return(call.thread.credentials.ids[OF][WHICH].into()))
 }
 
+/// Handles `getresuid` and `getresgid`.
 pub fn get_all<const OF: usize>(call: &mut Call<'_>, real: u64, effective: u64, saved: u64) -> Outcome {
     for (address, id) in [real, effective, saved].into_iter().zip(call.thread.credentials.ids[OF]) {
         call.write(address, &id.to_ne_bytes())?;
@@ -42,12 +44,14 @@ pub fn get_all<const OF: usize>(call: &mut Call<'_>, real: u64, effective: u64, 
     Ok(Step::Return(0))
 }
 
+/// Handles `setuid` and `setgid`.
 pub fn set<const OF: usize>(call: &mut Call<'_>, id: u32) -> Outcome {
     require(id != UNCHANGED, libc::EINVAL)?;
     let others = if call.may_become_anyone() { id } else { UNCHANGED };
     set_all::<OF>(call, others, id, others)
 }
 
+/// Handles `setreuid` and `setregid`. The rule for the saved id is that of setreuid(2).
 pub fn set_two<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32) -> Outcome {
     let before = call.thread.credentials.ids[OF];
     let is_saved = real != UNCHANGED || ![UNCHANGED, before[REAL]].contains(&effective);
@@ -55,6 +59,7 @@ pub fn set_two<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32) 
     set_all::<OF>(call, real, effective, if is_saved { effective } else { UNCHANGED })
 }
 
+/// Handles `setresuid` and `setresgid`.
 pub fn set_all<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32, saved: u32) -> Outcome {
     let wanted = [real, effective, saved];
     let is_privileged = call.may_become_anyone();
@@ -84,7 +89,7 @@ pub fn setgroups(call: &mut Call<'_>, count: u32, list: u64) -> Outcome {
     Ok(Step::Return(0))
 }
 
-/// setpriv(1) changes its user first, and then its groups.
+/// Records `PR_SET_KEEPCAPS`. setpriv(1) needs it, because it changes its user first and then its groups.
 pub fn prctl(call: &mut Call<'_>, option: i32, value: u64) -> Outcome {
     call.thread.credentials.keeps_capabilities |=
         option == libc::PR_SET_KEEPCAPS && value == 1 && call.may_become_anyone();

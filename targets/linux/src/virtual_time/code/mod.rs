@@ -1,4 +1,8 @@
 //! The functions of programs and libraries, also of stripped ones: their addresses, names, lines and frames.
+//!
+//! An [`Image`] merges three sources: the table of a Go program, the ELF symbols, and `.eh_frame`. A function
+//! without a symbol is named `FILE-LENGTH-DIGEST`. The *digest* is a hash of its instructions without the
+//! addresses in them, so the name survives a rebuild that only moves the function.
 
 mod frames;
 mod go;
@@ -31,7 +35,7 @@ pub struct Image {
     /// Ascending by their addresses.
     pub functions: Vec<Function>,
     data: Mmap,
-    /// What the addresses of its code are ahead of their offsets in the file.
+    /// The address of any of its code, minus the offset of that code in the file.
     pub shift: u64,
     go: Option<go::Table>,
     frames: Frames,
@@ -49,6 +53,7 @@ pub struct Function {
 /// Where the code of a function comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
+    /// The program itself, as opposed to its dependencies.
     Own,
     Library,
     /// The runtime of a language. It is a place only for a fault that names it.
@@ -169,8 +174,10 @@ impl Image {
         })
     }
 
-    /// Returns the functions that can have a name which ends so. It takes long to work out the names of all.
+    /// Returns the functions whose name may end with `ending`. This is a cheap prefilter, because computing
+    /// the names of all functions takes long.
     pub fn candidates(&self, ending: &str) -> impl Iterator<Item = usize> {
+        // The name of a function without a symbol has its length as the last part but one.
         let length = ending.rsplit('-').nth(1).and_then(|digits| u64::from_str_radix(digits, 16).ok());
         let word =
             ending.rsplit(['.', ':', '*']).next().filter(|word| names::is_literal(word)).unwrap_or_default();

@@ -1,4 +1,8 @@
 //! Tells a program's own functions from those of its libraries. This only decides what a search tries first.
+//!
+//! These are heuristics. For Go, a package is the program's own if its path has the same owner as the main
+//! module. For Rust, the source paths in panic messages reveal the crates that come from a registry. For C
+//! and C++, the name of the file and the prefixes of symbols decide.
 
 use super::{Elf, Origin, names, section};
 use crate::virtual_time::layout::PROJECT;
@@ -28,6 +32,7 @@ const RUNTIMES: [&str; 11] = [
 const RUNTIME_OF_GO: [&str; 8] =
     ["runtime", "internal", "sync", "syscall", "reflect", "type", "go", "crypto"];
 const STANDARD_CRATES: [&str; 4] = ["std", "core", "alloc", "__rustc"];
+/// The mangled prefixes of `std`, `__gnu_cxx`, `boost`, `absl` and `google`.
 const LIBRARIES_OF_CPP: [&str; 7] = ["St", "NSt", "NKSt", "N9__gnu_cxx", "N5boost", "N4absl", "N6google"];
 
 pub enum Owners {
@@ -124,6 +129,7 @@ impl Owners {
     }
 }
 
+/// Returns whether the first part of a Rust path names a type, and so does not tell the crate.
 fn is_of_any_crate(kind: &str) -> bool {
     let is_number =
         kind.strip_prefix(['i', 'u', 'f']).is_some_and(|bits| bits == "size" || bits.parse::<u8>().is_ok());

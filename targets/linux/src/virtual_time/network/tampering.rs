@@ -53,6 +53,7 @@ impl Network {
         let is_for_server = !*is_for_caller;
         let is_replaced = matches!(verdict, Verdict::Replace(_));
 
+        // Some verdicts only change, delay or drop the packet. The others yield a response to its sender.
         let response = match (verdict, &mut *segment) {
             (Verdict::Replace(new), Segment::Data { bytes, is_last, .. }) => {
                 *bytes = new;
@@ -99,6 +100,7 @@ impl Network {
             _ => return Some(packet),
         };
 
+        // The receiver gets a reset in place of the packet, unless the data was replaced.
         if !is_replaced {
             *segment = Segment::Reset;
         }

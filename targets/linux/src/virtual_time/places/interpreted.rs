@@ -1,5 +1,9 @@
-//! The places of programs in Python. A hook in the interpreter reports them, and sleeps if it is held, so
-//! that other threads get its lock.
+//! Lets faults wait for *places*, such as the entries of functions, in Python programs.
+//!
+//! A hook in the interpreter (`sitecustomize.py`) reports each place with a system call. If a fault holds the
+//! thread there, the hook sleeps, so that other threads get the GIL. The hook has a flag for each place, and
+//! reports the place only while that is set. The supervisor clears the flags of places for which no fault
+//! waits.
 
 use super::{Places, Program};
 use crate::virtual_time::code::Origin;

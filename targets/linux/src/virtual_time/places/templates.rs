@@ -1,4 +1,7 @@
 //! Names what a program prints, without the parts that change from one time to the next.
+//!
+//! The name is a *place*, a point in a program for which a fault can wait. For example, the log line
+//! `8e9e05c5 became leader at term 2` is the place `log:became-leader-at-term`.
 
 use history::internal::Access;
 use serde_json::Value;
@@ -6,7 +9,7 @@ use serde_json::Value;
 /// How much of a write is looked at.
 pub const LONGEST_TEXT: usize = 4096;
 const WORDS: usize = 8;
-/// A fault of a clock changes these.
+/// The words of dates. They are left out of names, because a clock fault changes them.
 const DATES: &str =
     "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun AM PM UTC GMT";
 

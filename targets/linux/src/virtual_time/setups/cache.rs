@@ -11,6 +11,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+/// The size of the head: the key, the offset of the data, and the offset of the end, as 64-bit words.
 const HEAD: usize = 24;
 /// The size from which on nothing is added. A setup may depend on a setting that each seed draws anew.
 const LARGEST: u64 = 1 << 30;
@@ -18,7 +19,7 @@ const LARGEST: u64 = 1 << 30;
 #[derive(Debug)]
 pub struct Cache(File);
 
-/// Where a record is.
+/// The key of a record, and the file offsets of its JSON, of its data and of its end.
 #[derive(Clone, Copy)]
 struct Place {
     key: u64,
@@ -61,14 +62,15 @@ impl Cache {
         })
     }
 
-    /// Returns whether another run is making the first record with this key. If not, others wait for this one
-    /// until it is dropped.
+    /// Returns whether another run is making the first record with this key. If there is no record and no
+    /// such run, this run takes the lock for the key until the `Cache` is dropped.
     pub fn must_wait_for(&self, key: u64) -> bool {
         if self.places().any(|place| place.key == key) {
             return false;
         }
 
         let l_type = libc::F_WRLCK as i16;
+        // Each key locks one byte. The shift keeps its offset positive and far from overflow.
         let l_start = (key >> 2) as i64;
         let lock = libc::flock { l_type, l_whence: 0, l_start, l_len: 1, l_pid: 0 };
         // SAFETY: the struct is live.

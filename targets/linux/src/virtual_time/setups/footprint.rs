@@ -1,4 +1,9 @@
-//! Follows what a rehearsed setup reads and changes.
+//! Follows what a `setup` command reads and changes while it is *rehearsed*: run alone, so that its files can
+//! be cached.
+//!
+//! The table of system calls lists the [`Subject`]s of each call. [`Footprint::admits`] records their paths
+//! before the call is made. It refuses a call whose effect a copy of the node's files could not repeat, such
+//! as a connection to another machine or a write to a shared directory. That ends the rehearsal.
 
 use super::archive::below;
 use crate::virtual_time::layout::{HOME, Layout, RUN};
@@ -25,7 +30,7 @@ pub enum Use {
     /// It fails if the file exists.
     Create,
     Change,
-    /// The argument at this place has the flags of open(2).
+    /// The argument with this index has the flags of open(2).
     Open(usize),
 }
 
@@ -41,18 +46,22 @@ impl Use {
     }
 }
 
-/// What a call affects. The numbers are places of arguments.
+/// What a call affects. The numbers are indices of arguments.
 #[derive(Clone, Copy)]
 pub enum Subject {
+    /// A path.
     Named(usize, Use),
-    /// A descriptor of a directory, which a path follows.
+    /// A descriptor of a directory, with a path in the next argument.
     At(usize, Use),
+    /// The file of the descriptor in the first argument.
     Descriptor(Use),
-    /// The address of a socket, which its length follows.
+    /// A socket address, with its length in the next argument.
     Address(usize, Use),
+    /// The socket address in the `msghdr` of the second argument.
     Message,
-    /// A System V object, which these flags may create or this command may remove.
+    /// A System V object, which the flags in this argument may create.
     NewObject(usize),
+    /// A System V object, which the command in this argument may remove.
     Object(usize),
     /// Something that no copy of files repeats.
     Other,
@@ -61,14 +70,16 @@ pub enum Subject {
 /// What a setup has used so far. All paths are those on its node, without links.
 #[derive(Debug, Default)]
 pub struct Footprint {
-    /// All that it has named, and whether it has listed that.
+    /// Each path that the setup has used, and whether it has listed that directory.
     pub named: BTreeMap<PathBuf, bool>,
     pub changed: BTreeSet<PathBuf>,
     /// How many more System V objects it has created than removed.
     pub objects: i64,
-    /// The directory of its node, and those that others see too.
+    /// The directory of the node.
     own: PathBuf,
+    /// The directories that other nodes see too.
     shared: Vec<PathBuf>,
+    /// How often each shared path was looked up in vain.
     misses: BTreeMap<PathBuf, u32>,
     /// Paths that are known to be directories, which saves most lookups.
     directories: BTreeSet<PathBuf>,
@@ -184,7 +195,8 @@ impl Footprint {
         true
     }
 
-    /// Notes the use of a path, at which there is a file of the type `found`.
+    /// Records the use of a path, at which there is a file of the type `found`. Returns whether the rehearsal
+    /// may go on.
     fn note(&mut self, path: &Path, usage: Use, found: Option<fs::FileType>) -> bool {
         let changes = usage == Use::Change || usage == Use::Create && found.is_none();
         let is_device = path.parent() == Some(Path::new("/dev")) && found.is_some();

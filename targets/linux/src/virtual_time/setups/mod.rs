@@ -4,9 +4,6 @@
 //! of its node there, the node gets copies of them. So a run cannot tell whether the rehearsal was its own or
 //! that of an earlier run. A rehearsal ends before the first call with any other effect, and the setup then
 //! runs on the node itself.
-//!
-//! A `setup` runs in a second world with a fixed seed, so a run cannot tell whether its files came from the
-//! cache.
 
 pub mod archive;
 pub mod cache;

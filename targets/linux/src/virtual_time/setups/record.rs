@@ -1,4 +1,7 @@
-//! What a setup has read, and what it has made of that.
+//! The record of one execution of a `setup` command: the paths that it has used, and its effects.
+//!
+//! Each path has a hash of its state before the setup. The effects can be reused on any node where all these
+//! hashes are the same.
 
 use super::archive::{Archive, below};
 use serde::{Deserialize, Serialize};
@@ -46,6 +49,7 @@ impl Input {
     }
 }
 
+/// Returns a hash of the mode and the contents of the file at a path; `None` if there is no such file.
 fn state(root: &Path, path: &Path, was_listed: bool) -> Option<u64> {
     /// A file may be written anew in each run, so its contents count unless it is installed or longer than
     /// this.

@@ -1,5 +1,7 @@
-//! Copies assertions as programs write them. Some libraries empty their file at each start, and a program may
-//! delete it. The lines also have no time, and the clock of a node may be wrong.
+//! Keeps a copy of each file of assertions as programs write it, with the virtual time of each line.
+//!
+//! The file itself is not enough. Some libraries empty it at each start, and a program may delete it. Its
+//! lines also have no time, and the clock of a node may be wrong.
 
 use crate::disk::internal::{FileId, Place, id_of};
 use crate::virtual_time::place_data::{ASSERTIONS_FOLDER, AssertionTimes};
@@ -7,7 +9,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
-/// The size from which on a copy gets only lines that may be failures, and a quarter of its largest size.
+/// From this size in bytes on, a copy takes only lines that may be failures. At four times this size it takes
+/// no more.
 const ROOM: usize = 8 << 20;
 
 #[derive(Debug)]

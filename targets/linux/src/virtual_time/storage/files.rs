@@ -1,5 +1,8 @@
-//! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose
-//! them.
+//! The files of a world. They are real files, which the kernel reads and writes.
+//!
+//! This module keeps what is simulated about them: their virtual times and inode numbers ([`Appearances`]),
+//! and the *disks*. A disk is a directory with a [`Mirror`], which is told of each change and sync there, so
+//! that a power cut can take back what was not durable.
 
 use super::appearances::{Appearance, Appearances};
 use super::outside::OutsideFiles;

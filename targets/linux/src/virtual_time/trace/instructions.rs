@@ -88,7 +88,7 @@ fn search_file(file: &File, length: u64) -> Vec<Patch> {
             let code = &mut buffer[..(part.end.min(chunk + (CHUNK + CONTEXT) as u64) - begin) as usize];
             let own = (chunk - begin) as usize..code.len().min((chunk - begin) as usize + CHUNK);
             if file.read_exact_at(code, begin).is_ok() {
-                patches.extend(search(code, own).into_iter().map(|(position, bytes)| (begin + position, bytes)));
+                patches.extend(search(code, own).into_iter().map(|(offset, bytes)| (begin + offset, bytes)));
             }
         }
     }

@@ -37,12 +37,13 @@ const USER: u32 = 65_534;
 /// The namespaces that are new for each program, also on a node.
 const OF_PROGRAM: c_int = libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
 
-/// How a sandbox differs that is a machine of a world.
+/// The further settings of a sandbox that is a machine of a world.
 pub struct Interior<'i> {
     pub layout: &'i Layout,
     pub name: &'i str,
     pub address: Ipv4Addr,
-    /// The directory of its node, outside, and what that has kept. The controller has neither.
+    /// The directory of its node on the host, and the namespaces that the node keeps between its programs.
+    /// `None` for the controller.
     pub node: Option<(&'i Path, &'i RefCell<Installation>)>,
     /// The files of its container, if it runs one.
     pub sources: &'i [PathBuf],
@@ -55,7 +56,7 @@ pub struct Started {
     /// The parent of the program. All processes of the sandbox end with it.
     pub init: Tracee,
     pub program: Tracee,
-    /// Has the cause if the program could not be executed.
+    /// A pipe that holds the cause if the program could not be executed.
     pub failure: PipeReader,
 }
 
@@ -194,7 +195,8 @@ impl Recipe {
         }
     }
 
-    /// Runs in the first child.
+    /// Runs in the first child. It prepares the sandbox as process 1 of the new PID namespace, forks the
+    /// program, and then only waits.
     fn init(&self) -> ! {
         // SAFETY: only system calls, whose pointers are to live values of the right types.
         unsafe {
@@ -204,11 +206,15 @@ impl Recipe {
                 libc::signal(signal, libc::SIG_DFL);
             }
             libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &0u64, 0, 8);
+            // Wait until the parent has written the id maps and has attached with ptrace.
             libc::read(self.gate, [0u8].as_mut_ptr().cast(), 1);
 
-            // Their descriptors are closed below, and only then can a failure be reported.
+            // Enter the node's namespaces first, because their descriptors are closed below. A failure can be
+            // reported only after that, once `REPORT` is in place.
             let namespaces = self.boot.as_ref().map_or(&[][..], |boot| &boot.namespaces);
             let has_entered = namespaces.iter().all(|namespace| libc::setns(*namespace, 0) == 0);
+            // Move the descriptors to the numbers 0 to 3. They are first copied to higher numbers, so that
+            // none overwrites another.
             let copies =
                 self.descriptors.map(|descriptor| libc::fcntl(descriptor, libc::F_DUPFD, REPORT + 1));
             for (copy, descriptor) in copies.into_iter().zip(0..) {
@@ -251,6 +257,7 @@ impl Recipe {
         }
     }
 
+    /// Sets up the mounts, the host name, the loopback device and the next process id in the new namespaces.
     fn isolate(&self, steps: &Steps) {
         take(steps);
 
@@ -280,7 +287,8 @@ impl Recipe {
         }
     }
 
-    /// Runs in the second child.
+    /// Runs in the second child. It fixes the limits and the address layout, makes `rdtsc` fault, installs
+    /// the seccomp filter, and executes the program.
     fn execute(&self) -> ! {
         let filter =
             libc::sock_fprog { len: self.filter.len() as u16, filter: self.filter.as_ptr().cast_mut() };
@@ -301,7 +309,8 @@ impl Recipe {
                 );
             }
             libc::umask(0o022);
-            // The profile of containers forbids this; they have no namespaces either, which is reported.
+            // The seccomp profile of containers forbids this call. Namespaces are unavailable there too,
+            // which is reported.
             libc::personality(libc::ADDR_NO_RANDOMIZE as c_ulong);
             libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV);
             libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);

@@ -27,7 +27,8 @@ enum Change {
 #[derive(Default)]
 pub struct Steps(Vec<(CString, Change)>);
 
-/// No file has a null in its name, and none has the empty name that takes the place of such a one.
+/// Converts a path to a C string. A path with a null byte becomes the empty string, which names no file
+/// either.
 fn text(text: impl AsRef<OsStr>) -> CString {
     CString::new(text.as_ref().as_bytes()).unwrap_or_default()
 }

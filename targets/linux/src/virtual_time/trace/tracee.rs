@@ -48,6 +48,8 @@ pub enum Stop {
 
 impl Stop {
     fn of(status: i32) -> Stop {
+        // The ptrace event is in the bits from 16 on. `PTRACE_O_TRACESYSGOOD` adds 0x80 to the signal of a
+        // system call stop.
         match (libc::WIFSTOPPED(status), status >> 16, libc::WSTOPSIG(status)) {
             (false, ..) => Stop::Gone(status),
             (true, 0, signal) if signal == libc::SIGTRAP | 0x80 => Stop::Call,
@@ -90,7 +92,7 @@ fn hex(digits: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
-/// `siginfo_t`, which begins with the signal, the error and the code.
+/// `siginfo_t` as 32-bit words. It begins with `si_signo`, `si_errno` and `si_code`.
 pub type SignalInfo = [i32; 32];
 
 impl Tracee {
@@ -281,7 +283,7 @@ impl Tracee {
     /// Returns the registers for vectors and floating point.
     pub(super) fn vector_registers(self) -> Vec<u8> {
         const NT_X86_XSTATE: u64 = 0x202;
-        /// The bits for the parts that are in use, which the processor sets as it likes.
+        /// `XSTATE_BV`, the mask of the parts in use. The processor may set its bits as it likes.
         const IN_USE: Range<usize> = 512..520;
         let mut bytes = vec![0u8; 16 << 10];
         let mut room = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
@@ -306,12 +308,15 @@ impl Tracee {
         }
     }
 
-    /// Makes a thread that is not in a system call execute the one in `changed`, and returns its result.
+    /// Makes a thread that is not in a system call execute the call described by the registers `changed`, and
+    /// returns its result. A `syscall` instruction is written over its next instruction meanwhile. Afterwards
+    /// the thread has the registers `original`.
     pub(super) fn inject(self, original: &Registers, changed: &Registers) -> i64 {
         let code = self.request(libc::PTRACE_PEEKTEXT, original.rip, 0) as u64;
         self.request(libc::PTRACE_POKETEXT, original.rip, SYSCALL);
         self.set_registers(changed);
         self.finish_call();
+        // The first stop was at the entry of the call, and this one is at its exit.
         let result = self.finish_call().rax;
         self.request(libc::PTRACE_POKETEXT, original.rip, code);
         self.set_registers(original);
@@ -408,7 +413,7 @@ impl Tracee {
         self.mappings().into_iter().find(|mapping| mapping.is_shared && mapping.range.contains(&address))
     }
 
-    /// Returns a handle of the process that this thread leads.
+    /// Returns a pidfd of the process that this thread leads.
     pub fn open(self) -> io::Result<OwnedFd> {
         // SAFETY: no memory is involved.
         owned(unsafe { libc::syscall(libc::SYS_pidfd_open, self.0, 0) })
@@ -420,7 +425,7 @@ pub fn field<'s>(status: &'s str, name: &str) -> &'s str {
     status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().last()).unwrap_or_default()
 }
 
-/// Returns a copy of a descriptor of the process with this handle.
+/// Returns a copy of a descriptor of the process with this pidfd.
 pub fn borrow(process: &OwnedFd, descriptor: RawFd) -> io::Result<OwnedFd> {
     // SAFETY: no memory is involved.
     owned(unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0) })

@@ -1,5 +1,7 @@
-//! What the thread that owns sandboxes needs: one processor for itself and them, and a regular signal that
-//! ends its waits.
+//! Prepares the thread that traces sandboxes.
+//!
+//! The thread is pinned to one processor, and the programs that it starts inherit that. A periodic signal
+//! interrupts its `waitpid`, so that it can examine a tracee that does not stop.
 #![expect(unsafe_code, reason = "sched_setaffinity(2), timer_create(2), sigaction(2)")]
 
 use super::tracee::Tracee;
@@ -10,8 +12,8 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::RwLock;
 
-/// Is held for reading while a new process has copies of all descriptors of this one, also of those of other
-/// supervisors.
+/// Is held for reading while a new child has copies of all descriptors of this process, including those of
+/// other supervisors. Taking it for writing waits until those copies are closed.
 pub static LAUNCHES: RwLock<()> = RwLock::new(());
 
 /// How often the supervisor looks at a thread that has not stopped, in nanoseconds.

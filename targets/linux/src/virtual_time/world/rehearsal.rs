@@ -1,5 +1,10 @@
 //! Answers [`Request::SetUp`](crate::virtual_time::requests::Request::SetUp), from the cache or by a
 //! rehearsal in a second world.
+//!
+//! A *rehearsal* runs the `setup` command of a node alone, with a fixed seed (see `setups/mod.rs`). Its
+//! *record* lists the files that the setup has read and made. The requesting world stands still until a
+//! record is found or made. The node is then told to wait for as long as the setup took, asks again, and gets
+//! the files. The answer [`Answer::NotSetUp`] tells the node to run the setup itself.
 
 use super::World;
 use crate::disk::internal::id_of;
@@ -241,8 +246,8 @@ impl Rehearsal {
         })
     }
 
-    /// Returns the files that turn the root `before` into the root `after`; `None` if that takes more than
-    /// writing them.
+    /// Returns the files that turn the root `before` into the root `after`; `None` if writing files is not
+    /// enough for that. `own` is the directory of the node.
     fn new_files(&self, footprint: &Footprint, own: &Path, before: &Path, after: &Path) -> Option<Archive> {
         let temporary: Vec<_> = footprint.changed.iter().filter(|path| !path.starts_with(own)).collect();
         if temporary.iter().any(|path| exists(before, path))
@@ -260,6 +265,7 @@ impl Rehearsal {
 
         let given: BTreeSet<_> = self.given.entries.iter().map(|entry| &entry.path).collect();
         files.entries.retain(|entry| !given.contains(&entry.path) || footprint.changed.contains(&entry.path));
+        // Files that were written during the rehearsal have real times. They get the virtual time of its end.
         let real = self.begun..=SystemTime::now();
         let end = self.world.time_of_day(self.world.elapsed());
         for entry in files.entries.iter_mut().filter(|entry| real.contains(&entry.modified)) {

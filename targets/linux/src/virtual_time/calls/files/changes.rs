@@ -103,7 +103,7 @@ impl Call<'_> {
         done.map_err(|error| self.give_up("simulate its disk", &error))
     }
 
-    /// Executes a call that makes this change. Without one it changes nothing, or fails.
+    /// Executes the call, and records its change. `None` means that the call changes nothing, or will fail.
     pub(super) fn make(&mut self, change: Option<Change>) -> Outcome {
         if let Some(change) = change {
             self.change(change, Call::execute)?;
@@ -122,8 +122,8 @@ fn is_on_layer_mount(tracee: Tracee, file: &Descriptor) -> Option<bool> {
 }
 
 impl FileWrite<'_> {
-    /// Returns whether only the data is synced, if the write includes a sync. `flags` are those of the
-    /// descriptor.
+    /// Returns `None` if the write includes no sync, `Some(true)` if it syncs only the data (`O_DSYNC`), and
+    /// `Some(false)` if it syncs the metadata too (`O_SYNC`). `flags` are the status flags of the descriptor.
     pub fn sync(&self, flags: i32) -> Option<bool> {
         let is_synced = flags & libc::O_DSYNC != 0 || self.options & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
         if !is_synced {

@@ -1,5 +1,9 @@
-//! The files in `/proc` and `/sys` that describe this machine or count its work. A program that opens one
-//! gets those of its sandbox.
+//! Replaces the files in `/proc` and `/sys` that describe the host or count its work, and so would differ
+//! between runs.
+//!
+//! When a program opens such a file, its call is replaced by `memfd_create`, and the supervisor writes the
+//! text into the new descriptor. A file that is neither generated here nor left to the kernel fails with
+//! `ENOENT`.
 
 use crate::virtual_time::calls::system::{RELEASE, VERSION};
 use crate::virtual_time::calls::time::TICK;
@@ -95,8 +99,8 @@ fn is_process(name: &str) -> bool {
     name.ends_with("self") || name.parse::<u32>().is_ok()
 }
 
-/// Returns the names of a container with the replicas in another order, as the name server of an engine gives
-/// them; `None` without any.
+/// Returns the `/etc/hosts` of a container with the lines of replicas shuffled, as the DNS server of a
+/// container engine does; `None` if it has no such lines.
 fn hosts_in_new_order(call: &mut Call<'_>, path: &Path) -> Option<String> {
     let text = std::fs::read_to_string(super::paths::path_of(&call.find(libc::AT_FDCWD, path)?)).ok()?;
     let (mut replicas, others): (Vec<&str>, Vec<&str>) =
@@ -108,6 +112,7 @@ fn hosts_in_new_order(call: &mut Call<'_>, path: &Path) -> Option<String> {
     Some([others, replicas].concat().join("\n") + "\n")
 }
 
+/// Makes the call return a descriptor of a memfd with this text.
 fn provide(call: &mut Call<'_>, text: &str, flags: i32) -> Outcome {
     require(flags & libc::O_ACCMODE == libc::O_RDONLY, libc::EACCES)?;
     let closes = if flags & libc::O_CLOEXEC == 0 { 0 } else { libc::MFD_CLOEXEC };
@@ -177,6 +182,7 @@ fn read_text(file: &File) -> Option<String> {
 
 /// Returns a UUID of version 4.
 fn uuid(bits: u128) -> String {
+    // Set the four version bits to 4, and the two variant bits to binary 10 (RFC 4122).
     let digits = format!("{:032x}", bits & !(0xf << 76 | 3 << 62) | 4 << 76 | 2 << 62);
     [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-")
 }
@@ -196,6 +202,8 @@ fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> 
     }
     let stat = read_text(kept.as_ref()?)?;
     let (head, rest) = stat.rsplit_once(") ")?;
+    // These are the fields of proc_pid_stat(5) from the third on: the state is at index 0, the parent, group
+    // and session at 1 to 3, and the number of threads at 17.
     let fields: Vec<&str> = rest.split(' ').collect();
     let state = match call.scheduler.threads.iter().find(|thread| thread.id == id) {
         _ if fields[0] == "Z" => "Z (zombie)",

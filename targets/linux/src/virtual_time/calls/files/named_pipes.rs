@@ -1,5 +1,9 @@
 //! Lets both ends open a named pipe. Each would wait in the kernel for the other, but only one thread runs at
 //! a time.
+//!
+//! So the program opens the pipe with `O_NONBLOCK`, and the flag is cleared afterwards. A writer without a
+//! reader gets `ENXIO`, waits, and tries again. While a reader waits, the supervisor holds a reading end in
+//! its place, so that writers can open the pipe.
 #![expect(unsafe_code, reason = "tee(2)")]
 
 use super::paths::path_of;
@@ -48,7 +52,8 @@ pub fn open(call: &mut Call<'_>, handle: &File, directory: i32, path: u64, flags
         Err(libc::ENXIO) => return call.wait(Waiting::Resource(Resource::Pipe), 0),
         number => number?,
     };
-    // Linux shows the end of such a reader's pipe only after a writer has come that it has seen.
+    // For a reader that was opened with `O_NONBLOCK`, Linux reports `POLLHUP` only after a later writer has
+    // opened the pipe. So the supervisor opens it for a moment.
     if flags & O_ACCMODE == libc::O_RDONLY {
         let _forbidden = File::options().write(true).custom_flags(O_NONBLOCK).open(path_of(handle));
     }

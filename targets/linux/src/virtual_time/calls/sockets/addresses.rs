@@ -1,4 +1,7 @@
 //! Addresses of sockets in the memory of a program: `sockaddr_in` and `sockaddr_in6`.
+//!
+//! Both begin with the family (2 bytes) and the port (2 bytes, big-endian). An IPv4 address follows at offset
+//! 4, and then 8 bytes of padding. An IPv6 address is at offset 8, between the flow label and the scope id.
 
 use crate::virtual_time::trace::tracee::Tracee;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

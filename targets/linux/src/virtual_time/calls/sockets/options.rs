@@ -68,6 +68,7 @@ fn kept(option: (i32, i32), value: Vec<u8>) -> Result<Vec<u8>, i32> {
         | (IPPROTO_IPV6, libc::IPV6_V6ONLY) => i32::from(number? != 0),
         (SOL_SOCKET, name @ (libc::SO_SNDBUF | libc::SO_RCVBUF)) => {
             let smallest = SMALLEST_BUFFERS[usize::from(name == libc::SO_RCVBUF)];
+            // Linux doubles the requested size (socket(7)).
             (2 * LARGEST_BUFFER.min(number? as u32)).max(smallest) as i32
         }
         (SOL_SOCKET, libc::SO_RCVLOWAT) => (number? as u32).clamp(1, i32::MAX as u32) as i32,
@@ -175,7 +176,8 @@ fn state(socket: &Socket) -> u8 {
     }
 }
 
-/// Handles the requests for the number of bytes that wait to be read, or to be acknowledged.
+/// Handles `FIONREAD` (`is_input`) and `SIOCOUTQ`: the number of bytes that wait to be read, or to be
+/// acknowledged.
 pub fn count_queued(call: &mut Call<'_>, number: i32, is_input: bool, address: u64) -> Outcome {
     let Ok((end, Some(id))) = call.socket(number) else { return Ok(Step::Execute) };
     let socket = call.shared.network.existing(id)?;

@@ -1,7 +1,9 @@
-//! Sends and receives on the connections of the network.
+//! Sends and receives on the sockets of the simulated network.
 //!
-//! The supervisor takes the bytes that a program sends. The kernel delivers the bytes that the program
-//! receives, unless TCP would answer in another way than a Unix socket.
+//! The program's descriptor is really one end of a *channel*, a pair of Unix sockets. Sent bytes normally
+//! bypass it: the supervisor copies them from the program's memory into the connection. Received bytes
+//! normally pass through it, and the kernel executes the read. Where TCP would answer differently from a Unix
+//! socket, as with errors, `SO_RCVLOWAT` or `MSG_TRUNC`, the supervisor answers the read itself.
 
 use super::datagrams;
 use crate::virtual_time::calls::transfer::Transfer;
@@ -55,6 +57,8 @@ fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) 
     }
 
     let done = before + bytes.len();
+    // Decide how many bytes end the call. A peek leaves its bytes in the receive buffer, so it cannot wait
+    // for more than half of that buffer.
     let most = settings.receive_buffer / 2;
     let wanted = if !transfer.has(MSG_WAITALL) {
         settings.low_water
@@ -75,6 +79,7 @@ fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) 
         transfer.wait(call, POLLIN, done)
     };
 
+    // Tell the connection how many bytes must arrive before it makes the channel readable again.
     let awaited = if matches!(outcome, Ok(Step::Wait(_))) {
         Some(most.min(enough - if is_peek { 0 } else { done }))
     } else {
