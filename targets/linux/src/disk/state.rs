@@ -5,7 +5,7 @@
 //!
 //! 1. While a sync is in progress, the change waits in the `Backlog`, so that this sync does not cover it.
 //! 2. It is then unsynced: data is kept in memory (`Inodes`), and a change of names can be undone
-//! (`Journal`).
+//!    (`Journal`).
 //! 3. The *rules* (`Durability`) return steps that make it durable in the backing directory.
 //!
 //! There is no timer. Every request runs in `State::guarded`, which first takes the steps that have become
