@@ -12,6 +12,10 @@
 //! once. The order of a list is known from its longest read. The elements of a set have no order, so sets are
 //! not checked. Guarantees across objects are a matter of causal consistency, which transactions of
 //! `rw-register` can check. Takes O(n log n) time.
+//!
+//! The requirements are the edges of a graph of versions. *Helper nodes* stand for sets of versions, so that
+//! a requirement such as "newer than everything read so far" needs few edges. Each edge records the operation
+//! that requires it (`by`), so that a cycle can be explained.
 
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
@@ -328,8 +332,9 @@ fn require_monotonic(graph: &mut VersionGraph, versions: impl Iterator<Item = (u
 /// The versions that a session wrote, in order, as a segment tree of helper nodes. Each node stands for the
 /// versions below it, so few edges make many versions older than another one.
 struct WrittenVersions {
-    /// The node before the root.
+    /// The offset of the tree in the graph: node `n` of the tree is `before + n`, and the root is node 1.
     before: u32,
+    /// The number of written versions, which are the leaves.
     count: u32,
 }
 
@@ -354,6 +359,7 @@ impl WrittenVersions {
 
     /// Requires the versions at these places to be older than `newer`, because of the operation `by`.
     fn require(&self, places: Range<u32>, newer: u32, by: u32, graph: &mut VersionGraph) {
+        // Climb from the leaves. At each level, link an end of the range if its sibling is outside the range.
         let mut begin = self.count + places.start;
         let mut end = self.count + places.end;
         while begin < end {
@@ -375,6 +381,7 @@ impl WrittenVersions {
 /// or older.
 fn read_your_writes(accesses: &[Access], graph: &mut VersionGraph) {
     let written = WrittenVersions::new(accesses, graph);
+    // The position of each version among the writes of the session so far.
     let mut places: FxHashMap<u32, u32> = FxHashMap::default();
     for access in accesses {
         let count = places.len() as u32;
@@ -397,6 +404,7 @@ fn read_your_writes(accesses: &[Access], graph: &mut VersionGraph) {
 /// Writes follow reads: requires all versions that a session read to be older than those that it writes
 /// later.
 fn writes_follow_reads(accesses: &[Access], graph: &mut VersionGraph) {
+    // The helper node that is newer than all versions read so far.
     let mut seen: Option<u32> = None;
     for access in accesses {
         if let (Some(seen), Some(wrote)) = (seen, access.wrote) {

@@ -1,4 +1,9 @@
 //! Draws the operations of an anomaly: a row for each process, time from left to right.
+//!
+//! Each operation is a box from its invocation to its completion. The axis keeps the order of the events but
+//! is not to scale: the gaps between events start equal, and are widened until the labels fit. The operations
+//! that the anomaly cites (`named` in the code) are red and numbered, and a few neighbours are drawn for
+//! context. All sizes are in pixels, unless they count letters.
 
 use crate::Anomaly;
 use crate::explanation::phrase;
@@ -10,16 +15,16 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The number of unrelated operations that are drawn on each side.
-const AROUND: usize = 3;
+const NEIGHBOURS: usize = 3;
 /// The largest number of operations that are drawn.
 pub(crate) const MAX_OPS: usize = 60;
 /// The largest number of faults that are listed.
 const MAX_FAULTS: usize = 8;
 
 /// The largest number of letters in a line below the picture.
-const COLUMN: usize = 150;
+const MAX_LINE_LETTERS: usize = 150;
 /// The width up to which a picture grows for the labels of unrelated operations.
-const ROOM: usize = 1_100;
+const PREFERRED_WIDTH: usize = 1_100;
 /// The limits for the gap between two events, before it is widened for a label.
 const GAP: std::ops::RangeInclusive<usize> = 6..=14;
 /// The largest number of letters for which an operation of the anomaly is widened.
@@ -40,26 +45,28 @@ struct Axis {
 }
 
 impl Axis {
-    /// Places the events so that the labels of the operations in `wide` fit, and those of the other
-    /// successful ones as far as there is room.
+    /// Places the events on the axis. `wide` contains the operations with labels that must fit, each with its
+    /// number of letters. The labels of the other successful operations fit as far as [`PREFERRED_WIDTH`]
+    /// allows.
     fn new(ops: &[Op<'_>], wide: &[(&Op<'_>, usize)]) -> Axis {
         let mut events: Vec<usize> =
             ops.iter().flat_map(|op| [Some(op.invoked), ended(op)]).flatten().collect();
         events.sort_unstable();
-        let gap = (ROOM / 3 / events.len().max(1)).clamp(*GAP.start(), *GAP.end());
+        let gap = (PREFERRED_WIDTH / 3 / events.len().max(1)).clamp(*GAP.start(), *GAP.end());
         let mut gaps = vec![gap; events.len() + 1];
         let others =
             ops.iter().filter(|op| op.outcome.is_ok() && wide.iter().all(|(of, _)| of.invoked != op.invoked));
-        let others = others.map(|op| (op, short(op).chars().count(), ROOM));
+        let others = others.map(|op| (op, short(op).chars().count(), PREFERRED_WIDTH));
         for (op, letters, room) in wide.iter().map(|(op, letters)| (*op, *letters, usize::MAX)).chain(others)
         {
+            // Spread the width that the label lacks over the gaps that the operation spans.
             let from = events.partition_point(|at| *at < op.invoked);
             let to =
                 ended(op).map_or(events.len(), |end| events.partition_point(|at| *at < end)).max(from + 1);
-            let lacks = (LETTER * letters + 4).saturating_sub(gaps[from..to].iter().sum());
-            if LEFT + gaps.iter().sum::<usize>() + lacks <= room {
+            let missing_width = (LETTER * letters + 4).saturating_sub(gaps[from..to].iter().sum());
+            if LEFT + gaps.iter().sum::<usize>() + missing_width <= room {
                 for gap in &mut gaps[from..to] {
-                    *gap += lacks.div_ceil(to - from);
+                    *gap += missing_width.div_ceil(to - from);
                 }
             }
         }
@@ -94,6 +101,7 @@ impl Anomaly {
         }
         let axis = Axis::new(&ops, &wide);
 
+        // The text below the rows lists the operations of the anomaly, the faults and the explanation.
         let mut below: Vec<String> = named.iter().enumerate().map(|(at, op)| listed(at, op)).collect();
         below.extend(faults(history, &axis.events, &self.events));
         if explained {
@@ -102,7 +110,9 @@ impl Anomaly {
         }
         let below: Vec<String> = below
             .iter()
-            .flat_map(|line| if line.is_empty() { vec![String::new()] } else { folded(line, COLUMN) })
+            .flat_map(
+                |line| if line.is_empty() { vec![String::new()] } else { folded(line, MAX_LINE_LETTERS) },
+            )
             .collect();
 
         let longest = below.iter().map(|line| line.chars().count()).max().unwrap_or(0);
@@ -154,13 +164,13 @@ impl Anomaly {
         let ops: Vec<Op<'h>> = history.ops().filter(|op| !self.is_unrelated(op)).collect();
         let mut near = vec![false; ops.len()];
         for at in (0..ops.len()).filter(|at| self.involves(&ops[*at])) {
-            let until = ops.len().min(at + AROUND + 1);
-            near[at.saturating_sub(AROUND)..until].fill(true);
+            let until = ops.len().min(at + NEIGHBOURS + 1);
+            near[at.saturating_sub(NEIGHBOURS)..until].fill(true);
         }
         if !near.contains(&true) {
             let event = self.events.first().copied().unwrap_or(usize::MAX);
             let before = ops.partition_point(|op| op.invoked < event);
-            near[before.saturating_sub(2 * AROUND)..before].fill(true);
+            near[before.saturating_sub(2 * NEIGHBOURS)..before].fill(true);
         }
         let mut drawn: Vec<Op<'h>> =
             ops.into_iter().zip(near).filter(|(_, near)| *near).map(|(op, _)| op).collect();
@@ -193,6 +203,7 @@ fn times(svg: &mut String, history: &History, axis: &Axis, named: &[&Op<'_>]) {
     let mut events: Vec<usize> =
         named.iter().flat_map(|op| [Some(op.invoked), ended(op)]).flatten().collect();
     events.sort_unstable();
+    // `free` is the x coordinate at which the previous time ends.
     let mut free = 0;
     for event in events {
         let Some(entry) = history.entries().get(event) else { continue };

@@ -1,5 +1,9 @@
 //! Decides whether a comparison of two spaces can show the effect of a write. If the write changes only
 //! masked fields, all its pairs agree, whatever they do.
+//!
+//! A *space* is the name space of one experiment, and a *look* is one round of all its reads. The effects of
+//! a write are the fields that differ between the looks before and after it. A *masked* field has values that
+//! comparisons ignore, because they differ even between equal executions.
 
 use super::fields::{Comparison, is_within};
 use super::noise::Noise;
@@ -29,6 +33,7 @@ impl Effects {
             }
         }
 
+        // Compare again with all changed fields masked, to find the changes that a mask cannot hide.
         let masks = effects.maskable.clone();
         let ignored = &evidence.outline.ignore;
         let masked = Comparison { masks: &masks, ignored, spaces: [space, space], all: &evidence.spaces };

@@ -1,4 +1,13 @@
-//! Sorts the events of a history into spaces.
+//! Follows the events of a history, and files each request under its *space*: the name space of its
+//! experiment.
+//!
+//! The workload and the checker both feed every event to [`Evidence::observe`], so they reach the same state.
+//! A write is added to the setup or the pair of its space. Reads are collected until they form a *look*, one
+//! round of all reads of the space. Each complete look shows either which fields the last write changed or,
+//! if it waited for background work, which fields are noise.
+//!
+//! The *epoch* grows whenever a fault that can affect data begins or ends, or a node exits. A write without
+//! an answer, or in a later epoch than its space, *spoils* the space, which is then not compared any more.
 
 use super::effects::Effects;
 use super::fields::Difference;
@@ -19,11 +28,13 @@ pub struct Evidence {
     pub spaces: BTreeMap<String, Space>,
     /// The last answers to the requests of `login`, by their steps.
     pub logins: BTreeMap<u32, Write>,
+    /// How the requests of each operation have ended.
     pub counts: BTreeMap<String, Count>,
     /// Grows with each change of a fault that can affect data.
     pub epoch: u32,
     /// The faults that can affect data.
     pub(super) faults: Vec<DataFault>,
+    /// The kinds of the faults that can affect data and are not repaired yet.
     in_force: BTreeSet<Kind>,
     /// Whether the fault of an [`Interruption`] lacks its result.
     awaits_fault_result: bool,
@@ -31,14 +42,15 @@ pub struct Evidence {
     awaits_repair_result: bool,
     /// The space for which the interruption is meant.
     interrupted: Option<String>,
-    /// How the last request has ended, if it got no answer or only one such as 503.
+    /// The outcome of the last request, if it got no answer or only a status of overload, such as 503.
     pub(super) last_silence: Option<String>,
     pub(super) noise: Noise,
-    /// For each write: the reads and the fields that it has changed.
+    /// For each write operation, the fields that it has changed, each as the read operation and the path.
     changes: BTreeMap<String, BTreeSet<(String, String)>>,
     /// For each write: what a comparison of two spaces can show of these changes.
     pub(super) effects: BTreeMap<String, Effects>,
-    /// The fields that a write has changed by one, without supplying the new number.
+    /// The counters: each write operation with the path of a field that it changed by one, without sending
+    /// the new number.
     counts_kept: BTreeSet<(String, String)>,
     /// The spaces of each trial.
     trials: BTreeMap<u32, Vec<String>>,
@@ -69,8 +81,9 @@ struct OpenRequest {
 /// How the requests of one operation have ended.
 #[derive(Debug, Default)]
 pub struct Count {
-    /// The number of generated requests, and of their successes.
+    /// The number of requests that were newly generated, and not repeated.
     pub drawn: u32,
+    /// The number of newly generated requests that succeeded.
     pub accepted: u32,
     pub has_succeeded: bool,
     pub last_refusal: String,
@@ -138,6 +151,8 @@ impl Evidence {
         open.kind.name() == HOLD || open.variant.as_deref() == Some("delay-reply")
     }
 
+    /// Starts a new epoch for a fault that can affect data, or for its repair. A crash is repaired like a
+    /// kill.
     fn change_faults(&mut self, fault: &history::Fault) {
         let requested = Kind::of(fault);
         let kind = if requested == FaultKind::Crash { FaultKind::Kill.into() } else { requested.clone() };
@@ -156,10 +171,12 @@ impl Evidence {
         }
     }
 
+    /// Returns whether no fault that can affect data is in force.
     pub fn is_calm(&self) -> bool {
         self.in_force.is_empty()
     }
 
+    /// Handles the invocation of a request: creates its space if it is new, and notes overlapping requests.
     fn begin(&mut self, Request { space: name, trial, role, is_interrupted, .. }: &Request) {
         if matches!(role, Role::Other | Role::Login) {
             return;
@@ -176,6 +193,7 @@ impl Evidence {
         space.has_overlapped |= self.open.values().any(|open| open.request.space == *name);
     }
 
+    /// Handles the completion of a request that was invoked at `event`: counts it, and adds it to its space.
     fn complete(&mut self, request: Request, node: NodeId, event: usize, outcome: &Outcome) {
         // A service may refuse one request of a pair with 503, because the other has its lock.
         let answer = Answer::of(outcome).or_else(|| {
@@ -184,6 +202,7 @@ impl Evidence {
                     || (request.role == Role::Subject && answer.status == SERVICE_UNAVAILABLE)
             })
         });
+        // Count the result for the statistics of the operation.
         let is_calm = self.is_calm();
         let count = self.counts.entry(request.step.operation.clone()).or_default();
         if request.is_drawn {
@@ -205,6 +224,7 @@ impl Evidence {
             (None, None) => Some(outcome.to_string()),
         };
 
+        // Add the request to its space. A login without a space serves all spaces.
         let Request { step, role, space: name, .. } = request;
         let write = answer.map(|answer| Write { step, node, answer, event });
         let Some(space) = self.spaces.get_mut(&name) else {
@@ -224,6 +244,8 @@ impl Evidence {
                 read.answer =
                     Answer { body: space.with_symbols(&read.answer.body), cookie: None, ..read.answer };
                 space.is_at_rest |= is_at_rest;
+                // The reads of a look are numbered from 0, so a new look drops the reads of an incomplete
+                // one.
                 space.reading.truncate(read.step.id as usize);
                 space.reading.push(read);
                 if space.reading.len() == of as usize {
@@ -258,6 +280,8 @@ impl Evidence {
         }
     }
 
+    /// Learns from a complete look: the noise if the look is settled, and otherwise the effects of the last
+    /// setup request.
     fn follow_look(&mut self, name: &str, wait: Wait) {
         let space = &self.spaces[name];
         if wait >= Wait::Settled {

@@ -1,4 +1,9 @@
 //! Names an anomaly by its operations and its field, and explains it with a shell script.
+//!
+//! The script repeats the requests of one experiment in a new name space, with `curl` or `redis-cli`. The two
+//! requests under test are called A and B. Below the script, the explanation lists the fields that differ,
+//! with the observed value and the value of each serial order or of the earlier read. A *symbol* such as
+//! `${3/user/id}` in a request becomes a `jq` query on the answer to step 3, which the script keeps in `$r3`.
 
 use super::fields::Difference;
 use super::pairs::Order;
@@ -123,6 +128,7 @@ fn heading(look: &Look, field: &Difference) -> String {
     }
 }
 
+/// Returns the invocations that an anomaly cites: all writes of the space, and the reads of these fields.
 fn events(space: &Space, look: &Look, fields: &[&Difference]) -> Vec<usize> {
     let reads = fields.iter().map(|field| &look.reads[field.read]);
     space.writes().chain(reads).map(|request| request.event).collect()
@@ -193,6 +199,7 @@ fn function(evidence: &Evidence, space: &Space, look: &Look) -> String {
     )
 }
 
+/// Returns the line of the script that sends a request with the shell function `call`.
 fn command(write: &Write) -> String {
     let sent = Sent::of(&write.step.text);
     let words: Vec<String> = sent.line.split(' ').map(quoted).collect();

@@ -3,6 +3,10 @@
 //! The path of a field is its operation, a space, and its place as jq writes it: `GET /issues .[].title`. A
 //! list has its length as its own value. The order of a list is never compared, because ties and hash tables
 //! make it random too often.
+//!
+//! A *look* is one round of all reads of a name space (a [`Space`]). Two answers are first compared by a hash
+//! that ignores the order of lists and the values of *masked* fields, which differ even between equal
+//! executions. Only if the hashes differ are the values collected for each path, to name the fields.
 
 use super::space::{Look, Read};
 use super::{SPACE, Space};
@@ -75,12 +79,13 @@ fn is_time(text: &str) -> bool {
         let pattern = r"(?-u)^(20[0-8]\d-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:?\d\d)?|\w{3}, \d\d \w{3} 20[0-8]\d [\d:]+ GMT)$";
         Regex::new(pattern).expect("the pattern is constant")
     });
-    // The seconds since 1970 of the years 2023 to 2039, or thousandths of them.
+    // A number counts as a Unix time if it is in the years 2023 to 2039, in seconds (10 digits), milliseconds
+    // (13), microseconds (16) or nanoseconds (19).
     let whole = text.split('.').next().unwrap_or(text);
-    let is_count = [10, 13, 16, 19].contains(&whole.len())
+    let is_unix_time = [10, 13, 16, 19].contains(&whole.len())
         && ("17".."22").contains(&whole)
         && text.parse::<f64>().is_ok();
-    is_count || (text.starts_with("20") || text.ends_with("GMT")) && TIME.is_match(text)
+    is_unix_time || (text.starts_with("20") || text.ends_with("GMT")) && TIME.is_match(text)
 }
 
 /// Returns the numbers in a text that is no JSON, each under the word before it, as in `count='2'`.
@@ -107,7 +112,7 @@ fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
-/// Returns whether a path, or one that it is part of, is among these.
+/// Returns whether `paths` contains `path`, or the path of an object or list around it.
 pub fn is_within(paths: &BTreeSet<String>, path: &str) -> bool {
     paths.contains(path) || path.match_indices(['.', '[']).any(|(end, _)| paths.contains(&path[..end]))
 }
@@ -143,6 +148,7 @@ impl Comparison<'_> {
         fields
     }
 
+    /// Returns the paths in which the answers to two equal reads differ, each with the values on both sides.
     fn of_reads(&self, reads: [&Read; 2]) -> Vec<(String, [Vec<String>; 2])> {
         let mut root = format!("{} ", reads[0].step.operation);
         if reads[0].answer.status != reads[1].answer.status {
@@ -180,6 +186,7 @@ impl Comparison<'_> {
 
     /// Returns a hash of all that counts in a value, and adds its fields to `values` if these are wanted.
     fn walk(&self, value: &Json, path: &mut String, values: &mut Option<Values>) -> u64 {
+        // A path that ends with a space is that of a whole answer.
         let is_masked_answer = path.ends_with(' ') && self.masks.contains(path);
         // A sum does not depend on the order of the parts.
         let mut sum = 0_u64;

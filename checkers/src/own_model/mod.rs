@@ -7,6 +7,19 @@
 //!
 //! The workload and the checker build the same [`Evidence`] from the history. A difference is only a
 //! suspicion as long as its [`Assessment`] names further requests, which the workload then makes.
+//!
+//! The files of this module use these terms:
+//!
+//! * A *trial* consists of a subject and its twins. Each of these spaces first gets the same *setup*
+//!   requests, and then its *pair*: the requests under test. A *serial* space is any space that is not a
+//!   subject.
+//! * A *look* is one round of all reads of a space on one node. It is *settled* if it waited for the
+//!   background work of the system (see [`Wait`]).
+//! * The *epoch* is a counter that grows when a fault that can affect data begins or ends, and when a node
+//!   exits. A look is *calm* if it is in the epoch in which its space began.
+//! * A space is *at rest* if it gets no more writes, and is only read again.
+//! * *Noise* is the set of fields that differ even between equal executions, such as generated ids. A *mask*
+//!   hides the values of such a field in comparisons.
 
 mod effects;
 mod evidence;
@@ -30,12 +43,12 @@ use history::NodeId;
 
 /// What is known about one space.
 pub enum Assessment {
-    /// The reads of the space are explained.
+    /// The reads of the space match a twin or, at rest, the earlier reads of the same space.
     Agrees,
     /// A fault, a timeout or noise leaves the space without a result.
     Undecided,
-    /// These requests are missing. If the space differs so far, the text is the name that its anomaly would
-    /// have.
+    /// The listed requests are needed for a result. If the space differs so far, the string is the name that
+    /// its anomaly would have.
     Open(Vec<Need>, Option<String>),
     /// The difference is confirmed.
     Differs(crate::Anomaly),
@@ -44,8 +57,9 @@ pub enum Assessment {
 /// Requests that an assessment needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Need {
-    /// A new twin that makes the requests of the pair at these places, and is read.
+    /// A new twin that sends the requests with these indexes in the subject's pair, in this order, and is
+    /// then read.
     Twin(Vec<usize>),
-    /// All reads of a space on a node.
+    /// One round of all reads of a space on a node, after the given wait.
     Look { space: String, node: NodeId, wait: Wait },
 }

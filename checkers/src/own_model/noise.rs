@@ -1,5 +1,10 @@
-//! Learns which fields differ although they should not. Only serial executions teach that, after their
-//! background work.
+//! Learns which fields of the answers differ without a bug, such as generated ids and remaining times.
+//!
+//! A *space* is the name space of one experiment, and a *look* is one round of all its reads. Only looks that
+//! waited for background work are used. If two looks of one space differ without a write between them, the
+//! field is *volatile*. If two spaces got the same requests one after the other and still differ, the field
+//! gets a *mask*, which hides its values in comparisons. A field that differs even with its mask is
+//! *unsteady*.
 
 use super::fields::{Comparison, Difference, is_within};
 use super::space::{Look, are_alike};
@@ -16,8 +21,8 @@ pub struct Noise {
     pub unsteady: BTreeSet<String>,
     /// The fields that change without a write, such as a remaining time.
     pub volatile: BTreeSet<String>,
-    /// The last names of the volatile fields that are numbers. A count that all spaces share shows in many
-    /// reads.
+    /// The last path segments of the volatile fields that are numbers. Every field with such a name counts as
+    /// volatile, because a counter that all spaces share appears in many reads.
     pub counters: BTreeSet<String>,
 }
 
@@ -38,6 +43,7 @@ impl Noise {
         }
     }
 
+    /// Returns whether a difference may be noise: its field is unsteady or volatile.
     pub fn may_explain(&self, difference: &Difference) -> bool {
         is_within(&self.unsteady, &difference.path) || self.is_volatile(&difference.path)
     }
@@ -49,7 +55,8 @@ impl Noise {
 }
 
 impl Evidence {
-    /// Compares looks of two spaces, or of one. One space must also keep its ids and times.
+    /// Returns the differences between two looks. If both are of the same space, only the volatile fields are
+    /// masked, because a space must keep its generated ids and times.
     pub(super) fn compare(
         &self,
         (space, look): (&Space, &Look),
@@ -63,6 +70,7 @@ impl Evidence {
     /// Learns from a new settled look of a space.
     pub(super) fn learn(&mut self, name: &str) {
         let space = &self.spaces[name];
+        // Two settled looks of the same space show the volatile fields.
         let mut settled = space.calm_looks().filter(|look| look.wait >= Wait::Settled);
         if let (Some(first), Some(last)) = (settled.next(), settled.next_back()) {
             for Difference { path, values, .. } in self.compare((space, first), (space, last)) {
@@ -76,7 +84,8 @@ impl Evidence {
             return;
         }
 
-        // The mask of a whole answer uncovers the numbers in it, which may need masks too.
+        // The first settled look is compared with an equal space instead. This takes two passes: masking a
+        // whole answer uncovers the numbers in it, which may need masks too.
         for _ in 0..2 {
             let differences = self.differences_from_equal(name);
             if differences.is_empty() {

@@ -4,6 +4,11 @@
 //! deletions. A refused request may have had no effect, or the effect that it has in a serial order. A
 //! subject with a single refused request must show no effect, or its whole effect if the database has failed
 //! meanwhile.
+//!
+//! The *subject* is the name space that got a *pair* of requests at once. A *twin* is a name space with the
+//! same setup that got them one after the other. The subject agrees as soon as it reads the same as any twin.
+//! A difference is reported only after every possible order has `TWINS` twins, and all of them and the
+//! subject were read again after their background work had settled.
 
 use super::fields::Difference;
 use super::{Assessment, Evidence, Need, Space, Wait, explanation};
@@ -41,6 +46,7 @@ fn orders(subject: &Space) -> Vec<Vec<usize>> {
             .all(|(place, write)| order.contains(&place) || !write.answer.is_success())
     });
 
+    // If the two requests are equal, some orders are the same.
     let mut seen = BTreeSet::new();
     all.retain(|order| {
         seen.insert(order.iter().map(|place| &subject.pair[*place].step.text).collect::<Vec<_>>())
@@ -82,6 +88,7 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
         }
     }
 
+    // A fault that came before the last look of the subject prevents the confirmation.
     let is_cut_off = subject.epoch != evidence.epoch && subject.look_after(Wait::Again).is_none();
     if is_cut_off || evidence.serial_spaces(subject).count() > MAX_SPACES {
         return Assessment::Undecided;
@@ -103,7 +110,8 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     }
 }
 
-/// Returns the next requests that could clear a subject, the cheapest first. The nearest order is the first.
+/// Returns the next requests that could still show that the subject agrees, the cheapest first. If there are
+/// none, the difference is confirmed. `orders` begins with the order that has the fewest differences.
 fn confirmation(subject: &Space, orders: &[Order<'_>], node: history::NodeId) -> Vec<Need> {
     let twins = orders.iter().flat_map(|order| &order.twins);
     let mut needs: Vec<_> = twins.filter_map(|twin| twin.missing_look(Wait::Settled, node)).collect();

@@ -40,7 +40,7 @@ pub struct Step {
     pub text: String,
 }
 
-/// How long a look has waited for background work.
+/// How long a look (one round of all reads of a space) has waited for background work.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wait {
@@ -48,9 +48,9 @@ pub enum Wait {
     None,
     /// The time `settle` after the last write or fault.
     Settled,
-    /// Half of that time after a settled look.
+    /// Half of the time `settle` after a settled look.
     Again,
-    /// Four times as long after one.
+    /// Four times the time `settle`, after a settled look.
     Long,
 }
 

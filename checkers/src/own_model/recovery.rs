@@ -1,12 +1,16 @@
 //! Decides whether the system still works after the last fault. Reads of old data do not show that, so the
 //! workload repeats some serial experiments in new spaces. These must get the answers that they got before.
+//!
+//! A *space* is the name space of one experiment. The system has recovered if at least one repetition leaves
+//! the same data as an earlier space of its trial, and no operation that always succeeded before now only
+//! fails.
 
 use super::explanation::excerpt;
 use super::space::are_alike;
 use super::{Evidence, Space, Wait};
 use std::collections::BTreeSet;
 
-/// A space that has had the writes of earlier ones, after the last fault.
+/// A space that repeats the setup of the `earlier` spaces after the last fault.
 struct Repetition<'e> {
     space: &'e Space,
     earlier: Vec<&'e Space>,
@@ -38,8 +42,9 @@ impl<'e> Repetition<'e> {
             })
     }
 
-    /// Returns whether the write at this place has succeeded in at least two earlier spaces, and failed in
-    /// none. A write of a name that all spaces share succeeds only once.
+    /// Returns whether there are at least two earlier spaces, and the setup request with the index `place`
+    /// succeeded in all of them. One would not be enough: a write of a name that all spaces share succeeds
+    /// only once.
     fn had_succeeded(&self, place: usize) -> bool {
         self.earlier.len() > 1
             && self

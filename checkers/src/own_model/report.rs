@@ -1,4 +1,10 @@
 //! The verdict of a run, with all that it could not test.
+//!
+//! The checker assesses every experiment, and counts the results of four kinds of comparison: pairs of
+//! requests that overlapped, pairs that happened to run one after the other, single requests during which the
+//! database failed, and data that was read again without further writes (*at rest*). A pair that did not
+//! overlap cannot show a race, so its anomaly is a false alarm and makes the verdict unknown. The verdict is
+//! also unknown if too few writes or comparisons had a result.
 
 use super::explanation::excerpt;
 use super::rest::AtRest;
@@ -13,15 +19,16 @@ pub const NAME: &str = "own-model";
 pub const REMARKS: [&str; 8] =
     ["tested", "failing", "left out", "unobserved", "masked", "unsteady", "ignored", "suspected"];
 
-/// The names of the measures from which the claims about faults are decided. The first has `KIND: COUNT`, for
-/// each kind of fault that can affect data, and the others have the evidence or what is missing.
+/// The names of the measures from which the claims about faults are decided. `COMPARED_ACROSS` has a value
+/// `KIND: COUNT` for each kind of fault that can affect data. The other three contain the evidence, or say
+/// what is missing.
 pub const COMPARED_ACROSS: &str = "spaces compared across";
 pub const NOT_COMPARED: &str = "not compared across faults";
 pub const RECOVERED: &str = "recovered";
 pub const NOT_RECOVERED: &str = "not recovered";
 
 /// The smallest number of comparisons for a valid verdict.
-const FEWEST: usize = 10;
+const MIN_COMPARISONS: usize = 10;
 
 /// Checks the history of a workload that tests a system against itself.
 pub struct OwnModel;
@@ -33,9 +40,9 @@ struct Tally {
     anomalies: BTreeMap<String, Anomaly>,
     /// The number of unconfirmed differences of each name.
     suspected: BTreeMap<String, usize>,
-    /// The number of other comparisons with a result.
+    /// The number of comparisons that agree, or that have a confirmed difference.
     decided: usize,
-    /// The number of other comparisons without a result.
+    /// The number of comparisons without a result, except the suspected ones.
     undecided: usize,
 }
 
@@ -83,12 +90,12 @@ impl Checker for OwnModel {
         for subject in evidence.spaces.values().filter(|space| space.is_subject) {
             let is_single = subject.pair.len() < 2;
             let assessment = pairs::assess(&evidence, subject);
-            let is_idle = !is_single && subject.pair.iter().all(|write| !write.answer.is_success());
+            let are_both_refused = !is_single && subject.pair.iter().all(|write| !write.answer.is_success());
             if subject.is_interrupted {
                 if subject.failure.is_some() {
                     interrupted.count(assessment);
                 }
-            } else if !is_idle || matches!(assessment, Assessment::Differs(_)) {
+            } else if !are_both_refused || matches!(assessment, Assessment::Differs(_)) {
                 if subject.has_overlapped || is_single {
                     concurrent.count(assessment);
                 } else {
@@ -206,6 +213,7 @@ fn remarks(
     named.flat_map(|(name, lines)| lines.into_iter().map(move |line| (name.to_owned(), line))).collect()
 }
 
+/// Returns why the run has tested too little for a valid verdict, or `None` if it has tested enough.
 fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Option<String> {
     let Outline { reads, error, .. } = &evidence.outline;
     if error.is_some() {
@@ -217,7 +225,7 @@ fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Opti
     if let Some(why) = why_too_few_writes(evidence) {
         return Some(format!("{why}; add `values` or reads, or exclude the others"));
     }
-    if decided < FEWEST {
+    if decided < MIN_COMPARISONS {
         return Some(format!(
             "only {decided} comparisons have a result; raise --time-limit, or use fewer faults"
         ));
@@ -239,6 +247,7 @@ fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
     let is_redis = writes.iter().all(|write| !write.contains('/'));
     let left_out = skipped.keys().filter(|name| !is_redis && !name.starts_with("GET ")).count();
     let all = writes.len() + left_out;
+    // Half of the commands of Redis must be tested, and three quarters of the writes of other interfaces.
     let is_enough = if is_redis { 2 * tested >= all } else { 4 * tested >= 3 * all };
     if !is_enough {
         return Some(format!("only {tested} of {all} writes have succeeded and changed a read"));

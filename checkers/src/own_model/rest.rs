@@ -1,4 +1,10 @@
 //! Decides whether a space without further writes reads the same after faults, and on other nodes.
+//!
+//! A *space* is the name space of one experiment, and a *look* is one round of all its reads on one node. The
+//! *epoch* grows whenever a fault begins or ends. The baseline of a space is a look from before any fault,
+//! after its background work has settled. The last look of every other node and epoch is compared with the
+//! baseline. A difference becomes an anomaly only if it is still there after a long wait ([`Wait::Long`]).
+//! Fields that change by themselves, or that describe the server process instead of the data, do not count.
 
 use super::fields::Difference;
 use super::space::Look;
@@ -6,8 +12,8 @@ use super::{Assessment, Evidence, Need, Space, Wait, explanation};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the last look of each node and epoch that can be compared with the first settled ones, and its
-/// differences from them.
+/// Returns the last look of each node and epoch, with its differences from the baseline. The node and epoch
+/// of the baseline are left out. The result is empty if the space has no baseline.
 fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<Difference>)> {
     let Some(first) = space.look_after(Wait::Again) else { return Vec::new() };
     let mut last: BTreeMap<_, _> = space.looks.iter().map(|look| ((look.epoch, look.node), look)).collect();
@@ -27,17 +33,19 @@ fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<
 
 /// Returns the looks that a space lacks, before any fault or after the last one.
 pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> {
-    let is_before = space.epoch == evidence.epoch && !space.is_spoiled;
+    let is_before_faults = space.epoch == evidence.epoch && !space.is_spoiled;
+    // The baseline is read on the home node, and only before the first fault.
     let home = space.looks.first().map(|look| look.node).or(nodes.first().copied());
     if let Some(need) = home.and_then(|node| space.missing_look(Wait::Again, node)) {
-        return if is_before { vec![need] } else { Vec::new() };
+        return if is_before_faults { vec![need] } else { Vec::new() };
     }
 
+    // Each node needs a look in the current epoch, and another after a long wait if that look differs.
     let later = later_looks(evidence, space);
     let mut needs = Vec::new();
     for &node in nodes {
         let wait = match later.iter().find(|(look, _)| look.epoch == evidence.epoch && look.node == node) {
-            None if is_before && Some(node) == home => continue,
+            None if is_before_faults && Some(node) == home => continue,
             None => Wait::Settled,
             Some((look, differences)) if differences.is_empty() || look.wait == Wait::Long => continue,
             Some(_) => Wait::Long,
@@ -116,6 +124,8 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
         at_rest.assessments.push(assessment);
     }
 
+    // The comparisons count only if at least half of the spaces with a baseline from before the last fault
+    // were read again, and no difference is unexplained.
     let spaces = evidence.spaces.values();
     let due = spaces.filter(|space| space.is_at_rest && space.epoch < evidence.epoch);
     let due = due.filter(|space| space.look_after(Wait::Again).is_some()).count();

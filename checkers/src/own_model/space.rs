@@ -1,4 +1,9 @@
-//! What has happened in one name space.
+//! The requests and answers of one *space*: a name space of the system, in which one experiment runs.
+//!
+//! A space first gets its *setup* requests, and then its *pair*, the requests under test. A *look* is one
+//! round of all its reads on one node. The *epoch* counts how often faults have begun or ended, so two looks
+//! with the same epoch had no such change between them. To make spaces comparable, the name of the space and
+//! the ids that its setup returned are replaced by *symbols* such as `${space}` in the answers to reads.
 
 use super::{Answer, Need, SPACE, Step, Wait};
 use history::NodeId;
@@ -11,26 +16,31 @@ const SHORTEST_ID: usize = 12;
 #[derive(Debug, Default)]
 pub struct Space {
     pub name: String,
+    /// The number that a subject shares with its twins.
     pub trial: u32,
+    /// The requests before the pair.
     pub setup: Vec<Write>,
+    /// The requests under test, in the order of their completions. There may be fewer than two.
     pub pair: Vec<Write>,
     /// The answers to the steps of its setup that were repeated after a fault, to log in again.
     pub logins: Vec<Write>,
+    /// Whether this is the space under test, and not a twin that gets the requests one after the other.
     pub is_subject: bool,
     /// Whether both requests of the pair were open at one time.
     pub has_overlapped: bool,
+    /// Whether the space gets no more writes, and is read again after faults and on other nodes.
     pub is_at_rest: bool,
-    /// Whether the only request of the pair was to meet a failure of the database.
+    /// Whether the harness was asked to fail a database write during the only request of the pair.
     pub is_interrupted: bool,
-    /// The evidence that the request has met such a failure.
+    /// The evidence that a database write did fail during that request.
     pub failure: Option<String>,
-    /// Whether a write has met a fault, or has no answer.
+    /// Whether a write got no answer, or completed during or after a fault.
     pub is_spoiled: bool,
-    /// The number of changes of faults before its first request.
+    /// The epoch at the first request of the space.
     pub(super) epoch: u32,
     /// The looks since the last write.
     pub(super) looks: Vec<Look>,
-    /// The last look before that write.
+    /// The last look before the last write.
     pub(super) before: Option<Look>,
     /// The reads of the look in progress.
     pub(super) reading: Vec<Read>,
@@ -74,33 +84,37 @@ impl Space {
         self.is_at_rest && self.look_after(Wait::Settled).is_some()
     }
 
-    /// Returns whether a read that its first look could make now seems to need a login.
+    /// Returns whether the session seems to have ended: the `answer` to this `read` asks for a login,
+    /// although the same read did not in the first look.
     pub fn is_logged_out(&self, read: &Step, answer: &Answer) -> bool {
         let first = self.looks.first().into_iter().flat_map(|look| &look.reads);
         let mut same = first.filter(|earlier| earlier.step.text == read.text);
         answer.may_want_login() && same.any(|earlier| !earlier.answer.may_want_login())
     }
 
-    /// Returns the looks that no fault has preceded, on the node of the first one.
+    /// Returns the looks that were made before any fault affected the space, on the node of its first look.
     pub(super) fn calm_looks(&self) -> impl DoubleEndedIterator<Item = &Look> {
         self.looks
             .iter()
             .filter(|look| !self.is_spoiled && look.epoch == self.epoch && look.node == self.looks[0].node)
     }
 
-    /// Returns the last calm look that has waited at least so long.
+    /// Returns the last of the [`Space::calm_looks`] that waited at least for `wait`.
     pub(super) fn look_after(&self, wait: Wait) -> Option<&Look> {
         self.calm_looks().rfind(|look| look.wait >= wait)
     }
 
-    /// Returns the next look that the space lacks, up to one that waits so long.
+    /// Returns a request for the next look that the space lacks: first [`Wait::Settled`], then
+    /// [`Wait::Again`], but none that waits longer than `up_to`.
     pub(super) fn missing_look(&self, up_to: Wait, node: NodeId) -> Option<Need> {
         let mut waits = [Wait::Settled, Wait::Again].into_iter();
         let wait = waits.find(|wait| *wait <= up_to && self.look_after(*wait).is_none())?;
         Some(Need::Look { space: self.name.clone(), node, wait })
     }
 
-    /// Notes the ids in an answer of the setup. Those in lists are left out, since lists may have any order.
+    /// Records the ids in an answer of the setup: long strings in fields with a name that ends in `id`.
+    /// `pointer` is the path to `value`, and becomes the symbol. Lists are skipped, since they may have any
+    /// order.
     pub(super) fn note_ids(&mut self, pointer: &str, value: &Json) {
         match value {
             Json::Object(fields) => {
@@ -119,12 +133,12 @@ impl Space {
         }
     }
 
-    /// Replaces its name and its ids in a text by their symbols.
+    /// Replaces the name and the ids of the space in a text by their symbols.
     pub(super) fn with_symbols(&self, text: &str) -> String {
         self.ids.iter().fold(text.replace(&self.name, SPACE), |text, (id, symbol)| text.replace(id, symbol))
     }
 
-    /// Returns whether a request has had this value as a whole word or number, under any name.
+    /// Returns whether the text of a write contains this value as a whole word or number, in any field.
     pub(super) fn has_mentioned(&self, value: &str) -> bool {
         self.writes().any(|write| {
             let text = &write.step.text;
@@ -134,8 +148,8 @@ impl Space {
         })
     }
 
-    /// Returns whether a request has had this value. A number counts only with the name of its field, since
-    /// ids are numbers too.
+    /// Returns whether a write sent this value. A number counts only if it was sent for this `field`, because
+    /// an id can be the same number by chance.
     pub(super) fn has_supplied(&self, field: &str, value: &str) -> bool {
         if value.is_empty() {
             return false;

@@ -42,13 +42,14 @@ impl Default for Sequential<Register> {
 /// The name of the anomaly.
 const NAME: &str = "not sequentially consistent";
 
-/// The number of operations above which transactions are tried before a search.
+/// A history with more operations than this is first checked as transactions, and only then searched.
 const LONG: usize = 200;
 
-/// The memory of the search that comes before transactions are tried.
+/// The memory limit of the first search of a short history. If that search runs out of memory, the history is
+/// checked as transactions.
 const BRIEF_BYTES: usize = 4 << 20;
 
-/// The largest number of operations from which an explanation removes the needless ones.
+/// The most operations for which an explanation is shortened by removing the needless ones.
 const MAX_SHRUNK: usize = 200;
 
 /// The memory of the searches for an explanation.
@@ -57,7 +58,8 @@ const EXPLANATION_BYTES: usize = 16 << 20;
 /// The number of rounds after which a search checks its budget.
 const ROUNDS_PER_CHECK: u32 = 1 << 10;
 
-/// The operations of each process, in order. One of unknown outcome is the last of its process.
+/// The operations of each process (a *thread*), in order. An operation of unknown outcome is the last of its
+/// process.
 type Threads<A> = Vec<Vec<Item<A>>>;
 
 /// The result of the search for an order of all operations that keeps the order of each process.
@@ -261,6 +263,7 @@ impl<O: Object + Clone> Sequential<O> {
         let mut anomalies = Vec::new();
         // A single object is searched only once, as the whole history.
         let alone: &[Key] = if keys.len() > 1 { &keys } else { &[] };
+        // `only` is each single key, and at last `None` for all objects together.
         for only in alone.iter().copied().map(Some).chain([None]) {
             if only.is_none() && (!anomalies.is_empty() || unknown_reason.is_some()) {
                 break;
@@ -328,6 +331,7 @@ impl<O: Object> Model for InitializedObjects<O> {
 struct Step {
     thread: u32,
     state: u32,
+    /// The processes that are still to be tried instead; `None` if the operation only observes.
     choice: Option<Vec<u32>>,
 }
 
@@ -388,6 +392,7 @@ fn search_numbered(
 }
 
 impl Search<'_> {
+    /// Returns whether an order exists. If so, it is in `steps`.
     fn run(&mut self, visited: &mut ConfigurationSet<'_>, shared: &SharedBudget) -> Result<bool, StopReason> {
         let mut rounds: u32 = 0;
         loop {
@@ -397,8 +402,9 @@ impl Search<'_> {
             }
             rounds = rounds.wrapping_add(1);
             crate::budget::spend(1);
+            // An operation that only observes is applied as soon as it can be, because waiting gains nothing.
             while let Some(thread) = self.observer() {
-                self.go(thread, self.state, None);
+                self.apply(thread, self.state, None);
             }
             if self.left == 0 {
                 return Ok(true);
@@ -406,13 +412,13 @@ impl Search<'_> {
             let mut choices = if visited.insert(&self.key())? { self.choices() } else { Vec::new() };
             // Go back to the last choice that has an alternative.
             while choices.is_empty() {
-                let Some(step) = self.back() else { return Ok(false) };
+                let Some(step) = self.undo() else { return Ok(false) };
                 choices = step.choice.unwrap_or_default();
             }
             let thread = choices.pop().unwrap_or(0);
             let action = self.threads[thread as usize][self.at[thread as usize] as usize].action;
             let after = self.states.step(self.state, action);
-            self.go(thread, after, Some(choices));
+            self.apply(thread, after, Some(choices));
         }
     }
 
@@ -429,7 +435,8 @@ impl Search<'_> {
         })
     }
 
-    /// Returns the processes that can continue. The one with the earliest call comes last.
+    /// Returns the processes that can continue, the most promising last: operations with a known outcome are
+    /// preferred, and then earlier invocations.
     fn choices(&mut self) -> Vec<u32> {
         let mut choices = Vec::new();
         for thread in 0..self.at.len() {
@@ -444,7 +451,8 @@ impl Search<'_> {
         choices.into_iter().map(|(_, _, thread)| thread).collect()
     }
 
-    fn go(&mut self, thread: u32, after: u32, choice: Option<Vec<u32>>) {
+    /// Lets the next operation of a process take effect, which leads to the state `after`.
+    fn apply(&mut self, thread: u32, after: u32, choice: Option<Vec<u32>>) {
         self.steps.push(Step { thread, state: self.state, choice });
         let at = &mut self.at[thread as usize];
         if self.threads[thread as usize][*at as usize].returned != NEVER {
@@ -454,7 +462,8 @@ impl Search<'_> {
         self.state = after;
     }
 
-    fn back(&mut self) -> Option<Step> {
+    /// Undoes the last step and returns it.
+    fn undo(&mut self) -> Option<Step> {
         let step = self.steps.pop()?;
         let at = &mut self.at[step.thread as usize];
         *at -= 1;

@@ -73,6 +73,8 @@ fn seen(history: &History) -> FxHashSet<(Key, Value)> {
         seen.insert((*key, *value));
     }
 
+    // A compare-and-set whose new value was read took effect, and so read its expected value. That value may
+    // come from another compare-and-set of unknown outcome, so this repeats until nothing is added.
     loop {
         let before = seen.len();
         for op in history.ops().filter(|op| op.outcome.is_unknown()) {
@@ -127,6 +129,7 @@ fn translate(history: &History) -> Option<History> {
         };
         translated.push(entry.time, event).ok()?;
     }
+    // Complete the operations that never returned but are known to have taken effect.
     let end = history.entries().last()?.time;
     for (process, outcome) in open {
         translated.push(end, Event::Complete { process, outcome }).ok()?;

@@ -1,4 +1,8 @@
 //! Explains anomalies of transactions in sentences, for lists and registers alike.
+//!
+//! An explanation names its transactions T1, T2 and so on. It gives the reasons first, then the models that
+//! the anomaly rules out, and then a line for each transaction. Only the reason for a dependency and the text
+//! of a micro-operation differ between lists and registers; the trait [`Explainer`] supplies these.
 
 use super::Isolation;
 use super::finding::Finding;
@@ -165,13 +169,13 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
     let mut explanation: Vec<String> = Vec::new();
     let mut links = Vec::new();
     let mut key = None::<Key>;
-    let mut several = false;
+    let mut has_several_keys = false;
     for (place, (from, kind)) in cycle.iter().enumerate() {
         let next = (place + 1) % cycle.len();
         let one = &names[place];
         let other = &names[next];
         let (to, _) = cycle[next];
-        let (why, of_what) = match *kind {
+        let (why, kind_name) = match *kind {
             kind::PROCESS => {
                 (format!("both are of {}, one after the other", table.process_name(to)), "process")
             }
@@ -189,7 +193,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
                 kind,
             ) {
                 Some((number, why)) => {
-                    several |= key.is_some_and(|key| key != table.key(number));
+                    has_several_keys |= key.is_some_and(|key| key != table.key(number));
                     key = Some(table.key(number));
                     (why, DATA_KINDS[kind as usize])
                 }
@@ -197,7 +201,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
             },
         };
         links.push(link(explainer, *from, one, *kind, why.clone()));
-        explanation.push(format!("{one} must come before {other}: {why} ({of_what})."));
+        explanation.push(format!("{one} must come before {other}: {why} ({kind_name})."));
     }
     explanation.push(match what {
         Finding::Phenomenon(Phenomenon::Cycle(_, Order::Plain)) => {
@@ -213,7 +217,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
     });
     explanation.push(rules_out(what));
     let txns: Vec<u32> = cycle.iter().map(|(txn, _)| *txn).collect();
-    let key = if several { None } else { key };
+    let key = if has_several_keys { None } else { key };
     let named =
         txns.iter().zip(&names).map(|(number, name)| format!("{name} is {}.", txn(explainer, *number)));
     let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));

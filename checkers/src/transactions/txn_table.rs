@@ -1,4 +1,8 @@
 //! Stores the transactions of a history compactly, with one column for each of their properties.
+//!
+//! Transactions, objects and processes get consecutive numbers from 0, which the checkers use as indexes into
+//! their own vectors. A *micro-operation* (`mop`) is one read or write within a transaction. The
+//! micro-operations of all transactions are in one vector, and each transaction has a range of it.
 
 use crate::explanation::hints;
 use history::{Event, Key, Outcome, ProcessId, Stamp, Time};
@@ -38,7 +42,7 @@ pub(crate) struct TxnTable {
     mops: Vec<MicroOp>,
     /// The transactions that are ok, in the order of their completions.
     completions: Vec<u32>,
-    /// The timestamps that the system reported for some of them.
+    /// The timestamps that the system reported, each with the number of its transaction.
     stamps: Vec<(u32, Stamp)>,
     keys: Vec<Key>,
     key_numbers: FxHashMap<Key, u32>,
@@ -63,7 +67,7 @@ pub(crate) struct MicroOp {
 const WRITE: u32 = 1 << 31;
 
 /// The most different reasons of failures that are kept.
-const REASONS: usize = 32;
+const MAX_REASONS: usize = 32;
 
 impl MicroOp {
     /// Creates a read of the object with the number `key`. The result is not known yet.
@@ -172,7 +176,7 @@ impl TxnTable {
         if let Some(reason) = hints::ambiguous_failure(outcome) {
             let known = self.reasons.iter().position(|other| other == reason);
             // If there are too many different reasons, the last one stands for the rest.
-            if known.is_none() && self.reasons.len() < REASONS {
+            if known.is_none() && self.reasons.len() < MAX_REASONS {
                 self.reasons.push(reason.to_owned());
             }
             self.unclear.push((number, known.unwrap_or(self.reasons.len() - 1) as u32));

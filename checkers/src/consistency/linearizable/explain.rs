@@ -1,4 +1,12 @@
 //! Explains violations of linearizability in sentences that name the operations involved.
+//!
+//! The checkers report a violation as event indexes. This module looks up the operations of these events,
+//! names the anomaly (stale read, lost update, and so on), and writes its text.
+//!
+//! For registers with unique values, a violation is given by [`Zone`]s. A *block* is a write with the
+//! compare-and-sets and reads that depend on it, and its zone is the time between the first return and the
+//! last invocation of these operations. If that return comes first, the zone is *forward*: the register must
+//! hold the values of the block for all that time. In a zone, event 0 stands for the initial value.
 
 use crate::explanation::times::shown_times;
 use crate::explanation::{hints, phrase};
@@ -95,7 +103,7 @@ impl<'h> OpExplainer<'h> {
     }
 
     /// Describes an operation with its node.
-    fn on(&self, op: &Op<'_>) -> String {
+    fn with_node(&self, op: &Op<'_>) -> String {
         let named = op.call.key().filter(|key| self.names_objects || *key != self.key);
         let other = named.map(|key| key.to_string());
         format!("{}'s {}{}", op.process, phrase::operation(op, other.as_deref()), op.node.location_suffix())
@@ -122,7 +130,7 @@ impl<'h> OpExplainer<'h> {
             }
             None => format!("event {from}{began}, never completed"),
         };
-        format!("{} ({when})", self.on(op))
+        format!("{} ({when})", self.with_node(op))
     }
 
     fn time(&self, event: usize) -> history::Time {
@@ -238,7 +246,7 @@ impl<'h> OpExplainer<'h> {
                         ExplanationPart::Op(event) | ExplanationPart::Brief(event) => {
                             let op = self.op(*event);
                             let brief = matches!(part, ExplanationPart::Brief(_));
-                            explanation.push_str(&if brief { self.on(&op) } else { self.full(&op) });
+                            explanation.push_str(&if brief { self.with_node(&op) } else { self.full(&op) });
                             ops.push(op);
                         }
                     }
@@ -260,7 +268,7 @@ impl<'h> OpExplainer<'h> {
                  other changes took effect or not, given that {} was initially {}: {list}.",
                 self.key,
                 self.at(stuck),
-                self.on(&last),
+                self.with_node(&last),
                 self.key,
                 self.beginning,
             )
@@ -319,6 +327,7 @@ impl<'h> OpExplainer<'h> {
         self.anomaly("lost update", explanation, &[*one, *other])
     }
 
+    /// Explains a cycle of compare-and-sets, each of which expects the value that the next one writes.
     fn circular(&self, start: Op<'h>) -> Anomaly {
         let mut chain = vec![start];
         while chain.len() < MAX_LISTED {
@@ -364,9 +373,9 @@ impl<'h> OpExplainer<'h> {
         };
         let explanation = format!(
             "{lead} {} had returned by {}, before {} was invoked at {}.",
-            self.on(later),
+            self.with_node(later),
             self.at(later.completed.unwrap_or(later.invoked) as u32),
-            self.on(earlier),
+            self.with_node(earlier),
             self.at(earlier.invoked as u32)
         );
         self.anomaly(name, explanation, &[*earlier, *later])
@@ -385,6 +394,7 @@ impl<'h> OpExplainer<'h> {
         Some(self.disordered(&self.op(newer.first), &read))
     }
 
+    /// Explains that two forward zones overlap, so the register would have to hold two values at once.
     fn overlap(&self, one: Zone, other: Zone) -> Anomaly {
         if let Some(anomaly) = self.stale_initial(one, other).or_else(|| self.stale_initial(other, one)) {
             return anomaly;
@@ -400,9 +410,10 @@ impl<'h> OpExplainer<'h> {
         };
         let explanation = format!("{lead} {} {} It cannot do both.", self.holds(one), self.holds(other));
         let ops = [one.first, one.last, other.first, other.last];
-        self.anomaly(self.stale(one), explanation, &self.ops(&ops))
+        self.anomaly(self.stale_name(one), explanation, &self.ops(&ops))
     }
 
+    /// Explains that the block of `inner` had to take effect while the register held the values of `outer`.
     fn within(&self, inner: Zone, outer: Zone) -> Anomaly {
         if let Some(anomaly) = self.stale_initial(outer, inner) {
             return anomaly;
@@ -415,9 +426,9 @@ impl<'h> OpExplainer<'h> {
             format!(
                 "Yet {} was invoked within that time, at {}, and {} returned within that time, at {}: both are \
                  about {}, so the register held that in between.",
-                self.on(&last),
+                self.with_node(&last),
                 self.at(inner.last),
-                self.on(&first),
+                self.with_node(&first),
                 self.at(inner.first),
                 self.values(inner)
             )
@@ -425,7 +436,11 @@ impl<'h> OpExplainer<'h> {
         let ops = [Some(outer.first), Some(outer.last), inner.root, Some(inner.first), Some(inner.last)];
         let ops: Vec<u32> = ops.into_iter().flatten().collect();
         let lead = self.replaced(outer, inner);
-        self.anomaly(self.stale(outer), format!("{lead} {} {between}", self.holds(outer)), &self.ops(&ops))
+        self.anomaly(
+            self.stale_name(outer),
+            format!("{lead} {} {between}", self.holds(outer)),
+            &self.ops(&ops),
+        )
     }
 
     /// Returns a sentence: the last operation of `zone` read a value although the first one of `other` had
@@ -466,7 +481,7 @@ impl<'h> OpExplainer<'h> {
 
     /// Returns the name of the anomaly in which the last operation of `zone` saw a value that had been
     /// replaced.
-    fn stale(&self, zone: Zone) -> &'static str {
+    fn stale_name(&self, zone: Zone) -> &'static str {
         let last = self.op(zone.last);
         if written_value(&last).is_some() && !last.outcome.is_fail() { "lost update" } else { "stale read" }
     }
@@ -486,11 +501,11 @@ impl<'h> OpExplainer<'h> {
         let key = self.key;
         let values = self.values(zone);
         let last = self.op(zone.last);
-        let until = format!("until {}, when {} was invoked", self.at(zone.last), self.on(&last));
+        let until = format!("until {}, when {} was invoked", self.at(zone.last), self.with_node(&last));
         match zone.first {
             0 => format!("{key} must hold its initial {values} {until}."),
             first => {
-                let began = self.on(&self.op(first));
+                let began = self.with_node(&self.op(first));
                 format!("{key} must hold {values} from {}, when {began} returned, {until}.", self.at(first))
             }
         }

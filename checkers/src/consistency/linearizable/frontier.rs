@@ -8,6 +8,10 @@
 //!
 //! Operations of unknown outcome may take effect any number of times here, so only a negative result is
 //! exact.
+//!
+//! A *configuration* is a state of the object with the set of open operations that have taken effect. Each
+//! open operation has a *slot* (its `lane`), which is its bit in such a set. The `kind` of an operation is
+//! the number of its action, so operations of one kind are interchangeable.
 
 use super::search_input::SearchInput;
 use super::shared_budget::{SharedBudget, StopReason};
@@ -43,7 +47,7 @@ pub(super) fn refute(input: &SearchInput<'_>, shared: &SharedBudget, ended: &[&A
         unknown: Vec::new(),
         possible: Vec::new(),
         layer: 0,
-        seen: Set::new(shared),
+        pending: Set::new(shared),
         done: Set::new(shared),
     };
     let mut now = vec![Configuration { mask: 0, state: 0 }];
@@ -51,6 +55,7 @@ pub(super) fn refute(input: &SearchInput<'_>, shared: &SharedBudget, ended: &[&A
         let number = *event as usize / 2;
         let lane = input.lanes[number];
         let Item { action: kind, returned, .. } = input.items[number];
+        // An even event is an invocation, and an odd one a return.
         if event % 2 == 0 {
             walk.invoke(lane, kind, returned);
             continue;
@@ -84,9 +89,9 @@ struct PossibleOps {
     /// The return for which this was computed, as in [`Walk::layer`].
     layer: u32,
     /// The slots of operations that only observe.
-    absorbed: u64,
+    observers: u64,
     /// The slots of operations that depend on the state.
-    seen: u64,
+    dependent: u64,
     /// Whether an operation of unknown outcome depends on the state.
     unknown: bool,
 }
@@ -103,7 +108,7 @@ struct Walk<'a> {
     /// The number of the current return.
     layer: u32,
     /// The configurations in which the returning operation has not taken effect yet.
-    seen: Set<'a>,
+    pending: Set<'a>,
     /// The configurations after the current return.
     done: Set<'a>,
 }
@@ -129,8 +134,9 @@ impl Walk<'_> {
         ended: &[&AtomicBool],
     ) -> Result<(), StopReason> {
         self.layer += 1;
-        self.seen.clear();
+        self.pending.clear();
         self.done.clear();
+        // Of open operations of the same kind, the one that returns first takes effect first.
         let all = self.open.clone();
         for open in &mut self.open {
             let earlier =
@@ -142,16 +148,17 @@ impl Walk<'_> {
             self.reach(configuration.mask, configuration.state, bit)?;
         }
 
+        // `pending` is also the work list: expanding a configuration appends its successors.
         let mut at = 0;
-        while at < self.seen.all.len() {
+        while at < self.pending.all.len() {
             if at.is_multiple_of(CLOCK_INTERVAL) {
-                self.seen.shared.check_long_search()?;
+                self.pending.shared.check_long_search()?;
                 if ended.iter().any(|ended| ended.load(Ordering::Relaxed)) {
                     return Err(StopReason::Time);
                 }
             }
             self.states.settle()?;
-            let Configuration { mask, state } = self.seen.all[at];
+            let Configuration { mask, state } = self.pending.all[at];
             at += 1;
             self.expand(mask, state, bit, kind)?;
         }
@@ -168,6 +175,8 @@ impl Walk<'_> {
         for place in 0..self.open.len() {
             let Open { lane, kind, before, .. } = self.open[place];
             let other_bit = 1 << lane;
+            // Skip the returning operation, operations that have taken effect or must wait for an equal one,
+            // and observers, which `reach` applies.
             if other_bit == bit || mask & other_bit != 0 || before & !mask != 0 || self.states.observes(kind)
             {
                 continue;
@@ -183,17 +192,19 @@ impl Walk<'_> {
                 continue;
             }
             let possible_ops = self.possible_ops(after);
-            if possible_ops.unknown || possible_ops.seen & !mask != 0 {
+            // An operation of unknown outcome is only worth applying if another can notice its effect.
+            if possible_ops.unknown || possible_ops.dependent & !mask != 0 {
                 self.reach(mask, after, bit)?;
             }
         }
         Ok(())
     }
 
-    /// Adds a configuration. All possible operations that only observe take effect at once.
+    /// Adds a configuration, after applying all possible operations that only observe. If the returning
+    /// operation, in slot `bit`, has taken effect, the configuration goes to `done` and the slot is freed.
     fn reach(&mut self, mask: u64, state: u32, bit: u64) -> Result<(), StopReason> {
-        let mask = mask | self.possible_ops(state).absorbed;
-        if mask & bit != 0 { self.done.insert(mask & !bit, state) } else { self.seen.insert(mask, state) }
+        let mask = mask | self.possible_ops(state).observers;
+        if mask & bit != 0 { self.done.insert(mask & !bit, state) } else { self.pending.insert(mask, state) }
     }
 
     fn possible_ops(&mut self, state: u32) -> PossibleOps {
@@ -205,9 +216,9 @@ impl Walk<'_> {
             for place in 0..self.open.len() {
                 let Open { lane, kind, .. } = self.open[place];
                 if self.states.depends_on_state(state, kind) {
-                    possible_ops.seen |= 1 << lane;
+                    possible_ops.dependent |= 1 << lane;
                     if self.states.observes(kind) {
-                        possible_ops.absorbed |= 1 << lane;
+                        possible_ops.observers |= 1 << lane;
                     }
                 }
             }
@@ -265,7 +276,9 @@ impl<'m> Set<'m> {
         Ok(())
     }
 
+    /// Returns the bucket at which the linear probing for a configuration starts.
     fn start(&self, mask: u64, state: u32) -> usize {
+        // The factor is 2^64 divided by the golden ratio, as in Fibonacci hashing.
         let mixed = (mask ^ (u64::from(state) << 40)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         ((mixed >> 32) as usize ^ mixed as usize) & (self.table.len() - 1)
     }

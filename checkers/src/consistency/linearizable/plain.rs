@@ -16,9 +16,9 @@ use rustc_hash::FxHashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The number of steps between two checks of the limits.
-const INTERVAL: usize = 1 << 12;
+const CHECK_INTERVAL: usize = 1 << 12;
 /// The memory for each configuration, including the free places of the hash table.
-const BYTES: usize = 40;
+const BYTES_PER_CONFIGURATION: usize = 40;
 
 /// The events that have not been explained yet, as a linked list. Position 0 is before the first event.
 struct Events {
@@ -61,6 +61,7 @@ pub(super) fn order(
 ) -> Option<Vec<u32>> {
     let mut states = StateCache::new(&input.model, shared);
     let mut events = Events::new(input.events.len());
+    // The position of the return of each item in the list, or 0 if it never returned.
     let mut returns = vec![0; input.items.len()];
     for (at, event) in (1..).zip(&input.events).filter(|(_, event)| *event % 2 == 1) {
         returns[*event as usize / 2] = at;
@@ -68,6 +69,7 @@ pub(super) fn order(
 
     let mut missing = input.items.iter().filter(|item| item.returned != NEVER).count();
     let mut state = 0;
+    // The hash of the set of items that have taken effect. It is an XOR, so adding an item again removes it.
     let mut hash = 0u128;
     let mut at = events.next[0];
     let mut rounds = 0usize;
@@ -77,7 +79,7 @@ pub(super) fn order(
     while missing > 0 {
         rounds += 1;
         states.settle().ok()?;
-        if rounds.is_multiple_of(INTERVAL) {
+        if rounds.is_multiple_of(CHECK_INTERVAL) {
             let stopped =
                 rounds >= most || ended.load(Ordering::Relaxed) || shared.check_long_search().is_err();
             if stopped || !visited.reserve() {
@@ -104,6 +106,7 @@ pub(super) fn order(
 
         let after = states.step(state, input.items[number].action);
         let with = hash ^ mixed(number as u64);
+        // Bit 32 keeps the hash of a state apart from the hash of an item with the same number.
         if after != IMPOSSIBLE_STEP && visited.hashes.insert(with ^ mixed(u64::from(after) | 1 << 32)) {
             steps.push((at, state));
             events.remove(at);
@@ -131,7 +134,7 @@ struct Configurations<'m> {
 impl Configurations<'_> {
     /// Reserves their memory. Returns whether there is enough.
     fn reserve(&mut self) -> bool {
-        let bytes = self.hashes.capacity() * BYTES;
+        let bytes = self.hashes.capacity() * BYTES_PER_CONFIGURATION;
         let more = bytes - self.reserved;
         if bytes > self.shared.bytes() / 4 || self.shared.reserve(more).is_err() {
             return false;

@@ -1,5 +1,9 @@
 //! Checks again that no order exists for a few operations. Every negative result of a search is checked by
 //! this code, which does not depend on how the result was found.
+//!
+//! It is a plain depth-first search. A configuration is the set of operations that have taken effect, as the
+//! bits of a `u64`, with the state of the object. An operation may come next if it was invoked before every
+//! remaining operation returned. An order exists once all operations that returned have taken effect.
 
 use crate::{Budget, Item, Model, NEVER};
 use rustc_hash::FxHashSet;
@@ -11,8 +15,8 @@ pub(crate) const MANY: usize = 200_000;
 /// The largest number of steps for checking a violation that a fast algorithm has confirmed already.
 pub(crate) const FEW: usize = 5_000;
 
-/// The longest time for one check, which counts beside the budget: it begins when that may be used up. The
-/// steps of a user's own model can take any time.
+/// The longest time for one check. It is not taken from the budget, which may be used up by now. A limit on
+/// steps is not enough, because a step of a custom model can take any time.
 const TIME: Duration = Duration::from_secs(2);
 
 /// The bytes for each configuration, beside the state.
@@ -32,12 +36,12 @@ pub(crate) fn rules_out<M: Model>(
     let budget = Budget::new(TIME, bytes);
     let mut used = 0;
     let certain = (0..items.len()).filter(|at| items[*at].returned != NEVER);
-    let all = certain.fold(0u64, |all, at| all | 1 << at);
+    let required = certain.fold(0u64, |all, at| all | 1 << at);
     let mut tried = FxHashSet::default();
     // The configurations to visit: a bit for each item that has taken effect, and the state.
     let mut open = vec![(0u64, model.initial())];
     while let Some((done, state)) = open.pop() {
-        if done & all == all {
+        if done & required == required {
             return Some(false);
         }
         if tried.len() >= most || used > budget.bytes || budget.is_over() {

@@ -1,4 +1,8 @@
 //! The time and memory that all searches of one check use together.
+//!
+//! The objects of a history are searched in parallel. A search reserves bytes before its tables grow, and
+//! releases them when it ends. All searches have one deadline. Once any object has a violation, the verdict
+//! is certain, and long searches on other objects stop.
 
 use crate::Budget;
 use std::fmt;
@@ -36,6 +40,7 @@ const GRACE: Duration = Duration::from_secs(1);
 pub(crate) struct SharedBudget {
     budget: Budget,
     reserved: AtomicUsize,
+    /// When the first violation was found.
     violated: OnceLock<Instant>,
 }
 

@@ -1,16 +1,20 @@
-//! The reads of each list, each stored as a length.
+//! Stores the results of all reads of lists in little memory.
+//!
+//! Only the longest read of each list is kept. Every other read should be a prefix of it, and is encoded as
+//! its length in one `u32`, the *argument* of the micro-operation. A read that is no prefix is *divergent*:
+//! it is kept whole, and its argument is its index with the highest bit set.
 
 use history::Value;
 
 /// Flag in the argument of a read that is not a prefix of the longest read.
 const DIVERGENT: u32 = 1 << 31;
 
-/// The argument of such a read if it was too large to keep.
+/// The argument of a divergent read that was dropped to save memory.
 const NOT_KEPT: u32 = u32::MAX - 1;
 
-/// The most bytes of such reads that are kept. The first one is kept whatever its size, because it proves the
-/// anomaly.
-const KEPT: usize = 64 << 20;
+/// The most bytes of divergent reads that are kept. The first divergent read is kept whatever its size,
+/// because it proves the anomaly.
+const MAX_DIVERGENT_BYTES: usize = 64 << 20;
 
 /// The results of all reads of lists. Lists only grow, so every read should be a prefix of the longest one,
 /// and its length is enough to store it. A read that is no prefix is evidence of an anomaly, and is kept as
@@ -75,7 +79,7 @@ impl ListReads {
             return list.len() as u32;
         }
         self.bytes += size_of::<DivergentRead>() + size_of_val(list);
-        if self.bytes > KEPT && !self.divergent.is_empty() {
+        if self.bytes > MAX_DIVERGENT_BYTES && !self.divergent.is_empty() {
             return NOT_KEPT;
         }
         let start = self.divergent.last().map_or(0, |last| last.start + last.list.len() as u32);
@@ -103,7 +107,7 @@ mod tests {
     fn the_first_read_that_is_no_prefix_is_kept_whatever_its_size() {
         let mut reads = ListReads::default();
         reads.record_read(0, 0, &[Value(1)]);
-        let large = vec![Value(2); KEPT / size_of::<Value>()];
+        let large = vec![Value(2); MAX_DIVERGENT_BYTES / size_of::<Value>()];
         let results = [1, 2].map(|txn| ListReadResult::of(reads.record_read(0, txn, &large)));
         assert_eq!(results, [ListReadResult::Divergent(0), ListReadResult::NotKept]);
     }

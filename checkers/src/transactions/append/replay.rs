@@ -17,6 +17,8 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
     // The length of each list. Beyond its longest read this counts appends that were never read.
     let mut lengths = vec![0usize; keys];
     let mut done = vec![false; table.len()];
+    // The latest invocation among the transactions that have run, overall and in each process. A transaction
+    // that completed before that invocation runs too late.
     let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for txn in order {

@@ -1,4 +1,12 @@
 //! One pass over all transactions: finds contradictions within each, and the dependencies between them.
+//!
+//! The order of the versions of each list is known by now. Successive writers get a write-write edge. A read
+//! of a list gets a write-read edge from the writer of its last element, and a read-write edge to the writer
+//! of the next element. If no next element was ever read, that edge leads to every transaction with an
+//! *unseen* append, one that no read returned.
+//!
+//! A read is *external* if it shows the work of other transactions. That is normally the first access of a
+//! transaction to a list; later reads must agree with its own earlier reads and appends.
 
 use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
@@ -28,6 +36,7 @@ struct ListState {
 pub(crate) struct Scan<'h> {
     recorded: &'h RecordedLists,
     versions: &'h ListVersions,
+    /// The state of each list. It is not reset between transactions: see `ListState::touched`.
     known: Vec<ListState>,
     /// For each version, the first transaction that read it and then appended to the list.
     updater: Vec<u32>,
@@ -115,8 +124,8 @@ impl<'h> Scan<'h> {
         let key = mop.key();
         let position = self.versions.position[mop.arg as usize];
         let known = &mut self.known[key as usize];
-        let fresh = known.touched == NONE || known.touched < first;
-        if fresh {
+        let is_first_access = known.touched == NONE || known.touched < first;
+        if is_first_access {
             let now = if position == NONE { NONE } else { position + 1 };
             *known = ListState { touched: at, now, longest: 0, external: NONE };
             return;
@@ -151,10 +160,10 @@ impl<'h> Scan<'h> {
         let key = mop.key();
         let seen = ListReadResult::of(mop.arg);
         let known = self.known[key as usize];
-        let fresh = known.touched == NONE || known.touched < first;
+        let is_first_access = known.touched == NONE || known.touched < first;
         let length = if let ListReadResult::Length(length) = seen { length } else { NONE };
         // A read that is no prefix of the longest one is reported as such.
-        let disagrees = !fresh && length != NONE && length != known.now;
+        let disagrees = !is_first_access && length != NONE && length != known.now;
         if disagrees {
             direct.add(DirectAnomaly { what: Phenomenon::Internal, key, txns: [txn, NONE], at });
         }
@@ -162,11 +171,11 @@ impl<'h> Scan<'h> {
         self.known[key as usize] = ListState {
             touched: at,
             now: length,
-            longest: if fresh { longest } else { known.longest.max(longest) },
-            external: if fresh { length } else { known.external },
+            longest: if is_first_access { longest } else { known.longest.max(longest) },
+            external: if is_first_access { length } else { known.external },
         };
-        if fresh || disagrees {
-            let appended = !fresh && known.external == NONE;
+        if is_first_access || disagrees {
+            let appended = !is_first_access && known.external == NONE;
             self.external(txn, at, seen, appended, direct);
         }
     }

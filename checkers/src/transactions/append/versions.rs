@@ -1,4 +1,12 @@
 //! The versions of each list: their writers, which transactions committed, and contradictions.
+//!
+//! A list only grows, so its longest read gives the order of its versions: the version of length n consists
+//! of the first n elements. Values are unique within a list, so each element identifies the append that made
+//! it. Matching elements with appends reveals elements that were never appended, that occur twice, or that
+//! come from a failed transaction. It also shows which transactions of unknown outcome committed.
+//!
+//! A read is *divergent* if it is no prefix of the longest read. A committed append is *unseen* if no read
+//! returned it. A list is *ambiguous*, and is not checked, if one value was appended to it twice.
 
 use super::recorded::RecordedLists;
 use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE};
@@ -20,7 +28,7 @@ pub(crate) struct AmbiguousList {
 /// were never read.
 #[derive(Debug)]
 pub(crate) struct ListVersions {
-    /// Where the elements of each key begin in `writer`, and one more.
+    /// The elements of list `k` are `writer[base[k]..base[k + 1]]`.
     base: Vec<u32>,
     /// The append that made each element; [`NONE`] if there is none, or the element is a duplicate.
     writer: Vec<u32>,
@@ -36,7 +44,7 @@ pub(crate) struct ListVersions {
     /// The lists that cannot be checked, because one value was appended twice.
     pub ambiguous: Vec<AmbiguousList>,
     is_ambiguous: Vec<bool>,
-    /// Where the transactions of each key begin in `unseen`, and one more.
+    /// The transactions of list `k` are `unseen[unseen_base[k]..unseen_base[k + 1]]`.
     unseen_base: Vec<u32>,
     /// By key, the transactions with appends that were never read, each once, ascending.
     unseen: Vec<u32>,
@@ -75,11 +83,11 @@ impl ListVersions {
         let mut divergent = divergent.as_slice();
         for key in 0..keys as u32 {
             let appends = &by_key[starts[key as usize] as usize..starts[key as usize + 1] as usize];
-            let here = divergent
+            let divergent_count = divergent
                 .iter()
                 .take_while(|divergent| recorded.lists.divergent_reads()[**divergent as usize].key == key)
                 .count();
-            let (of_key, rest) = divergent.split_at(here);
+            let (divergent_of_key, rest) = divergent.split_at(divergent_count);
             divergent = rest;
             for pair in appends.windows(2) {
                 let same =
@@ -89,10 +97,10 @@ impl ListVersions {
             match lookup.fill(recorded, appends) {
                 Ok(()) => {
                     versions.assign_elements(recorded, key, &lookup, direct);
-                    if of_key.is_empty() {
+                    if divergent_of_key.is_empty() {
                         versions.find_gaps(recorded, key, appends, direct);
                     }
-                    for divergent in of_key {
+                    for divergent in divergent_of_key {
                         versions.check_divergent(recorded, *divergent, &lookup, direct);
                     }
                 }
@@ -115,6 +123,8 @@ impl ListVersions {
         direct: &mut DirectAnomalies,
     ) {
         let base = self.base[key as usize];
+        // `dirty` is the last failed writer since the last `ok` one. `before` is the last append so far that
+        // did not fail.
         let mut dirty = None;
         let mut before = NONE;
         for (at, value) in recorded.lists.longest(key).iter().enumerate() {
@@ -133,7 +143,8 @@ impl ListVersions {
             *position = at;
             self.writer[(base + at) as usize] = append;
             if recorded.table.outcome_of(txn) != TxnOutcome::Fail {
-                // Appends are numbered in the order of their invocations.
+                // Appends are numbered in the order of their invocations, so this finds two appends of one
+                // transaction that the list has in the opposite order.
                 if before != NONE && before > append && recorded.txn_of_append[before as usize] == txn {
                     direct.add(DirectAnomaly {
                         what: Phenomenon::CyclicVersions,
@@ -266,6 +277,7 @@ impl ListVersions {
     /// Returns the index of a version, given by its list and its length, in tables with an entry for every
     /// version of every list.
     pub fn slot(&self, key: u32, length: u32) -> usize {
+        // A list has one version more than elements, the empty one, so each earlier list adds one slot.
         (self.base[key as usize] + key + length) as usize
     }
 
@@ -289,6 +301,7 @@ impl ListVersions {
         writers.copied().find(|append| self.counts(recorded, *append))
     }
 
+    /// Returns whether an element belongs to an append that did not fail.
     fn counts(&self, recorded: &RecordedLists, append: u32) -> bool {
         append != NONE && recorded.outcome_of_append(append) != TxnOutcome::Fail
     }
@@ -302,6 +315,7 @@ impl ListVersions {
 
 /// Returns where the appends of each key begin, and all appends by key, in the order of their invocations.
 fn grouped(recorded: &RecordedLists) -> (Vec<u32>, Vec<u32>) {
+    // This is the same counting sort as in `Graph::new`.
     let mut starts = vec![0u32; recorded.table.keys() + 2];
     let appends = recorded.table.all_mops().iter().filter(|mop| mop.is_write());
     for mop in appends.clone() {
@@ -323,7 +337,8 @@ fn grouped(recorded: &RecordedLists) -> (Vec<u32>, Vec<u32>) {
 /// Finds the append of a value, for one key at a time.
 #[derive(Default)]
 struct Lookup {
-    /// If the values are dense: the append of each from `least`.
+    /// If the values lie close together, `dense[v - least]` is the append of the value `v`. Otherwise this is
+    /// empty, and `sparse` is used.
     dense: Vec<u32>,
     least: i64,
     sparse: FxHashMap<Value, u32>,

@@ -59,7 +59,7 @@ use versions::{RegisterVersions, Update};
 use weak::WeakResult;
 
 /// The bytes that the check takes for a micro-operation.
-const BYTES: usize = 200;
+const BYTES_PER_MOP: usize = 200;
 
 /// Checks transactions of reads and writes of registers against a consistency model.
 ///
@@ -104,7 +104,7 @@ impl TxnChecker for RwRegister {
         if let Some((event, why)) = &recorded.unsupported {
             return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
         }
-        let needed = BYTES * recorded.table.all_mops().len();
+        let needed = BYTES_PER_MOP * recorded.table.all_mops().len();
         if needed > budget.bytes {
             let txns = recorded.table.len();
             let needed = needed >> 20;
@@ -113,6 +113,7 @@ impl TxnChecker for RwRegister {
             return Report::unknown(self.name(), why);
         }
 
+        // Find the anomalies that do not depend on the unknown order of the versions.
         let mut direct = DirectAnomalies::default();
         let versions = RegisterVersions::of(recorded, self.initial, &mut direct);
         let known = KnownDependencies::of(recorded, &versions);
@@ -126,6 +127,7 @@ impl TxnChecker for RwRegister {
         let stamps =
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
 
+        // If none of these is forbidden, the reported timestamps or a search must decide.
         let mut anomalies = Vec::new();
         let decided = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
@@ -394,7 +396,8 @@ impl KnownDependencies {
         let table = &recorded.table;
         let mut edges = Vec::new();
         let mut vertices = table.len() as u32;
-        // After each version come the writers that had read it; after the initial one, all writers.
+        // `later` pairs each version with the transactions that are known to have replaced it: the writers
+        // that had read it, or all writers of the register for the initial version.
         let mut later: Vec<(u32, u32)> = Vec::new();
         let mut first = vec![NONE; table.keys()];
         for (version, (key, _)) in recorded.versions.iter().enumerate() {
@@ -412,6 +415,7 @@ impl KnownDependencies {
         later.sort_unstable();
         later.dedup();
 
+        // Each reader of a version comes after its writer, and before the transactions that replaced it.
         let mut reads: Vec<(u32, u32)> = versions.reads.clone();
         reads.sort_unstable();
         reads.dedup();
@@ -477,6 +481,7 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
                 }
                 last = last.max(table.invoked(txn));
             }
+            // The number of the writer, in the low bits, breaks ties.
             version.guessed_time = u64::from(first.min(last)) << 32 | u64::from(version.writer);
         }
     }
@@ -504,7 +509,7 @@ fn guess_places(
         known.edges.iter().copied().filter(|edge| binds_guess(*edge, execution)).collect();
     if places.is_none() && execution == ExecutionKind::Serial {
         let mut timed = known.edges.clone();
-        outlived(table, index, groups, &mut timed);
+        add_evident_write_order(table, index, groups, &mut timed);
         if let Some(deadlines) = heuristic_order::deadlines(known.vertices as usize, &timed, &rank) {
             edges = timed;
             rank = deadlines;
@@ -524,13 +529,18 @@ fn binds_guess(edge: Edge, execution: ExecutionKind) -> bool {
     }
 }
 
-/// The most concurrent writers that are compared with one another. This is only for a guess.
-const AT_ONCE: usize = 64;
+/// The most concurrent writers with which each version is compared. The limit affects only a guess.
+const MAX_CONCURRENT_WRITERS: usize = 64;
 
-/// Adds an edge to the writer of a version from other writers of the object that must have come first, as far
-/// as that is obvious: a reader of the version was invoked only after they had completed, or depends on them
-/// in another way.
-fn outlived(table: &TxnTable, index: &VersionIndex, groups: &[VersionGroup], edges: &mut Vec<Edge>) {
+/// Adds write-write edges that are evident in a serial order. Another writer of the object must precede the
+/// writer of a version if it precedes a reader of that version: it completed before the reader was invoked,
+/// or the reader read from it, directly or through one other transaction.
+fn add_evident_write_order(
+    table: &TxnTable,
+    index: &VersionIndex,
+    groups: &[VersionGroup],
+    edges: &mut Vec<Edge>,
+) {
     for group in groups {
         let mut writers: Vec<u32> = group.versions.iter().map(|version| version.writer).collect();
         writers.sort_unstable();
@@ -540,7 +550,7 @@ fn outlived(table: &TxnTable, index: &VersionIndex, groups: &[VersionGroup], edg
         for version in &group.versions {
             let last = version.readers.iter().map(|reader| table.invoked(*reader)).max().unwrap_or(0);
             let before = ended.partition_point(|(end, _)| *end < last);
-            let overlap = ended[..before].iter().rev().take(AT_ONCE);
+            let overlap = ended[..before].iter().rev().take(MAX_CONCURRENT_WRITERS);
             let overlap = overlap.take_while(|(end, _)| *end > table.invoked(version.writer));
             let early = overlap.map(|(_, writer)| *writer);
             let direct = version.readers.iter().flat_map(|reader| index.sources(*reader));

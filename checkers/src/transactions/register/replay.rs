@@ -18,6 +18,8 @@ pub(crate) fn explains(
     let table = &recorded.table;
     let mut held = vec![initial; table.keys()];
     let mut done = vec![false; table.len()];
+    // The latest invocation among the transactions that have run, overall and in each process. A transaction
+    // that completed before that invocation runs too late.
     let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for txn in order {

@@ -1,4 +1,8 @@
 //! Looks for a serial order that explains a history, by executing its transactions.
+//!
+//! This is the fast attempt before the exact search. Each `ok` transaction gets a deadline: its completion
+//! or, if the history has no real times, its position in its session. The module `schedule` runs the
+//! transactions by these deadlines, and `replay` verifies the order that it finds.
 
 use super::recorded::RecordedRegisters;
 use super::replay;
@@ -81,9 +85,10 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
 /// Otherwise returns `None`: then the events are in the order of time.
 pub(crate) fn session_places(table: &TxnTable) -> Option<Vec<u32>> {
     let txns = 0..table.len() as u32;
+    // If the process changes only once for each further process, every session is one contiguous block.
     let changes = txns.clone().skip(1).filter(|txn| table.process(*txn) != table.process(*txn - 1)).count();
-    let timeless = changes + 1 == table.processes() && table.len() > table.processes();
-    if !timeless {
+    let are_sessions_contiguous = changes + 1 == table.processes() && table.len() > table.processes();
+    if !are_sessions_contiguous {
         return None;
     }
 

@@ -1,4 +1,11 @@
 //! Finds the writers and readers of each version of a register, and contradictions within transactions.
+//!
+//! A *version* is a register together with a value. Values are unique, so a read identifies its writer. A
+//! register is *ambiguous*, and is not checked, if that does not hold. There are three passes: the first
+//! finds the writer of each version, the second marks transactions of unknown outcome as committed if an `ok`
+//! one read from them, and the third follows the micro-operations of each `ok` transaction. The third pass
+//! finds anomalies such as aborted reads and lost updates, and the *updates*: a transaction that reads a
+//! version and then writes the register shows which version came next.
 
 use super::recorded::RecordedRegisters;
 use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE};
@@ -146,9 +153,9 @@ impl RegisterVersions {
                 continue;
             }
             let known = &mut known[key as usize];
-            let fresh = known.touched == NONE || known.touched < first;
+            let is_first_access = known.touched == NONE || known.touched < first;
             if mop.is_write() {
-                let external = if fresh || known.wrote { NONE } else { known.external };
+                let external = if is_first_access || known.wrote { NONE } else { known.external };
                 // Reads from a failed transaction, from this one itself or from none are reported as such.
                 if external != NONE && !self.is_ambiguous(key) && self.is_update(recorded, external, txn) {
                     let other = std::mem::replace(&mut updater[external as usize], txn);
@@ -167,14 +174,14 @@ impl RegisterVersions {
                 *known = RegisterState { touched: at, now: version, external: NONE, wrote: true };
                 continue;
             }
-            if !fresh && version != known.now {
+            if !is_first_access && version != known.now {
                 direct.add(DirectAnomaly { what: Phenomenon::Internal, key, txns: [txn, NONE], at });
             }
-            let external = if fresh { version } else { known.external };
-            let wrote = !fresh && known.wrote;
-            let news = fresh || version != known.now;
+            let external = if is_first_access { version } else { known.external };
+            let wrote = !is_first_access && known.wrote;
+            let is_new_version = is_first_access || version != known.now;
             *known = RegisterState { touched: at, now: version, external, wrote };
-            self.read(recorded, txn, at, news, wrote, direct);
+            self.read(recorded, txn, at, is_new_version, wrote, direct);
         }
     }
 
@@ -185,14 +192,14 @@ impl RegisterVersions {
         self.is_initial[version as usize] || others
     }
 
-    /// Handles a read of a register. `news` says whether it returned another version than the transaction had
-    /// seen before, `wrote` whether the transaction had written the register.
+    /// Handles a read of a register. `is_new_version` says whether it returned another version than the
+    /// transaction had seen before, and `wrote` whether the transaction had written the register.
     fn read(
         &mut self,
         recorded: &RecordedRegisters,
         txn: u32,
         at: u32,
-        news: bool,
+        is_new_version: bool,
         wrote: bool,
         direct: &mut DirectAnomalies,
     ) {
@@ -221,7 +228,7 @@ impl RegisterVersions {
         } else {
             (None, true)
         };
-        if news && let Some((what, other)) = anomaly {
+        if is_new_version && let Some((what, other)) = anomaly {
             direct.add(DirectAnomaly { what, key, txns: [txn, other], at });
         }
 

@@ -93,7 +93,8 @@ pub(crate) fn check_atomic_view(recorded: &RecordedRegisters, versions: &Registe
 struct Facts<'h> {
     recorded: &'h RecordedRegisters,
     versions: &'h RegisterVersions,
-    /// The initial state.
+    /// The number that stands for the initial state, as a transaction that wrote every register. It is also
+    /// the number of real transactions.
     start: u32,
     /// The reads of each transaction, in its order: register and writer.
     reads: Vec<Vec<(u32, u32)>>,
@@ -101,7 +102,7 @@ struct Facts<'h> {
     previous: Vec<u32>,
     /// The place of each transaction in its session.
     place: Vec<u32>,
-    /// The writers of each register by session, in the order of the session.
+    /// For each pair of a register and a session, the writers of the register, in the order of the session.
     writers: FxHashMap<(u32, u32), Vec<u32>>,
     /// The sessions in which each register was written.
     sessions: FxHashMap<u32, Vec<u32>>,
@@ -211,7 +212,8 @@ impl<'h> Facts<'h> {
             return None;
         }
         let order = self.graph(&[]).components(mask(Class::G1c, Order::Process)).topological_order();
-        // For each transaction and session: how many transactions of that session come before it or are it.
+        // The vector clock of each transaction: for each session, how many of its transactions are in the
+        // causal past, which includes the transaction itself.
         let mut clocks = vec![0u32; self.recorded.table.len() * sessions];
         let mut forced = Vec::new();
         for txn in order.into_iter().filter(|txn| *txn < self.start && self.versions.committed[*txn as usize])
@@ -225,6 +227,7 @@ impl<'h> Facts<'h> {
                     clocks[row + session] = clocks[row + session].max(theirs);
                 }
             }
+            // In each session, the last visible writer of the register must precede the one that was read.
             for (key, second) in &self.reads[txn as usize] {
                 for session in self.sessions.get(key).into_iter().flatten() {
                     let known = clocks[row + *session as usize];
@@ -242,7 +245,8 @@ impl<'h> Facts<'h> {
         Some(forced)
     }
 
-    /// Returns session order, reads and forced order as a graph.
+    /// Returns the graph of session order, write-read dependencies and the `forced` orders. The forced orders
+    /// are stored as edges of the kind `RW`.
     fn graph(&self, forced: &[ForcedOrder]) -> Graph {
         let mut edges = Vec::new();
         for txn in (0..self.start).filter(|txn| self.versions.committed[*txn as usize]) {

@@ -63,7 +63,7 @@ pub(crate) struct OrderChooser<'g> {
     derived: FxHashSet<Choice>,
     /// The variable of each choice on some cycle, in its guessed order. True means the opposite order.
     variables: FxHashMap<Choice, Var>,
-    /// The same variables, by group.
+    /// The pairs of `variables`, by the index of their group.
     chosen: FxHashMap<u32, Vec<ChosenPair>>,
     solver: BasicSolver,
     /// Cycles of versions of one object that the search excluded, as cycles of their writers.

@@ -48,8 +48,8 @@ pub(crate) fn core(
     }
     let core: Vec<ForbiddenCycle> =
         needed(groups, all, MAX_TRANSITIVE)?.iter().map(|at| all[*at].clone()).collect();
-    // There may be many cycles, and an edge of real time passes as many moments, so only the cycles that are
-    // needed are checked.
+    // There may be many cycles, and the path for one edge of real time can be long, so only the needed cycles
+    // are checked.
     if !core.iter().all(|one| is_forbidden(&edges, groups, rule, one)) {
         return None;
     }
@@ -65,6 +65,8 @@ pub(crate) fn needed(
     max_transitive: usize,
 ) -> Option<Vec<usize>> {
     let mut order_solver = OrderSolver { solver: BasicSolver::default(), variables: FxHashMap::default() };
+    // Each cycle gives the clause that one of its choices is not made. The clause applies only if its guard
+    // variable is true. All guards are assumed, so the unsatisfiable core names the needed cycles.
     let mut guards = Vec::with_capacity(all.len());
     for one in all {
         let guard = order_solver.solver.new_var_default();
@@ -184,6 +186,7 @@ impl OrderSolver {
             if places.len() > max_transitive {
                 continue;
             }
+            // Transitivity: no three versions form a cycle, in either direction.
             for (at, one) in places.iter().enumerate() {
                 for (other_at, other) in places.iter().enumerate().skip(at + 1) {
                     for third in &places[other_at + 1..] {

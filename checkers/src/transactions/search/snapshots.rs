@@ -1,5 +1,9 @@
 //! Executions with snapshots: finds when each transaction begins and commits, and verifies an execution
 //! independently of how it was found.
+//!
+//! Each transaction is split into two nodes, its beginning and its commit. The dependencies become edges
+//! between these nodes, and any topological order of the nodes is an execution. To verify an execution,
+//! [`explains`] runs it: each transaction reads at its beginning, and writes at its commit.
 
 use super::saturate::{CycleRule, ExecutionKind};
 use crate::transactions::graph::cycle_finder::Cycle;
@@ -158,7 +162,7 @@ pub(crate) fn explains(
     let mut committed = vec![false; table.len()];
     // The last commit of each object, and the latest invocation of the transactions that have begun, overall
     // and by process.
-    let mut last = vec![0; table.keys()];
+    let mut last_commit = vec![0; table.keys()];
     let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for (now, step) in (1..).zip(steps) {
@@ -192,7 +196,8 @@ pub(crate) fn explains(
                     return Err(SnapshotError::OutOfOrder { txn });
                 }
                 for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
-                    let last = &mut last[mop.key() as usize];
+                    let last = &mut last_commit[mop.key() as usize];
+                    // The first committer wins. If the last commit is `now`, this transaction wrote twice.
                     if *last > began && *last != now && execution != ExecutionKind::Prefixes {
                         return Err(SnapshotError::Conflict { txn, key: mop.key() });
                     }

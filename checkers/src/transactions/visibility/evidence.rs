@@ -1,5 +1,10 @@
 //! Turns a violation in the graph into dependencies between transactions, each with the accesses that show
 //! it.
+//!
+//! A violation arrives as a closed walk through commits, views and auxiliary vertices. The walk is cut at the
+//! vertices that belong to a transaction. For each piece between two transactions, the accesses of both are
+//! searched for a pair that causes the edge. If the pair relies on a guessed order of two versions, that
+//! [`Choice`] is recorded: the violation is certain only if it has no choices.
 
 use super::accesses::{Access, Accesses, INITIAL, VersionOrder};
 use super::view_graph::{COMMIT, ViewGraph};
