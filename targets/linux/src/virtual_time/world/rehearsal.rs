@@ -265,7 +265,7 @@ impl Rehearsal {
 
         let given: BTreeSet<_> = self.given.entries.iter().map(|entry| &entry.path).collect();
         files.entries.retain(|entry| !given.contains(&entry.path) || footprint.changed.contains(&entry.path));
-        // Files that were written during the rehearsal have real times. They get the virtual time of its end.
+        // Files written during the rehearsal have real times. They get the virtual time of its end.
         let real = self.begun..=SystemTime::now();
         let end = self.world.time_of_day(self.world.elapsed());
         for entry in files.entries.iter_mut().filter(|entry| real.contains(&entry.modified)) {
