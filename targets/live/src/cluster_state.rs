@@ -1,4 +1,8 @@
 //! The nodes and hosts of a running cluster, and its start.
+//!
+//! [`ClusterState::start`] starts the nodes stage by stage, initialises the system, and starts the stages
+//! that come after the initialisation. It then waits for a leader and prepares the system for its clients. If
+//! the nodes ran before the test, it finally checks that they hold no data.
 
 use crate::control::namespaces::NamespaceFaults;
 use crate::control::node_control::NodeControl;
@@ -29,7 +33,7 @@ pub struct ClusterState {
     pub hosts: Arc<dyn Hosts>,
     /// Acts on the nodes' processes and disks, wherever they run.
     pub control: Arc<dyn NodeControl>,
-    /// The faults in the network namespaces of the nodes, unless their hosts keep those.
+    /// The faults in the network namespaces of the nodes. It is unused if a helper on their hosts keeps them.
     pub namespace_faults: NamespaceFaults,
     /// The nodes, including spares, with their processes.
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
@@ -195,8 +199,8 @@ impl ClusterState {
         }
     }
 
-    /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns when the last one
-    /// was started: a container engine starts them one after the other.
+    /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns the time at which
+    /// the last one was started: a container engine starts them one after the other.
     async fn start_together(&self, nodes: &[&Arc<Node>], limit: Duration) -> Result<Instant, HarnessError> {
         let mut started: Vec<(&Arc<Node>, Pid)> = Vec::new();
         for node in nodes {

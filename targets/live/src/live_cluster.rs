@@ -1,4 +1,11 @@
-//! A cluster of real processes.
+//! A cluster of real processes: implements the runner's synchronous trait [`Cluster`] for any [`Platform`].
+//!
+//! While the cluster runs, an asynchronous runtime has a task for each client, one that injects faults, one
+//! that restarts nodes which have exited, and one that reconnects lost hosts. The runner sends calls and
+//! faults to these tasks over channels, and receives all results and unexpected exits from one channel of
+//! events.
+//!
+//! Stopping goes on after errors, and reports everything that it could not remove or repair.
 
 use crate::cluster_state::ClusterState;
 use crate::earlier_runs;
@@ -67,6 +74,7 @@ pub struct LiveCluster<G> {
     running: Option<Running>,
 }
 
+/// What exists only between the start and the stop of a cluster.
 struct Running {
     runtime: Runtime,
     cluster: Arc<ClusterState>,
@@ -78,7 +86,7 @@ struct Running {
     tasks: [JoinHandle<()>; 3],
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
     thread_delays: Option<ThreadDelays>,
-    /// The triggers in logs for which faults wait.
+    /// The triggers of faults that are searched for in the logs of the nodes.
     awaited: Vec<MessageKind>,
     /// How far the log of each node was searched for them.
     logs: BTreeMap<NodeId, LogLines>,
@@ -233,7 +241,7 @@ impl<G: Platform> LiveCluster<G> {
     /// Checks what a kind of fault needs of this machine, and of the system.
     fn check_fault_here(&self, kind: FaultKind) -> Result<(), String> {
         match kind {
-            // A virtual machine.
+            // In a virtual machine all these faults are possible, so they are not probed.
             FaultKind::Crash | FaultKind::Disk | FaultKind::Clock | FaultKind::Pressure
                 if !self.checks_faults =>
             {
@@ -313,7 +321,8 @@ impl<G: Platform> LiveCluster<G> {
 
         let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
         let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
-        // In the simulator, a failure of a disk itself ends the world.
+        // Only real disks are watched for failures of their own. In the simulator, such a failure ends the
+        // simulation.
         if cluster.hosts.simulation().is_none() {
             running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
         } else {
@@ -622,7 +631,7 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
     fn watch_leaders(&self, closely: bool) -> Duration {
         let Some(Running { cluster, .. }) = &self.running else { return Duration::ZERO };
         cluster.calm.watch_closely(closely);
-        // Each node is asked at once, but a distant one takes time to respond.
+        // The result allows for the time that a node takes to respond, which is longer for a real one.
         if cluster.hosts.simulation().is_some() { 2 * CLOSE_INTERVAL } else { 15 * CLOSE_INTERVAL }
     }
 

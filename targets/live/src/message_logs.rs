@@ -1,4 +1,18 @@
 //! The messages between nodes on this machine, from the logs that the nodes write of them.
+//!
+//! A log has one event a line, with times in nanoseconds since 1970:
+//!
+//! ```text
+//! sent TO TIME KIND [TEXT]
+//! received FROM SENT_TIME TIME KIND
+//! served TIME CLIENT
+//! wrote TIME TEXT
+//! synced TIME
+//! booted TIME
+//! ```
+//!
+//! A message is identified by its sender, its receiver and the time at which it was sent. That joins the
+//! sender's line with the receiver's.
 
 use cluster::SentMessage;
 use cluster::internal::{Activity, Traced, mark_synced};
@@ -36,13 +50,14 @@ pub fn take(run: &Path, nodes: &[NodeId], epoch_ns: i64) -> Vec<SentMessage> {
         for line in BufReader::new(file).lines().map_while(Result::ok) {
             add(&mut messages, *node, &line, epoch_ns);
         }
-        // If it stays, it is only useless.
+        // If the file cannot be renamed, it is merely left unused.
         let _left = fs::rename(&path, path.with_file_name(TRACE_FILE));
     }
     messages.into_values().collect()
 }
 
-/// Adds a message, or the time of its arrival if it was already added. A duplicate arrives once.
+/// Adds the message in a line of `node`'s log, or only its arrival time if it is known already. Of a
+/// duplicated message, the first arrival counts. Returns `None` for other lines.
 fn add(messages: &mut BTreeMap<Id, SentMessage>, node: NodeId, line: &str, epoch_ns: i64) -> Option<()> {
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     let (id, message) = match words[..] {

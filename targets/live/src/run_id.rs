@@ -1,4 +1,8 @@
 //! The names of containers, networks and images, which identify the run that they belong to.
+//!
+//! A name has the form `tribunal-PID-BIRTH-NUMBERmMACHINE-WHAT`. `PID` and its start time `BIRTH` identify
+//! the controller process, `NUMBER` tells its clusters apart, and `MACHINE` is a hash of its machine. So the
+//! name alone shows whether the owner of an object has ended.
 
 use linux::process::{Process, pid_namespace};
 use std::fmt;
@@ -58,7 +62,7 @@ impl RunId {
     }
 
     /// Like [`RunId::new`], for a place that many machines share. Copies of one virtual machine may agree in
-    /// all but their clocks.
+    /// all but their clocks, so the number also gets five digits of the current time.
     ///
     /// # Errors
     /// The same.

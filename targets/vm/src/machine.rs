@@ -1,4 +1,11 @@
 //! A virtual machine that runs one test, and everything on which the course of that test depends.
+//!
+//! The machine has two sets of files. The *image* holds the programs, and is the same for all tests of a
+//! system. It is booted once and saved as a [`Snapshot`]. The *task* holds the files of one test, and is
+//! passed to the machine when it continues from that snapshot.
+//!
+//! A *branch* runs the test up to a given time, saves a second snapshot there, and continues it with another
+//! seed.
 
 use crate::guest::{PlannedStop, TASK};
 use crate::image::contents::{self, Contents, MachineSpec};
@@ -89,6 +96,7 @@ pub struct VirtualMachine {
     kernel: Kernel,
     contents: Contents,
     saved: Snapshot,
+    /// Holds the files that are exchanged with QEMU: the task, the results, and the console's pipe.
     folder: TempDir,
     /// The versions and digests that must be the same in another machine so that it repeats the run exactly.
     pub identity: Identity,
@@ -135,8 +143,8 @@ impl VirtualMachine {
         }
     }
 
-    /// Returns the machine with the test at the time of the branch. It continues with the seed of the branch.
-    /// `name` is that of the machine before the test.
+    /// Returns the machine advanced to the time `at` of the test, from which it continues with `seed`. `name`
+    /// is the name of the snapshot from before the test.
     fn branched(
         mut self,
         at: Time,
@@ -151,6 +159,7 @@ impl VirtualMachine {
         self.saved = Snapshot::find(&digest_of(&[name, &task]), stop, |directory| {
             snapshot::advance(&self.saved, &self.kernel, &file, directory, stop)
         })?;
+        // The guest reads this file again when it continues, and now expects the seed in it.
         fs::write(&file, seed.to_le_bytes()).map_err(run_error)?;
         Ok(self)
     }

@@ -15,8 +15,8 @@ use std::os::unix::net::UnixStream;
 use std::process::Child;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// How long to wait for input or output before looking again whether to stop: a signal just before the wait
-/// does not end it.
+/// How long to wait for input or output before the stop flag is checked again. A signal that arrives just
+/// before the wait does not interrupt it.
 const POLL_MS: u16 = 500;
 
 /// A virtual machine in which a test runs until it stops for a shell. It is switched off when this is
@@ -89,7 +89,7 @@ impl StoppedMachine {
     /// Passes input and output on until the shell ends.
     fn relay(&mut self, is_terminal: bool, stop: &AtomicBool) -> io::Result<()> {
         let _restored = if is_terminal { Some(RawTerminal::enter()?) } else { None };
-        // Without a buffer, in which `poll` would not see the rest of a longer input.
+        // Standard input is read without its buffer, because `poll` would not see the bytes left in that.
         let mut input = File::from(stdin().as_fd().try_clone_to_owned()?);
         let mut received = MessageBuffer::default();
         let mut size = None;

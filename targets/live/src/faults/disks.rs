@@ -2,6 +2,11 @@
 //!
 //! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have
 //! none, because every request to such a disk goes through this program.
+//!
+//! A power cut ([`crash`]) first silences the node's network and switches its disk off, so that nothing gets
+//! out while the process is killed. When the process has exited, the disk discards its unsynced data. The
+//! [`Reach`] of a power cut says whether the disk had files to act on, which decides whether the result is
+//! doubtful.
 
 use super::first_start::FirstStart;
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes, processes};
@@ -29,6 +34,7 @@ pub struct LossyDisks {
 }
 
 struct Mounted {
+    /// The nodes that have a lossy disk.
     lossy: BTreeSet<NodeId>,
     /// The disks that had a fault since the last repair.
     faulty: BTreeSet<NodeId>,
@@ -127,7 +133,7 @@ impl LossyDisks {
         self.mounted().failure.clone()
     }
 
-    /// Returns the limit of the disks that may have made the verdict wrong, if there is one.
+    /// Returns a remark if a limitation of the lossy disks may have made the verdict wrong.
     pub fn limit(&self) -> Option<String> {
         if !self.mounted().may_have_missed_syncs {
             return None;
@@ -209,7 +215,7 @@ impl LossyDisks {
         results
     }
 
-    /// Records that the disks of these nodes were repaired, and returns all nodes for which that was ever so.
+    /// Records that the disks of these nodes were repaired. Returns all nodes whose disks were ever repaired.
     pub fn record_repaired(&self, nodes: &[NodeId]) -> BTreeSet<NodeId> {
         let mut mounted = self.mounted();
         mounted.repaired.extend(nodes);
@@ -231,7 +237,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const DISK_FAILURE_ADVICE: &str = "this is a failure of Tribunal, not of the system: free space where the nodes store their data, or \
                            raise the limit of open files (`ulimit -Hn`)";
 
-/// The limit of a node whose calls cannot be intercepted.
+/// The remark for a node whose calls of sync(2) and syncfs(2) cannot be intercepted.
 const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk, so data that only they made durable was lost; \
                             node.log has the cause";
 
@@ -270,6 +276,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     let (killed, mut skipped) =
         processes::signal_nodes(&injector.cluster, &lossy, "already down", |node| node.kill());
     skipped.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
+    // The disks of nodes that were not killed are switched on again.
     let spared = lossy.iter().copied().filter(|id| killed.iter().all(|(node, _)| node.id() != *id));
     set_off(injector, spared.collect(), false).await;
     if killed.is_empty() {
@@ -330,7 +337,7 @@ async fn power_cut(
     cut.await.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
-/// Returns what a power cut had of a node to act on. May block.
+/// Returns whether a power cut had any files of a node to act on, and if not, why. May block.
 fn reach_of(injector: &Injector, node: NodeId, cut: &PowerCut) -> Reach {
     let system = &injector.cluster.system;
     if cut.had_files || injector.cluster.hosts.simulation().is_some() {

@@ -12,13 +12,14 @@ use std::str::FromStr;
 pub enum FirstStart {
     /// All disks are synced when the cluster is ready.
     Synced,
-    /// They are not, and a power cut names the files of the first start that it takes back.
+    /// The disks are not synced, and a power cut names the files of the first start that it takes back.
     Unsynced,
-    /// They are not, and those files count like all others, as in runs from before there was a choice.
+    /// The disks are not synced, and the files of the first start count like all others, as in runs from
+    /// before there was a choice.
     #[default]
     Untracked,
-    /// As `Synced`, but the simulator kills a starting node before this one of their writes, syncs and
-    /// renames, and starts it again.
+    /// As `Synced`, but the simulator kills a starting node before the write, sync or rename with this number
+    /// (from 1), and starts it again.
     Killed(u16),
 }
 

@@ -1,4 +1,8 @@
 //! Faults of pods, and the nodes that an orchestrator starts again by itself.
+//!
+//! The orchestrator (Kubernetes) executes the disruptions, which `platforms/kubernetes/disruptions.rs`
+//! implements. This module runs them and their repairs one at a time, and waits until the replaced nodes
+//! serve clients again. Until then, further faults that stop nodes are skipped ([`too_early`]).
 
 use super::{Injector, Mechanism, PendingResult, at_once, conclusion};
 use crate::node::ProcessState;
@@ -15,7 +19,7 @@ use tokio::time::{Instant, sleep};
 pub const PODS: Mechanism =
     Mechanism { kind: "pod", check: |platform| platform.check_disruptions(), inject, repair };
 
-/// How often nodes that are down are looked at.
+/// How often nodes that are down are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The faults of pods and their repairs take turns, in the order of their requests.
@@ -23,7 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Turns {
     /// Is closed when the last request is done.
     last: Mutex<Option<oneshot::Receiver<()>>>,
-    /// Each repair holds a copy until its nodes are back.
+    /// Each repair holds a clone until its nodes are back, so a reference count above 1 means that nodes are
+    /// still coming back.
     settling: Arc<()>,
 }
 
@@ -81,7 +86,7 @@ fn repair(injector: &Arc<Injector>) -> PendingResult {
                 FaultResult::Installed(fact!("nothing-to-do", "no pod was being replaced"))
             }
             Ok(seen) => {
-                // A killed node is the business of its own repair.
+                // Killed nodes are not awaited here, but by the repair of the kill.
                 let nodes = injector.cluster.members_where(|state| !state.killed);
                 let (_serving, doubts) = await_serving(&injector, &nodes).await;
                 conclusion(seen, doubts)
@@ -110,7 +115,8 @@ async fn on_thread<T: Send + 'static>(
     spawn_blocking(move || hosts.orchestrator().map(work)).await.ok().flatten()
 }
 
-/// Stands for the start of nodes that the orchestrator starts. The result is known when they serve clients.
+/// Replaces the start of nodes where the orchestrator starts them: it only waits. The result is known when
+/// they serve clients.
 pub fn await_start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let settling = Arc::clone(&injector.pod_turns.settling);
     let injector = Arc::clone(injector);

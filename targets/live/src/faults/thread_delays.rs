@@ -2,6 +2,10 @@
 //!
 //! On its own, a thread is rarely interrupted between two instructions that must not be separated. Here each
 //! thread is interrupted after a random time of execution, and stands still while the others go on.
+//!
+//! Each thread of a node has an [`ExecutionTimer`], which counts its CPU time. A loop polls these timers,
+//! picks one thread whose timer has expired, and stops it for a random time. After a pause in which all
+//! threads run, it restarts the expired timers.
 
 use crate::cluster_state::ClusterState;
 use crate::node::Node;
@@ -116,7 +120,8 @@ impl DelayLoop {
     }
 
     fn delay_until_error(&mut self) {
-        // Otherwise a thread could end its work before it is stopped. Only root may do so.
+        // Run at the highest priority, or a thread could finish its work before it is stopped. Only root may
+        // raise the priority.
         let _refused = scheduling::set_nice(0, scheduling::HIGHEST);
         while !self.is_over() {
             if Instant::now() >= self.next_search {
@@ -132,7 +137,8 @@ impl DelayLoop {
             let (delay, pause) = self.delay_and_pause();
             let held = hold(self.threads[&id].process, id, delay);
             sleep(pause);
-            // Other timers that have ended meanwhile do not show what their threads do now.
+            // Timers that have expired in the meantime are stale, since their threads have moved on. Restart
+            // them without a delay.
             let late = self.wait_for_timers(Duration::ZERO);
             for id in interrupted.into_iter().chain(late) {
                 self.restart_timer(id);

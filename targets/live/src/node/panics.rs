@@ -13,13 +13,13 @@ pub fn message(log: &str) -> Option<String> {
         return Some(format!("panicked at {}", place_and_message.join(" ")));
     }
 
-    // PostgreSQL ends with the same line after each error.
+    // PostgreSQL ends with the same line after each error, so the cause is in the lines before it.
     let mut before =
         log.lines().rev().take(4).skip_while(|line| !line.ends_with("database system is shut down"));
     before.find(|line| line.contains(" FATAL: ") || line.contains(" PANIC: ")).map(str::to_owned)
 }
 
-/// Returns whether the program's last line is such a one. A line of its supervisor may follow it.
+/// Returns whether `is_end` accepts one of the last two lines. The very last may be from a supervisor.
 fn ends_with(log: &str, is_end: fn(&str) -> bool) -> bool {
     log.lines().rev().take(2).any(is_end)
 }

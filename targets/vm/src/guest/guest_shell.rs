@@ -1,5 +1,8 @@
 //! The shell in a virtual machine that was stopped in the middle of a test. All processes of the test are
 //! stopped; only the first process and the shell run.
+//!
+//! The first process relays between the shell and the host over a virtio serial port, with the messages of
+//! `transfer/shell_port.rs`. The shell gets a pseudoterminal if the user has a terminal, and otherwise pipes.
 
 use crate::guest;
 use crate::transfer::archive::{self, CpioWriter};
@@ -39,7 +42,8 @@ pub fn serve(run: &Path) -> io::Result<()> {
     shell_port::send(&mut port, Kind::Stopped, &[])?;
     // The recorded machine had only what the test needs, so the user's tools arrive now.
     archive::unpack(&mut port, Path::new("/"))?;
-    // The stopped controller serves lossy disks. Without their mounts, the files below are visible.
+    // The controller, which serves the lossy disks, is stopped. A non-recursive bind mount hides their
+    // mounts, so that the files below them can be read.
     mount(Some(guest::STORE), guest::STORE, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
     let mut received = MessageBuffer::default();
     let request = loop {
@@ -72,7 +76,8 @@ impl Session {
         let (input, outputs) = match request.terminal {
             Some((rows, columns)) => {
                 let ends = nix::pty::openpty(None, None)?;
-                // Only copies are closed in the shell.
+                // `openpty` does not set close-on-exec, but `try_clone` does, so the shell inherits no extra
+                // copies.
                 let outer = File::from(ends.master).try_clone()?;
                 let inner = ends.slave.try_clone()?;
                 terminal::resize(&outer, terminal::Size { rows, columns })?;
@@ -100,7 +105,7 @@ impl Session {
     /// This never sleeps: if all processes did, the machine would skip the time until the next timer, and
     /// connections of the stopped nodes would expire while the user thinks.
     fn relay(mut self) -> io::Result<()> {
-        // Commands come first.
+        // This loop spins, so it takes the lowest priority and leaves the CPU to the user's commands.
         scheduling::set_nice(0, scheduling::LOWEST)?;
         let mut has_ended = false;
         let mut last_outputs = 0;

@@ -1,5 +1,9 @@
 //! Collects what a test needs in its virtual machine: this program, the system under test, and the files of
 //! the test.
+//!
+//! The files are split in two ([`Contents`]), so that all tests of a system can start from one saved machine.
+//! The base is either a minimal Linux made of this host's files, or a container image. The directory of the
+//! system's definition usually moves to `/system`.
 
 use crate::guest::{GuestSetup, GuestTask, MODULES, PlannedStop, REQUEST, SETUP, STOP_TIME};
 use crate::image::container_image::ContainerImage;
@@ -92,7 +96,8 @@ pub fn collect(spec: &MachineSpec<'_>, kernel: &Kernel) -> Result<Contents, Harn
     let system = spec.system;
     let mut image = Initramfs::default();
     let mut task = Initramfs::default();
-    // If it is too large, this shows at once, but unpacking a container image takes long.
+    // The project's files are listed first, so that a project that is too large fails before the slow
+    // unpacking of a container image.
     let project = match system {
         SystemSpec::Defined(definition) => {
             ProjectFiles::of_definition(definition, spec.store, spec.image.is_none())?
@@ -154,7 +159,7 @@ fn add_json(image: &mut Initramfs, path: &str, value: &impl Serialize) -> Result
     Ok(())
 }
 
-/// Makes the test stop then.
+/// Writes the times at which the test stops into its task.
 pub fn set_stop(task: &mut Initramfs, stop: PlannedStop) {
     task.add_text(STOP_TIME, stop.encode());
 }
@@ -170,7 +175,7 @@ pub fn shell_tools(machine: &Initramfs) -> Result<Initramfs, HarnessError> {
     for program in SHELL_TOOLS.split_whitespace().filter_map(programs::find) {
         programs::add(&mut image, &program)?;
     }
-    // It loads modules of Python.
+    // gdb loads Python modules, so it needs its whole package.
     if let Some(debugger) = programs::find("gdb") {
         packages.add(&mut image, &debugger)?;
     }
@@ -198,8 +203,8 @@ fn add_container_image(machine: &mut Initramfs, image: &ContainerImage) -> Resul
     add_shell(machine)
 }
 
-/// Adds a shell to the files of a container image without one. It removes the processes of a node whose
-/// parent was killed.
+/// Adds the host's shell to a container image that has none. The shell is needed to remove the processes of a
+/// node whose parent was killed.
 fn add_shell(machine: &mut Initramfs) -> Result<(), HarnessError> {
     let path = Path::new("/bin/sh");
     let mut shell = Initramfs::default();

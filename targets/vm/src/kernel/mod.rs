@@ -1,4 +1,7 @@
 //! The kernel of a virtual machine, and its modules.
+//!
+//! The machine has no `modprobe`. So the host resolves the dependencies of modules from their `.modinfo`
+//! sections, unpacks them, and lists them in the order in which the guest has to load them.
 
 pub mod kernel_image;
 pub mod processor;
@@ -90,6 +93,7 @@ impl Kernel {
         Ok(ordered)
     }
 
+    /// Appends a module to `ordered`, after the modules that it needs (depth first).
     fn collect(
         &self,
         name: &str,

@@ -58,7 +58,7 @@ impl ConsoleInput {
         // multiplexer.
         let device = format!("pipe,id=console,mux=on,path={}", escaped(&name));
         qemu.args(["-chardev", &device, "-serial", "chardev:console"]);
-        // Only for writing, it could not be opened before QEMU has done so.
+        // Opening a FIFO only for writing would block until QEMU has opened it for reading.
         let pipe = File::options().read(true).write(true).open(name.with_extension("in"))?;
         Ok(ConsoleInput { pipe, requested: None })
     }
@@ -153,7 +153,8 @@ impl ConsoleFilter {
     }
 
     fn show(&mut self, line: &str, notify: &mut dyn FnMut(Notice<'_>)) {
-        // Messages have further lines, such as the end of a log. Lines of the kernel begin with the time.
+        // A message may have further lines, such as the end of a log. It ends at a progress line, which
+        // begins with an escape sequence, or at a line of the kernel, which begins with `[` and the time.
         self.in_message = line.contains(MESSAGE) || (self.in_message && !line.starts_with(['\x1b', '[']));
         if let Some(at) = line.find(MESSAGE) {
             notify(Notice::Progress(""));

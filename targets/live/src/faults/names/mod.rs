@@ -1,4 +1,8 @@
-//! Faults of the resolution of names. One counts as installed when it has hit the first lookup.
+//! DNS faults: the lookups of nodes fail, find no such name, or are answered late. A fault counts as
+//! installed when it has hit its first lookup, and lasts until its repair.
+//!
+//! If the nodes have a name server, its responses are changed in their network namespaces. If they only have
+//! hosts files, a temporary name server takes the place of these files (`name_server.rs`).
 
 mod name_server;
 
@@ -21,7 +25,7 @@ pub const NAMES: Mechanism = Mechanism {
 };
 
 const KIND: &str = "dns";
-/// Below the time after which the resolver of glibc asks again.
+/// The default delay. It is shorter than the timeout after which the resolver of glibc repeats a query.
 const USUAL_DELAY: Duration = Duration::from_secs(3);
 
 /// Where the lookups under a fault arrive.

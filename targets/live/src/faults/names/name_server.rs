@@ -1,5 +1,7 @@
-//! A name server for the time of a fault. Nodes that Tribunal starts know each other from hosts files, so the
-//! names of the others are taken out of these, and the resolver is pointed to this server.
+//! A name server that exists for the duration of a DNS fault. Nodes that Tribunal starts find each other in
+//! hosts files, which need no DNS query. So the lines of the other nodes are removed from a node's hosts
+//! file, and its `resolv.conf` is pointed to this server. The server has no thread: the fault's task calls
+//! [`NameServer::serve`] regularly.
 
 use crate::cluster_state::ClusterState;
 use crate::faults::tampering;
@@ -113,12 +115,12 @@ impl NameServer {
         fs::write(&path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))
     }
 
-    /// Learns the names in a line of the hosts file of a node, if they are those of another node.
+    /// Returns whether a line of `node`'s hosts file names another node. If so, the server learns its names.
     fn takes_over(&mut self, line: &str, node: NodeId) -> bool {
         let mut words = line.split_whitespace();
         let Some(Ok(address)) = words.next().map(str::parse::<Ipv4Addr>) else { return false };
 
-        // Nodes that are down have no known address, so all addresses of the nodes' network count.
+        // Nodes that are down have no known address, so all addresses in the /16 network of the nodes count.
         let is_in_network = self.ends.keys().any(|end| end.octets()[..2] == address.octets()[..2]);
         if !is_in_network || self.ends.get(&address) == Some(&End::Node(node)) {
             return false;

@@ -1,5 +1,10 @@
-//! The faults that Kubernetes itself offers. One counts as installed when the watch shows that a pod is
-//! going.
+//! The faults that Kubernetes itself offers: deleting or evicting a pod, and restarting or scaling down a
+//! workload. A fault counts as installed when the watch of the pods shows that an affected pod is terminating
+//! or gone.
+//!
+//! A request whose answer is lost may still have been executed, so the watch decides in that case, too. Each
+//! fault records which pods are to be replaced. The repair ([`Disruptions::settle`]) restores the number of
+//! replicas, and waits until each affected node has a ready pod that is not among them.
 
 use super::footprint::{Footprint, REPLICAS, scaling};
 use super::kubectl::{RawPods, is_refusal, until_no_conflict};
@@ -37,12 +42,13 @@ pub struct Disruptions {
 struct Unsettled {
     /// The pods that the nodes of the affected workloads had.
     before: BTreeMap<NodeId, Pod>,
-    /// The ids of those that are to be replaced.
+    /// The UIDs of the pods in `before` that are to be replaced.
     going: BTreeSet<String>,
+    /// Whether a workload may have been scaled down.
     is_scaled: bool,
 }
 
-/// Returns the nodes of `before` that have no ready pod yet, apart from those in `going`.
+/// Returns the nodes of `before` that have no ready pod yet. A pod whose UID is in `going` does not count.
 fn not_back(roster: &Roster, before: &BTreeMap<NodeId, Pod>, going: &BTreeSet<String>) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = before.keys().copied().collect();
     nodes.retain(|node| {
@@ -143,6 +149,7 @@ impl Disruptions {
         Ok(replacements)
     }
 
+    /// Sends the request for one pod or its workload, and waits until the watch shows its effect.
     fn disrupt(&self, kind: Disruption, node: NodeId, pod: &Pod) -> FaultResult {
         let peers = {
             let roster = self.watch.roster();
@@ -177,7 +184,9 @@ impl Disruptions {
         let limit = if doubt.is_some() { LATE_EFFECT.min(self.patience) } else { self.patience };
         let first = self.watch.wait(limit, |roster| affected.iter().find(|(_, pod)| !roster.stays(&pod.uid)));
 
-        // The repair must not wait for the effect of a request that may never have arrived.
+        // Record which pods the repair expects to be replaced: all affected ones, but for a scale-down only
+        // the pod that was seen to go. The repair must not wait for the effect of a request that may never
+        // have arrived.
         let all_go = kind != Disruption::Scale && (first.is_some() || doubt.is_none());
         if all_go {
             locked(&self.state).going.extend(affected.values().map(|pod| pod.uid.clone()));
@@ -259,7 +268,7 @@ impl Disruptions {
                 "{owner} has the label `{LABEL}`, so a run has scaled it down already"
             )));
         }
-        // The repair finds the workload in such a list.
+        // The repair finds the workload by listing the scaled ones, so check first that such a listing works.
         self.footprint.scaled(&format!("{}s.apps", owner.kind.to_lowercase()))?;
 
         let before = spec["replicas"].as_u64().unwrap_or(1);

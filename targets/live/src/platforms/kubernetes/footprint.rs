@@ -22,7 +22,8 @@ pub const RELAY: &str = "clients";
 /// How long after its namespace that pod is created, at the latest.
 const START_TIME: Duration = Duration::from_secs(600);
 
-/// Where a run is. It has created the namespace if that is named after it.
+/// Identifies the objects of a run in a cluster. The run has created the namespace if that has the run's id
+/// as its name.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Footprint {
     pub kubectl: Kubectl,
@@ -124,7 +125,7 @@ impl Footprint {
             let metadata = &workload["metadata"];
             let now = workload["spec"]["replicas"].as_u64().unwrap_or(1);
             let before = text(&metadata["labels"][REPLICAS]).parse::<u64>().ok();
-            // Another number is the later decision of a user.
+            // The run has removed exactly one replica. Any other number was set later by a user, and stays.
             let replicas = before.filter(|before| *before == now + 1).unwrap_or(now);
 
             let patch = scaling(&workload, replicas, &json!({LABEL: null, REPLICAS: null}));
@@ -143,8 +144,9 @@ impl Footprint {
         labelled(&self.kubectl, kind, &format!("{LABEL}={},{REPLICAS}", self.run))
     }
 
-    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another
-    /// machine. A run that `may_be_starting` has no such pod yet.
+    /// Returns whether the controller of the run has ended. The relay pod shows that even for a controller on
+    /// another machine, because it ends with its controller. If `may_be_starting` is true, a missing relay
+    /// pod proves nothing.
     fn is_over(&self, may_be_starting: bool) -> bool {
         let Some(run) = RunId::parse(&self.run) else { return false };
         let relay = self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");

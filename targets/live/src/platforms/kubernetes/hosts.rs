@@ -1,4 +1,10 @@
 //! The pods of a run as the hosts of its cluster.
+//!
+//! Clients and commands run on this machine, which may be unable to reach pods. Their connections go through
+//! the *relay*, a pod in the cluster. A [`Mirror`] opens local ports that lead through the relay to each node
+//! and Service, and a thread keeps them pointed at the current pods.
+//!
+//! Kubernetes starts the processes, so [`Hosts::spawn`] only waits for a new container and takes it over.
 
 use super::claim::Claim;
 use super::disruptions::Disruptions;
@@ -29,11 +35,11 @@ use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 
-/// How often changes of pods are passed on, and a pod that is not ready is looked at.
+/// How often changes of pods are passed on, and a pod that is not ready is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long after their pods the Services may take to accept connections.
 const SERVICE_TIME: Duration = Duration::from_secs(5);
-/// If the way to the relay takes this long, requests may time out although the system is well.
+/// If a round trip to the relay takes this long, requests may time out although the system works.
 const STALL: Duration = Duration::from_secs(3);
 
 /// What a node is on Kubernetes.
@@ -90,8 +96,8 @@ pub struct PodHosts {
 }
 
 impl PodHosts {
-    /// Takes over the pods, which must have their seats. `relay` is the pod of the clients, and `clients` its
-    /// address.
+    /// Takes over the pods, which the roster must have assigned to their nodes. `relay` is the pod through
+    /// which clients connect, and `clients` its address.
     ///
     /// # Errors
     /// If a helper does not start, or a Service or a port of this machine is missing.
@@ -188,7 +194,8 @@ impl PodHosts {
         }
     }
 
-    /// The address of a pod that is gone may become that of a stranger, so it is withdrawn at once.
+    /// Passes the current addresses of the pods to the mirror and the helpers. The address of a deleted pod
+    /// may be given to an unrelated pod, so it is withdrawn at once.
     fn publish_addresses(&self) -> Result<(), String> {
         self.processes.machines.readdress(|| {
             let mut all = BTreeMap::new();
@@ -378,7 +385,8 @@ impl Hosts for PodHosts {
         Some((Signal::SIGTERM, self.pod(node)?.grace + Duration::from_secs(3)))
     }
 
-    /// Nothing but a bug ends a reference node.
+    /// The exit of a pod's container is no failure, since Kubernetes restarts it. A reference node is the
+    /// exception: only a bug ends it.
     fn restarts(&self, _: NodeId, _: bool) -> bool {
         self.setting.own_services.is_none()
     }

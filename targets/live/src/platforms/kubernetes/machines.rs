@@ -32,7 +32,7 @@ pub struct Machines {
 
 #[derive(Default)]
 struct State {
-    /// By the names of their machines.
+    /// The helpers, by the names of their machines.
     helpers: BTreeMap<String, Arc<Helper>>,
     /// The helper on the machine of each node's latest container.
     of_nodes: BTreeMap<NodeId, Arc<Helper>>,
@@ -44,7 +44,7 @@ struct State {
 
 impl State {
     fn ask_all<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<Vec<T>, String> {
-        // One that fails must not keep a repair from the others.
+        // All helpers are asked even if one fails, so that a repair reaches the others.
         let answers: Vec<Result<T, String>> =
             self.helpers.values().map(|helper| helper.ask(request)).collect();
         answers.into_iter().collect()
@@ -67,10 +67,11 @@ impl Machines {
         if let Some(helper) = locked(&self.state).helpers.get(machine) {
             return Ok(Some(Arc::clone(helper)));
         }
-        // Otherwise a node would stay out of the run.
+        // A failure is recorded and ends the run. Otherwise the node on this machine would stay out of it.
         let started = pods.start_helper(machine);
         let helper = started.inspect_err(|error| locked(&self.state).failure = Some(error.to_string()))?;
 
+        // Bring the new helper up to date with all addresses and link faults.
         let mut state = locked(&self.state);
         let addresses =
             state.addresses.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
@@ -121,7 +122,7 @@ impl Machines {
         let mut changed = current();
         changed.retain(|node, addresses| state.addresses.get(node) != Some(addresses));
 
-        // An address may pass from one node to another.
+        // An address may pass from one node to another, so the old addresses are cleared first.
         let cleared = changed.keys().map(|node| SiteRequest::Readdress(*node, BTreeSet::new()));
         let set = changed.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
         for request in cleared.chain(set) {

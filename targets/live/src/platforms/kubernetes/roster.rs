@@ -1,5 +1,9 @@
-//! Decides which pod is which node. A node outlives its pods: a replacement takes the seat of the pod that
-//! has gone.
+//! Decides which pod is which node. A node outlives its pods, so each node has a *seat* that holds its
+//! current or last pod.
+//!
+//! When that pod has gone, the seat is vacant, and a pod of the same owner (such as a Deployment) that is no
+//! node yet takes it. A pod of a StatefulSet takes only the seat with its own name, because the name stands
+//! for its data.
 
 use super::objects::{Owner, Pod};
 use history::NodeId;
@@ -8,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The pods of a namespace, and the nodes that some of them are.
 #[derive(Debug, Default)]
 pub struct Roster {
-    /// By their ids.
+    /// All pods of the namespace, by their UIDs.
     pods: BTreeMap<String, Pod>,
     seats: BTreeMap<NodeId, Seat>,
     /// The node that each pod is or was, by its id.
@@ -69,11 +73,12 @@ impl Roster {
             .pods()
             .filter(|pod| pod.owner.name == name && pod.owner.kind != "Job" && pod.stays())
             .collect();
+        // Sorting by length first puts `db-9` before `db-10`.
         pods.sort_by_key(|pod| (pod.name.len(), &pod.name));
         pods
     }
 
-    /// Makes a pod a node, and all its successors.
+    /// Gives a pod the seat of a node. The pods that replace it later take that seat in turn.
     pub fn seat(&mut self, node: NodeId, pod: &Pod) {
         self.seats
             .insert(node, Seat { owner: pod.owner.clone(), name: pod.name.clone(), uid: pod.uid.clone() });
@@ -107,8 +112,8 @@ impl Roster {
         Some(End { code: None, is_deleted: !self.stays(uid) })
     }
 
-    /// Gives each node without a pod one of those of its owner that are no node, such as the surplus of a
-    /// rollout.
+    /// Fills each vacant seat with a pod of the same owner that is no node yet, such as the extra pod of a
+    /// rollout. A pod with the seat's name is preferred, and then a ready one.
     fn fill_seats(&mut self) {
         let vacant: Vec<_> = self.seats.keys().copied().filter(|node| self.pod(*node).is_none()).collect();
         for node in vacant {

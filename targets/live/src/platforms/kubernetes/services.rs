@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-/// The places in a [`Mirror`] that no node has.
+/// The places in a [`Mirror`] for Services. The lower ones are those of the nodes, by their numbers.
 const PLACES: std::ops::RangeInclusive<u8> = 100..=254;
 
 /// A Service with an address of its own.

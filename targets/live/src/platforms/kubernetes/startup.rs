@@ -25,7 +25,7 @@ const EVENTS_INTERVAL: Duration = Duration::from_secs(10);
 /// Pods that are to start.
 pub struct Wanted<'w> {
     pub patience: Duration,
-    /// Selects them.
+    /// Returns whether a pod is one of the wanted ones.
     pub concerns: &'w dyn Fn(&Pod) -> bool,
     /// Whether they have Tribunal's own image.
     pub is_tribunal: bool,
@@ -92,6 +92,7 @@ impl Wanted<'_> {
         }
     }
 
+    /// Returns whether to give up on a pod whose obstacle has lasted for this time.
     fn is_final(&self, kind: Obstacle, lasted: Duration, events: &[Value]) -> bool {
         match kind {
             Obstacle::Image => lasted >= IMAGE_TIME,

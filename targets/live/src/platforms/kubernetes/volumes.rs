@@ -1,5 +1,6 @@
-//! Decides whether a claim gets a new volume. Kubernetes prefers any free volume of its StorageClass, even if
-//! that has a provisioner.
+//! Decides whether a PersistentVolumeClaim of the run is sure to get a new volume. Kubernetes prefers any
+//! free volume of the claim's StorageClass, even if that class has a provisioner. Such a volume may hold data
+//! that is not the run's, so a claim that could bind one is called *in danger*.
 
 use super::confinement::CLASS_ANNOTATION;
 use super::kubectl::Kubectl;
@@ -29,7 +30,7 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Lists both.
+    /// Lists the StorageClasses and the PersistentVolumes.
     ///
     /// # Errors
     /// Why a claim is not sure to get a new volume without these lists.

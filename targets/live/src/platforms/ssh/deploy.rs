@@ -1,4 +1,8 @@
 //! Copies this program to a host, once for each version.
+//!
+//! The program runs there as the agent. Its file name contains a hash of its content and of its libraries,
+//! which are copied into a folder beside it. One shell command reports the size of each file on the host, and
+//! only files that are missing or have another size are sent, over SFTP.
 
 use super::session::Connection;
 use cluster::HarnessError;
@@ -39,6 +43,7 @@ impl AgentProgram {
 
         let of_libraries = portable.libraries.iter().fold(0, |hash, (_, content)| hash ^ xxh3_128(content));
         let name = format!("tribunal-{:032x}", xxh3_128(&portable.content) ^ of_libraries);
+        // The name of the folder has the top 28 bits of the hash, as seven hexadecimal digits.
         Ok(AgentProgram { path, portable, name, folder: format!("tribunal-{:07x}", of_libraries >> 100) })
     }
 
@@ -90,6 +95,7 @@ impl AgentProgram {
             );
         }
 
+        // The output is a line from `uname`, and then a line with the size of each file.
         let mut lines = output.out.lines();
         let machine = lines.next().unwrap_or_default();
         for (path, content) in &files {
@@ -117,6 +123,7 @@ impl AgentProgram {
         Ok(place)
     }
 
+    /// Uploads a file under a temporary name, and renames it to `place` when it is complete.
     fn send(host: &Connection, place: &str, content: &[u8]) -> std::io::Result<()> {
         let files = host.session.sftp()?;
         let draft = format!("{place}.{}", std::process::id());

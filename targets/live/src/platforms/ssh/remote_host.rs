@@ -1,4 +1,9 @@
 //! One host of the cluster with its agent, and the processes of its node.
+//!
+//! The *agent* is this program on the host. When its connection is lost, it kills the node and repairs all
+//! faults. So this side records the faults that should be active, and installs them again after a reconnect.
+//! Connections are numbered, so that a process can tell whether the connection on which it was started has
+//! been lost.
 
 use super::agent_connection::{AgentConnection, AgentEvent, AgentLaunch, PendingAnswer};
 use super::deploy::AgentProgram;
@@ -65,7 +70,7 @@ struct AgentEvents {
     lost_connection: u64,
     /// Why it was lost.
     loss: String,
-    /// The exit statuses of processes, until they are read.
+    /// The raw wait statuses of exited processes by PID, until they are read; `None` if one is unknown.
     ended: BTreeMap<u32, Option<i32>>,
     /// Where lost connections are reported.
     sender: Option<UnboundedSender<NodeId>>,
@@ -81,6 +86,7 @@ impl AgentEvents {
 /// The faults that should be active on a host, so that they can be installed again after a reconnect.
 #[derive(Debug, Default)]
 struct ActiveFaults {
+    /// The link faults for packets from each source address.
     paths: BTreeMap<IpAddr, SourceFaults>,
     seed: u64,
     /// The faults of the disk, if it is a lossy disk.

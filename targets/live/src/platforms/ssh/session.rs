@@ -22,6 +22,7 @@ pub struct Connection {
     pub local_address: IpAddr,
     /// The socket of the connection, for polling.
     pub socket: TcpStream,
+    /// The name and address of the host, for messages.
     place: String,
 }
 
@@ -131,7 +132,7 @@ impl Connection {
     }
 }
 
-/// Exchanges keys with a host, which is asked for a type of key that is known for it.
+/// Performs the SSH handshake. It prefers the types of host key that `known_hosts` has for the host.
 fn handshake(session: &mut Session, known: &KnownHost) -> Result<(), ssh2::Error> {
     let algorithms = session.supported_algs(MethodType::HostKey)?;
     session.method_pref(MethodType::HostKey, &known.order(&algorithms).join(","))?;

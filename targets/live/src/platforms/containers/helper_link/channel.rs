@@ -1,4 +1,5 @@
-//! The frames between the controller and its helper. Each has a kind, a number, a length and so many bytes.
+//! The frames between the controller and its helper. A frame is its kind (1 byte), a number (4 bytes), the
+//! length of its payload (4 bytes), and the payload. Integers are big-endian.
 
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +21,7 @@ pub enum Frame {
     Reset,
 }
 
+/// The kinds, indexed by their byte in a frame. The order must be that of [`Frame`].
 const FRAMES: [Frame; 5] = [Frame::Message, Frame::Open, Frame::Data, Frame::End, Frame::Reset];
 
 /// The sending side, for any number of threads.

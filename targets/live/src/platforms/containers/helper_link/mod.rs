@@ -52,10 +52,11 @@ pub fn report_loss(
 
 /// A running helper. Dropping this ends it.
 pub struct Helper {
-    /// The command that reaches it.
+    /// The command whose standard input and output lead to the helper.
     client: Mutex<Child>,
     sender: Sender,
     shared: Arc<Shared>,
+    /// The number of the next request, which its answer repeats.
     numbers: AtomicU32,
     /// The longest time that [`Helper::ping`] has taken.
     longest_wait: Mutex<Duration>,
@@ -155,7 +156,7 @@ impl Helper {
         Ok(*longest)
     }
 
-    /// Returns where it is noted when a server has last sent data to a client.
+    /// Returns the shared time at which a server last sent data to a client.
     pub fn last_answer(&self) -> Arc<Mutex<Option<Instant>>> {
         Arc::clone(&self.shared.streams.last_data)
     }

@@ -1,5 +1,9 @@
 //! Carries TCP connections through the channel. Both sides work alike: what a socket receives becomes frames,
 //! and frames are written to their socket.
+//!
+//! Each connection has a number, a thread that reads its socket and sends `Data` frames, and a thread that
+//! writes the received frames from a queue to the socket. An `End` frame closes one direction, like a FIN. A
+//! `Reset` frame removes the queue, which makes the writing thread reset the socket.
 
 use super::channel::{Frame, Sender};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -14,8 +18,9 @@ use std::time::Instant;
 /// The open connections of one side.
 pub struct Streams {
     sender: Sender,
-    /// What is to be written to each socket: data, or nothing for the end. A connection that is removed here
-    /// is reset. The queues have no limit, because one stalled connection must not hold up the others.
+    /// The queue of data to write to each socket, by connection number. An empty item marks the end of the
+    /// stream. Removing a queue resets its connection. The queues are unbounded, because one stalled
+    /// connection must not hold up the others.
     open: Mutex<BTreeMap<u32, mpsc::Sender<Vec<u8>>>>,
     numbers: AtomicU32,
     /// When the other side has last sent data.
@@ -142,6 +147,7 @@ impl Streams {
 
 /// Makes the kernel reset the connection when this socket is closed.
 pub fn reset_on_close(socket: &TcpStream) {
+    // `SO_LINGER` with a timeout of zero makes `close` send an RST instead of a FIN.
     let _closed = setsockopt(socket, sockopt::Linger, &nix::libc::linger { l_onoff: 1, l_linger: 0 });
 }
 

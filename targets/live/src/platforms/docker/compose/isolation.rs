@@ -1,7 +1,7 @@
 //! Keeps a project of a run away from the data, images and containers of the user.
 //!
-//! Each way out of a project is closed if the services work without it, refused if it leads into another
-//! container, and otherwise named before anything starts.
+//! A Compose file can reach outside its project in several ways. Each is removed if the services work without
+//! it, refused if it leads into another container, and otherwise reported to the user before anything starts.
 
 use super::json::{fields, fields_mut, items, remove, text};
 use serde_json::{Value, json};

@@ -1,5 +1,10 @@
 //! The containers, networks, volumes and images that a run creates from a Compose file. All have its name and
 //! label, so they are removed like its other objects, also after a kill.
+//!
+//! The user's file is not run as it is. It is resolved, reduced to the selected services, isolated from the
+//! user's data (`isolation.rs`), and given the run's names and networks. The result goes to `docker compose
+//! up` on standard input. A node is ready when its container is healthy and listens on the ports that are
+//! expected of it.
 
 use super::file::ComposeFile;
 use super::output::ServiceContainer;
@@ -21,7 +26,7 @@ const UP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long a service may take to listen if the file declares no port of it. It may be a worker, which never
 /// listens.
 const GRACE: Duration = Duration::from_secs(3);
-/// The same if its image declares one.
+/// How long a service may take to listen if only its image declares a port.
 const GRACE_WITH_PORT: Duration = Duration::from_secs(15);
 /// The pause after a service was found not to be ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -138,7 +143,8 @@ impl Project {
             "--file",
             "-",
         ];
-        // Not by a file, because it has the values of all variables, also of passwords.
+        // The file is passed on standard input, because it has the values of all variables, including
+        // passwords.
         let input = Cursor::new(changed.to_string());
         let started =
             project.engine.run_tethered(&[&up[..], &["up", "--detach"]].concat(), input, UP_TIMEOUT);
@@ -239,6 +245,8 @@ impl Project {
                     }
                     None => {}
                 }
+                // A node without a health check that listens on no port may still be starting. It counts as
+                // ready only after a grace period.
                 let grace = if info.has_ports() { GRACE_WITH_PORT } else { GRACE }.min(limit);
                 let may_listen = info.health().is_none() && begin.elapsed() < grace;
                 match self.listens_if_ready(*id, &info) {

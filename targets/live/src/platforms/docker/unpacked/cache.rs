@@ -17,13 +17,14 @@ fn path() -> Option<PathBuf> {
     cluster::internal::cache_folder("images")
 }
 
-/// Returns the cache, and keeps [`clean`] away from it until this process ends.
+/// Returns the directory of the cache. Holds a shared lock on it until this process ends, so that [`clean`]
+/// removes nothing.
 pub fn directory() -> io::Result<PathBuf> {
     static IN_USE: OnceLock<File> = OnceLock::new();
     const ADVICE: &str = "set XDG_CACHE_HOME to a directory for images";
     let path = path().ok_or_else(|| io::Error::other(format!("there is no home directory; {ADVICE}")))?;
 
-    // Images have directories in which anyone may write.
+    // The cache is private to the user, because images contain world-writable directories.
     let opened = DirBuilder::new().recursive(true).mode(0o700).create(&path).and_then(|()| File::open(&path));
     let opened =
         opened.map_err(|error| io::Error::other(format!("{}: {error}; {ADVICE}", path.display())))?;

@@ -1,5 +1,10 @@
 //! Applies one layer of an image to a directory ("Image Layer Filesystem Changeset" of the OCI), and to
 //! nothing outside it.
+//!
+//! A layer is a tar archive whose entries replace those of the lower layers. A *whiteout*, an entry named
+//! `.wh.NAME`, deletes `NAME`. An *opaque whiteout*, `.wh..wh..opq`, deletes everything that lower layers
+//! have put into its directory. Symbolic links are resolved with the image's directory as the root, so that
+//! no entry can be written outside it.
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -10,8 +15,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tar::EntryType;
 
-/// What precedes the name of a file that a layer deletes, and the name by which it deletes all earlier files
-/// of a directory.
+/// The prefix of a whiteout, and what follows that prefix in an opaque whiteout.
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..opq";
 
@@ -39,14 +43,14 @@ fn leads_outside(path: &Path) -> io::Error {
     io::Error::other(format!("{path:?} leads outside the image"))
 }
 
-/// Returns a path of an archive as a relative one.
+/// Returns a path of an archive as a relative one. Fails if it contains `..`.
 pub fn below(path: &Path) -> io::Result<PathBuf> {
     let parts = path.components().filter(|part| !matches!(part, Component::RootDir | Component::CurDir));
     parts.map(|part| if part == Component::ParentDir { Err(leads_outside(path)) } else { Ok(part) }).collect()
 }
 
-/// Returns where a path of the layer is, without links before its last part. Creates the directories above
-/// it.
+/// Resolves a path of the layer below `root`. Follows symbolic links in all components but the last, and
+/// creates missing parent directories.
 fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
     const MAX_LINKS: usize = 40;
     let mut place = root.to_owned();
@@ -79,7 +83,8 @@ fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
     Ok(place)
 }
 
-/// An ordinary user must be able to fill and to remove it.
+/// Creates a directory with this mode, plus all rights for its owner: an ordinary user must be able to fill
+/// it and to remove it.
 fn make_directory(path: &Path, mode: u32) -> io::Result<()> {
     fs::create_dir_all(path)?;
     fs::set_permissions(path, Permissions::from_mode((mode & 0o1777) | 0o700))
@@ -103,7 +108,7 @@ fn remove(path: &Path, kept: &BTreeSet<PathBuf>) -> io::Result<()> {
 /// Applies a layer, and returns its digest. Owners, set-user-ID bits and devices are left out.
 pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
     let mut archive = tar::Archive::new(Hashing { source: decompressed(layer)?, digest: Sha256::new() });
-    // A layer deletes only what is from lower ones.
+    // The paths that this layer has created. Its whiteouts delete only files of lower layers.
     let mut of_this_layer = BTreeSet::new();
 
     for entry in archive.entries()? {
@@ -124,6 +129,7 @@ pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
             (Some(name), _) => remove(&directory.join(name), &of_this_layer)?,
             (None, EntryType::Char | EntryType::Block | EntryType::XGlobalHeader) => {}
             (None, _) => {
+                // An entry replaces what is at its path, except that two directories are merged.
                 if !kind.is_dir() || place.is_symlink() || !place.is_dir() {
                     remove(&place, &BTreeSet::new())?;
                 }
@@ -141,6 +147,7 @@ pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
         }
     }
 
+    // The digest also covers the padding after the last entry.
     let mut rest = archive.into_inner();
     io::copy(&mut rest, &mut io::sink())?;
     Ok(format!("sha256:{}", hex(&rest.digest.finalize())))

@@ -64,6 +64,7 @@ impl Confined {
                 .push(format!("they are for several namespaces ({all}), and a run has one"));
         }
 
+        // An alias is a Service of the type ExternalName. It may only lead to a real Service of the copy.
         let old_namespace = namespaces.first().copied();
         let services = of_core_kind(&kept, "Service");
         let real_services = services.iter().copied().filter(|service| !is_alias(service));
@@ -136,9 +137,10 @@ struct Confiner<'c> {
     allowed: &'c [String],
     /// The kind and the name of the present object.
     title: String,
-    /// Whether that is a Service that may be reached from outside.
+    /// Whether the present object is a Service that may be reached from outside the cluster.
     is_exposed: bool,
-    /// The objects that each sentence is about. Charts repeat the same in many.
+    /// For each sentence of the report, the titles of the objects that it is about. Helm charts repeat the
+    /// same setting in many objects.
     changed: BTreeMap<String, BTreeSet<String>>,
     refused: BTreeMap<String, BTreeSet<String>>,
     left_out: BTreeMap<String, BTreeSet<String>>,
@@ -250,7 +252,7 @@ impl Confiner<'_> {
     }
 
     fn annotations(&mut self, annotations: &mut Map<String, Value>) {
-        // It repeats the deployed object.
+        // This annotation repeats the whole deployed object.
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
         annotations.retain(|key, _| {
             let domain = key.split('/').next().unwrap_or_default();
@@ -348,7 +350,8 @@ fn is_known(object: &Value) -> bool {
     rules::shape(group(object), text(&object["kind"])).is_some()
 }
 
-/// `helm template` also prints the hooks for tests, upgrades and deletions.
+/// Returns whether an object is a Helm hook that is not for the installation. `helm template` also prints the
+/// hooks for tests, upgrades and deletions.
 fn is_other_hook(object: &Value) -> bool {
     object["metadata"]["annotations"]["helm.sh/hook"].as_str().is_some_and(|hook| !hook.contains("install"))
 }

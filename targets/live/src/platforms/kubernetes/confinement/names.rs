@@ -1,5 +1,10 @@
-//! Finds the names of Services and of the old namespace in the texts of manifests. Those of the copy's own
-//! are changed, since its pods would otherwise join or change the deployed system.
+//! Rewrites host names in manifests that are copied into the namespace of a run. A name such as `db.prod.svc`
+//! would still lead to the deployed system, which the copy's pods would then join or change.
+//!
+//! All strings that may hold an address are searched, including the base64 data of Secrets. If a name refers
+//! to a Service that the manifests define (an *own* Service), its namespace is replaced by that of the run.
+//! Names of other Services are collected as *foreign*, and not changed. A variable or key whose name contains
+//! `NAMESPACE` and whose value is the old namespace gets the new one.
 
 use super::Destination;
 use super::rules::is_among;
@@ -9,7 +14,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The fields that have no address, and of which some must match a key elsewhere.
+/// The fields that never hold an address. Some of them must match a key elsewhere, so they must not change.
 const NO_ADDRESS: &str = "name image labels matchLabels matchExpressions selector key path subPath mountPath";
 /// The label by which selectors name a namespace.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
@@ -20,6 +25,7 @@ const OF_EVERY_POD: &str = "kubernetes.default kube-dns.kube-system coredns.kube
 pub struct Names<'n> {
     /// The namespace that the manifests name, if any.
     pub old: Option<&'n str>,
+    /// The namespace of the run.
     pub new: &'n str,
     /// The Services of the manifests.
     pub own: Vec<&'n str>,
@@ -60,6 +66,7 @@ impl<'n> Names<'n> {
         }
     }
 
+    /// Changes the names in a value that is encoded in base64, if it is text.
     fn in_encoded(&mut self, key: &str, value: &mut Value) {
         let bytes = BASE64_STANDARD.decode(text(value).replace(['\r', '\n'], "")).ok();
         let Some(plain) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) else { return };
@@ -71,14 +78,17 @@ impl<'n> Names<'n> {
         }
     }
 
-    /// The keys of data are the user's, so `name` or `path` may have an address there.
+    /// Changes the names in an entry of a ConfigMap or Secret. The user chooses these keys, so even `name` or
+    /// `path` may hold an address.
     fn in_entry(&mut self, key: &str, value: &mut Value) {
         self.in_field(if is_among(key, NO_ADDRESS) { "" } else { key }, value, true);
     }
 
+    /// Changes the names in a field and below it. `may_be_address` is false below a field of [`NO_ADDRESS`].
     fn in_field(&mut self, key: &str, value: &mut Value, may_be_address: bool) {
         let may_be_address = may_be_address && !is_among(key, NO_ADDRESS);
 
+        // An environment variable, as in `{name: POD_NAMESPACE, value: prod}`.
         if names_namespace(text(&value["name"])) && value["value"] == self.old.unwrap_or("default") {
             self.note_namespace(&format!("the variable {}", text(&value["name"])));
             value["value"] = self.new.into();
@@ -118,7 +128,7 @@ impl<'n> Names<'n> {
         self.changes.insert(format!("{what} gets the namespace of the run in place of {old}"));
     }
 
-    /// Returns a text with the names of the copy's own Services in its namespace.
+    /// Returns a text in which the names of the copy's own Services have the namespace of the run.
     pub fn in_text(&mut self, whole: &str) -> String {
         let mut changed = String::new();
         let mut rest = whole;
@@ -133,8 +143,11 @@ impl<'n> Names<'n> {
         changed + rest
     }
 
-    /// Returns one name with dots, which stands between the texts `before` and `after`.
+    /// Returns a dotted name, with the namespace of the run if it names an own Service. `before` and `after`
+    /// are the texts around it, which help to decide whether it is a host name.
     fn in_name(&mut self, name: &str, before: &str, after: &str) -> String {
+        // The name has the form `[POD.]SERVICE.NAMESPACE[.svc...]`. `at` is the index of the namespace: the
+        // label before `svc`, or else the last one.
         let mut labels: Vec<_> = name.split('.').collect();
         let svc = (1..labels.len()).find(|at| labels[*at].eq_ignore_ascii_case("svc"));
         let at = svc.unwrap_or(labels.len()) - 1;

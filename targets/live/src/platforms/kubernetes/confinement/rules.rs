@@ -1,11 +1,15 @@
 //! The kinds and the fields that are known to stay inside a namespace. What is not listed here does not pass.
+//!
+//! The rules form a tree that mirrors the objects. A [`Shape`] lists the known fields of one level, and gives
+//! each a [`Rule`]: pass it, descend into it, reset it, remove it, or refuse the manifests. [`shape`] returns
+//! the root for a kind.
 
 use crate::platforms::kubernetes::objects::{list, text};
 use serde_json::Value;
 
 /// The fields of an object, or of each object in a list. Names are separated by spaces.
 pub struct Shape {
-    /// Those that pass with all that is below them.
+    /// The fields that pass unchanged, with everything below them.
     pub passed: &'static str,
     pub rules: &'static [(&'static str, Rule)],
 }
@@ -22,7 +26,8 @@ pub enum Rule {
     Remove(fn(&Value) -> bool, &'static str),
     /// The manifests are refused, unless the function accepts its value.
     Refuse(fn(&Value) -> bool, &'static str),
-    /// It configures the way to a Service from outside, and stays only with that way.
+    /// It configures how a Service is exposed outside the cluster, and stays only if the Service stays
+    /// exposed.
     OfExposure,
     Annotations,
 }

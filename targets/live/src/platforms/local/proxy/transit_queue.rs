@@ -86,6 +86,7 @@ impl TransitQueue {
     pub fn take_due(&mut self, now: Instant, link: &ProxiedLink) -> Option<Bytes> {
         let condition = link.condition();
         self.follow(condition, link);
+        // Once an impairment is repaired, the messages that it has delayed are due at once.
         let now = if condition.impairment == LinkFault::default() { now + END_OF_DELAYS } else { now };
         let message = std::iter::from_fn(|| self.0.take_due(now.into_std())).find_map(|message| message.0)?;
         link.state().counts += LinkCounts { passed: 1, bytes: message.len() as u64, ..LinkCounts::default() };

@@ -1,4 +1,11 @@
 //! The services of a Compose file as machines of the simulator.
+//!
+//! No container runs here. Each container that Compose would create is described as a [`Container`] for the
+//! simulator: its unpacked image, command (`process.rs`), mounts (`mounts.rs`), hosts file and dependencies.
+//! `keys.rs` checks that the simulator supports the keys of the file.
+//!
+//! The containers of the services that have a role in the test are the nodes. All others are *bystanders*.
+//! *Notes* tell the user where the simulation differs from `docker compose up`.
 
 mod keys;
 mod mounts;
@@ -30,7 +37,7 @@ pub struct SimulatedProject {
     file: ComposeFile,
     /// The file with its texts as programs get them.
     model: Value,
-    /// The nodes, and then the others. They lack what depends on images.
+    /// The nodes, and then the bystanders. The fields that depend on images are only filled in by `load`.
     containers: Vec<Container>,
     notes: BTreeSet<String>,
 }
@@ -174,8 +181,8 @@ impl SimulatedProject {
         Ok((all, notes))
     }
 
-    /// Returns so many machines on which the processes of a definition in the directory `home` run in an
-    /// image.
+    /// Returns `nodes` machines that run the image `name`, for the processes of a definition in the directory
+    /// `home`.
     ///
     /// # Errors
     /// If the image is missing or damaged.
@@ -282,7 +289,8 @@ impl SimulatedProject {
         Ok(())
     }
 
-    /// Gives a container the names of those in its networks, and its dependencies.
+    /// Gives a container its hosts file, with the containers that share a network with it, and its
+    /// dependencies.
     fn connect(&self, container: &mut Container) {
         let service = self.service(container);
         let mut lines =

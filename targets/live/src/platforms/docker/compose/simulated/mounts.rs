@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Returns the name of a volume's directory, in which the source or the path of the volume can be recognised.
+/// Returns the directory name for a volume's source or path. Percent-encoding keeps that recognisable.
 fn folder(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F").replace('.', "%2E")
 }
 
-/// Compose writes a mode as a number, or as an octal text.
+/// Parses a file mode, which Compose writes as a number or as an octal text.
 fn mode(value: &Value) -> Option<u32> {
     match value.as_u64() {
         Some(number) => Some(number as u32),
@@ -41,12 +41,15 @@ fn in_memory(tmpfs: &Value) -> Mount {
     Mount::Memory(options.join(","))
 }
 
+/// Adds a path of the host to the sources of a container, and returns the mount that binds it.
 fn bind(container: &mut Container, source: &str) -> Result<Mount, String> {
     container.sources.push(fs::canonicalize(source).map_err(|error| format!("{source}: {error}"))?);
     Ok(Mount::Bind(container.sources.len() - 1))
 }
 
 impl SimulatedProject {
+    /// Sets the mounts of a container. Of several mounts at one path the last counts, so the service's mounts
+    /// override the volumes of its image.
     pub(super) fn add_mounts(
         &self,
         container: &mut Container,
@@ -54,6 +57,7 @@ impl SimulatedProject {
         notes: &mut BTreeSet<String>,
     ) -> Result<(), String> {
         let service = self.service(container);
+        // Each item is the path in the container, the mount, and whether it is read-only.
         let mut mounts = Vec::new();
         for (path, _) in fields(&image["Volumes"]) {
             mounts.push((
@@ -118,8 +122,8 @@ impl SimulatedProject {
 
         let name = match (volume["type"].as_str(), source) {
             (Some("tmpfs"), _) => return Ok(in_memory(&volume["tmpfs"])),
-            // A directory that is yet to be filled is meant for data. Its path must not change the run, so it
-            // is known by its first use.
+            // A missing or empty directory is meant for data. The run must not depend on its path on the
+            // host, so the volume is named after the position of its first use in the file.
             (Some("bind"), Some(path)) if is_unfilled(path) => {
                 notes.insert(format!("{path} is missing or empty, so an empty volume takes its place"));
                 let mut all =

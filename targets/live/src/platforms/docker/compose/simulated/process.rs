@@ -1,4 +1,5 @@
-//! How a container runs: what its service says, and else what its image says.
+//! Determines how a container runs: its user, command, environment, health check and stop signal. A setting
+//! of the service overrides that of its image.
 
 use super::super::json::{fields, items, text};
 use linux::virtual_time::containers::Execution;
@@ -28,7 +29,7 @@ pub fn describe(container: &mut Container, service: &Value, image: &Value) -> Re
         .filter_map(|(port, _)| port.trim_end_matches("/tcp").parse().ok())
         .collect();
 
-    // Another entry point does not get the arguments of the image's.
+    // If the service sets its own entry point, the image's `Cmd` is not used.
     let parts = match (&service["entrypoint"], &service["command"]) {
         (Value::Null, Value::Null) => [&image["Entrypoint"], &image["Cmd"]],
         (Value::Null, command) => [&image["Entrypoint"], command],
@@ -109,7 +110,7 @@ fn health_check(of_service: &Value, of_image: &Value) -> Option<(Vec<String>, Du
     Some((words, limit.unwrap_or(HEALTH_TIMEOUT)))
 }
 
-/// Compose writes texts such as `1m30s`, and images have nanoseconds.
+/// Parses a duration. Compose writes texts such as `1m30s`, and images have nanoseconds.
 fn duration(value: &Value) -> Option<Duration> {
     if let Some(nanoseconds) = value.as_u64() {
         return Some(Duration::from_nanos(nanoseconds));
