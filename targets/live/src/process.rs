@@ -1,4 +1,4 @@
-//! Waits for processes, signals them with their descendants, and raises the limits of this one.
+//! Waits for processes, signals them with their descendants, and raises the open file limit of this process.
 
 use linux::process;
 use nix::errno::Errno;
@@ -17,7 +17,7 @@ pub fn await_exit(pid: Pid) -> Result<(), Errno> {
     loop {
         match waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT) {
             Err(Errno::EINTR) => {}
-            // It is only being traced by this program for a moment.
+            // The child has not exited: this program is tracing it for a moment with ptrace(2).
             Ok(WaitStatus::PtraceEvent(..) | WaitStatus::PtraceSyscall(_) | WaitStatus::Stopped(..)) => {
                 thread::sleep(Duration::from_millis(1));
             }
@@ -61,7 +61,7 @@ pub fn is_stopped(pid: Pid) -> Option<bool> {
 }
 
 /// Raises the limit of open files as far as possible. Every client has a connection to every node, and each
-/// of those takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use
+/// connection takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use
 /// `select`.
 pub fn allow_open_files() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {

@@ -30,7 +30,7 @@ impl System for Sleeper {
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
-        // Nothing connects to them.
+        // Nothing connects to these addresses.
         let Ports { peers, clients, control } = config.ports;
         let [peers, clients, control] =
             [peers, clients, control].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
@@ -47,10 +47,10 @@ impl System for Sleeper {
     }
 }
 
-/// Provides the other behaviour of [`SlowSystem`].
+/// The system to which [`SlowSystem`] delegates everything except readiness.
 const SLEEPER: Sleeper = Sleeper(60);
 
-/// A system in which the second node is ready once the status of the first one was requested again.
+/// A system in which the first node is ready at once, and the other nodes only after two status requests.
 #[derive(Default)]
 pub struct SlowSystem {
     requests: AtomicU32,

@@ -31,9 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long containers are kept for the repair commands of a definition, which may need them.
 const REPAIR_TIME: Duration = Duration::from_secs(4);
-/// After this time it gives up and writes an error to the run's directory.
+/// After this time the warden gives up and writes an error to the run's directory.
 const LIMIT: Duration = Duration::from_secs(10);
-/// The name of that error's file.
+/// The file in the run's directory to which the warden writes its error.
 const LOG: &str = "warden.log";
 
 /// The run that a warden watches: the process to wait for, and where to look for what it leaves behind.
@@ -50,16 +50,16 @@ pub struct WatchedRun {
 /// Runs a warden: waits until the controller ends, and removes what it leaves behind.
 ///
 /// # Errors
-/// If something is left: what. The same text is written into the run's directory.
+/// If something cannot be removed. The error names it, and the same text is written into the run's directory.
 pub fn watch(watch: &WatchedRun) -> Result<(), String> {
     watch_and_repair(watch, |_| Vec::new())
 }
 
-/// Like [`watch`], but also calls `repair` with the controller, to repair the faults of its definition. That
-/// returns its errors.
+/// Like [`watch`], but also calls `repair` with the controller, to repair the faults of its system
+/// definition. `repair` returns the errors of the repair commands.
 ///
 /// # Errors
-/// Those of [`watch`].
+/// The same as for [`watch`].
 #[doc(hidden)]
 pub fn watch_and_repair(
     watch: &WatchedRun,
@@ -76,7 +76,8 @@ pub fn watch_and_repair(
     done
 }
 
-/// Does everything at once, so that a command of the user that hangs delays nothing else for long.
+/// Runs the cleanup steps concurrently, so that a command of the user that hangs delays nothing else for
+/// long.
 fn clean_up(
     watch: &WatchedRun,
     owner: Process,
@@ -108,6 +109,8 @@ fn clean_up(
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
 }
 
+/// Calls [`remove`] until it has found nothing for [`QUIET_TIME`], or [`LIMIT`] has passed. Returns the error
+/// of the last attempt, if it failed.
 fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
     let begin = Instant::now();
     let mut quiet = begin;
@@ -127,7 +130,7 @@ fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
 }
 
 /// Removes everything that belonged to the owner, and reverts what it did to other containers. Returns how
-/// many things that were.
+/// many things were removed or reverted.
 fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     let mounts = mounts(&watch.directory, owner);
     // A frozen process does not even react to SIGKILL, so cgroups are removed early.
@@ -144,7 +147,8 @@ fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     Ok(mounts? + groups.map_err(|why| why.to_string())?.len() + reverted?.len() + objects?.len())
 }
 
-/// Removes the mounts of ended processes. Only one that remains below the run's directory is an error.
+/// Removes the mounts of ended processes. Returns how many were below the run's directory. Only a mount that
+/// remains below that directory is an error.
 fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
     let found = disk::leftovers().map_err(|why| why.to_string())?;
     let left = disk::remove_leftovers().map_err(|why| why.to_string())?;

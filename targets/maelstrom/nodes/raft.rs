@@ -1,5 +1,12 @@
 //! A node for the workload lin-kv: Raft without snapshots. It has one bug, which the variable `MENDED`
 //! removes.
+//!
+//! The bug is in `vote`: the node compares only the lengths of the logs, and not the terms of their last
+//! entries, so a candidate that lacks committed entries can be elected.
+//!
+//! Positions in the log are given as lengths of prefixes: `after` is Raft's `prevLogIndex`, and `committed`
+//! its `commitIndex`. Reads go through the log, like writes. The error codes are Maelstrom's: 11 (temporarily
+//! unavailable), 20 (key does not exist) and 22 (precondition failed).
 
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +34,7 @@ struct Node {
     votes: BTreeSet<String>,
     /// Of a leader: for each peer, how many entries it was sent and how many it has confirmed.
     progress: BTreeMap<String, (usize, usize)>,
+    /// When a leader sends its next heartbeat, or another node starts an election. `None` before `init`.
     deadline: Option<Instant>,
 }
 
@@ -44,7 +52,7 @@ impl Node {
         self.send(client, body);
     }
 
-    /// Stores term and vote, and the entries from this place on.
+    /// Stores term and vote, and the entries from the index `from` on.
     fn persist(&self, from: usize) {
         let record = json!([self.term, self.voted_for, from, self.log[from..]]);
         let file = std::fs::File::options().create(true).append(true).open(FILE);
@@ -82,6 +90,7 @@ impl Node {
             Some(Instant::now() + Duration::from_millis(500 + RandomState::new().hash_one(0) % 500));
     }
 
+    /// Sends heartbeats if this node is the leader, and otherwise starts an election.
     fn time_out(&mut self) {
         if self.is_leader() {
             self.deadline = Some(Instant::now() + HEARTBEAT);
@@ -135,6 +144,7 @@ impl Node {
         self.commit_confirmed();
     }
 
+    /// Sends a peer the entries that it has not been sent yet (AppendEntries).
     fn replicate(&mut self, peer: &str) {
         let after =
             std::mem::replace(&mut self.progress.entry(peer.to_owned()).or_default().0, self.log.len());
@@ -145,6 +155,7 @@ impl Node {
         self.send(peer, body);
     }
 
+    /// Handles AppendEntries. A rejection names the log length from which the leader must send again.
     fn accept(&mut self, leader: &str, request: &Value) {
         self.leader = Some(leader.to_owned());
         self.postpone_election();
@@ -164,6 +175,7 @@ impl Node {
         self.send(leader, json!({"type": "accepted", "term": self.term, "length": after + entries.len()}));
     }
 
+    /// Commits the longest prefix that a majority has stored, if its last entry is from the current term.
     fn commit_confirmed(&mut self) {
         let is_stored = |length: &usize| {
             self.is_majority(1 + self.progress.values().filter(|(_, has)| has >= length).count())

@@ -11,9 +11,9 @@ pub const ENVIRONMENT_FILE: &str = "environment.json";
 
 /// The variables in which a shell keeps its own state. They would be wrong for a node, and differ from one
 /// command to the next.
-const OF_SHELL: [&str; 4] = ["_", "OLDPWD", "PWD", "SHLVL"];
-/// How Tribunal's own variables begin. Some have passwords.
-const OWN_PREFIX: &str = "TRIBUNAL_";
+const SHELL_VARIABLES: [&str; 4] = ["_", "OLDPWD", "PWD", "SHLVL"];
+/// The prefix of Tribunal's variables. Nodes do not inherit them, because some contain passwords.
+const TRIBUNAL_PREFIX: &str = "TRIBUNAL_";
 /// The values of variables that the user has not set.
 const DEFAULTS: [(&str, &str); 4] =
     [("PATH", "/usr/local/bin:/usr/bin:/bin"), ("HOME", "/tmp"), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
@@ -25,11 +25,11 @@ pub fn inherited() -> BTreeMap<OsString, OsString> {
 }
 
 fn is_passed(name: &str) -> bool {
-    !OF_SHELL.contains(&name) && !name.starts_with(OWN_PREFIX)
+    !SHELL_VARIABLES.contains(&name) && !name.starts_with(TRIBUNAL_PREFIX)
 }
 
-/// Returns one byte for each variable. That shows nearly every change, and is too little to recover even a
-/// short password.
+/// Returns a one-byte hash of each variable. One byte shows nearly every change, and is too little to recover
+/// even a short password.
 fn fingerprints(variables: &BTreeMap<OsString, OsString>) -> BTreeMap<String, u8> {
     let mut fingerprints = BTreeMap::new();
     for (name, value) in variables {
@@ -49,9 +49,9 @@ pub fn record(run: &Path, variables: &BTreeMap<OsString, OsString>) -> io::Resul
     fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints(variables))?)
 }
 
-/// Describes in which variables the environment of this process differs from that of a recorded run. Returns
-/// `None` if it does not, or the run has no record of it. If its nodes inherited only some variables
-/// (`is_partial`), further ones do not count.
+/// Lists the variables that differ between this process and a recorded run. Returns `None` if none differs,
+/// or if the run has no record of its environment. If the run's nodes inherited only some variables
+/// (`is_partial`), new variables are not listed.
 pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
     let before: BTreeMap<String, u8> =
         serde_json::from_slice(&fs::read(run.join(ENVIRONMENT_FILE)).ok()?).ok()?;

@@ -1,4 +1,4 @@
-//! The files of a run: all messages, and the log of each node.
+//! Writes the journal of a run, which has one JSON line for each message, and the log of each node.
 
 use history::{NodeId, Time};
 use serde::{Deserialize, Serialize};
@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 /// The name of the file with all messages, in the run directory.
 pub const JOURNAL: &str = "messages.jsonl";
 
-/// The time of day at which every run begins, in nanoseconds since 1970: 2030-01-01 in UTC. Logs have such
-/// times.
+/// The time of day at which every run begins, in nanoseconds since 1970: 2030-01-01 in UTC. The timestamps in
+/// node logs count from this time.
 pub const EPOCH_NS: i64 = 1_893_456_000_000_000_000;
 
-/// The size of each file from which on nothing is added to it.
+/// Nothing is added to a file once it has reached this size in bytes.
 const MAX_SIZE: u64 = 1 << 30;
 
 /// A line of the journal.
@@ -38,6 +38,7 @@ pub struct Record<'r> {
 /// the run.
 #[derive(Debug, Default)]
 pub struct Journal {
+    /// The run directory; `None` if no files are written.
     home: Option<PathBuf>,
     /// The log of each node, and the journal under `None`.
     files: BTreeMap<Option<NodeId>, OpenFile>,
@@ -57,7 +58,7 @@ pub fn directory_of(home: &Path, node: NodeId) -> PathBuf {
     home.join(format!("nodes/n{}", node.0))
 }
 
-/// Returns the path of the log of a node, or without a node that of the journal.
+/// Returns the path of the log of a node, or the path of the journal if `node` is `None`.
 fn path_of(home: &Path, node: Option<NodeId>) -> PathBuf {
     match node {
         Some(node) => directory_of(home, node).join("node.log"),
@@ -78,7 +79,8 @@ impl Journal {
         self.append(None, || serde_json::to_vec(record).unwrap_or_default());
     }
 
-    /// Adds a line to the log of a node, after the time of the run.
+    /// Adds a line to the log of a node. The line is prefixed with `now` as a timestamp, counted from
+    /// [`EPOCH_NS`].
     pub fn log(&mut self, node: NodeId, now: Time, line: &[u8]) {
         let seconds = now.0 / 1_000_000_000;
         let micros = now.0 % 1_000_000_000 / 1_000;
@@ -92,8 +94,8 @@ impl Journal {
         });
     }
 
-    /// Adds a line to the log of a node, or without a node to the journal. `line` is called only if it is
-    /// written.
+    /// Adds a line to the log of a node, or to the journal if `node` is `None`. The closure `line` is called
+    /// only if its result will be written.
     fn append(&mut self, node: Option<NodeId>, line: impl FnOnce() -> Vec<u8>) {
         let Some(home) = &self.home else { return };
         let written = match self.files.entry(node) {

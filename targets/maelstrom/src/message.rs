@@ -23,7 +23,7 @@ pub enum Address {
 pub struct Message {
     pub from: Address,
     pub to: Address,
-    /// The `src` that its receiver sees. A node that forwards a request may leave that of the client.
+    /// The `src` that its receiver sees. A node that forwards a request may keep the client's name there.
     pub source: Rc<str>,
     /// The JSON of the body, as its sender wrote it.
     pub body: Rc<str>,
@@ -116,7 +116,7 @@ impl Message {
         Message { from, to, source: from.name(&[]).into(), body: body.to_string().into() }
     }
 
-    /// Reads a line that a node has written. `nodes` are the names of all.
+    /// Reads a line that a node has written. `nodes` are the names of all nodes.
     pub fn parse(line: &[u8], from: NodeId, nodes: &[String]) -> Result<Message, Breach> {
         let Envelope { src, dest, body, .. } =
             serde_json::from_slice(line).map_err(|error| Breach::unparsed(line, &error))?;
@@ -130,7 +130,7 @@ impl Message {
         Ok(Message { from: Address::Node(from), to, source: src.into(), body: body.get().into() })
     }
 
-    /// Returns where a reply to it goes.
+    /// Returns where a reply to this message goes.
     pub fn reply_address(&self, nodes: &[String]) -> Address {
         Address::parse(&self.source, nodes).unwrap_or(self.from)
     }
@@ -167,8 +167,8 @@ impl Message {
     }
 }
 
-/// Returns the kind of a line of the node `n1`, and the line that its receiver reads; `None` if it is no
-/// message. For fuzzing.
+/// Parses a line as output of the node `n1`, for fuzzing. Returns the kind of the message and the line that
+/// its receiver reads, or `None` if the line is not a message.
 pub fn relay(line: &[u8]) -> Option<(MessageKind, String)> {
     let nodes = ["n1", "n0"].map(str::to_owned);
     Message::parse(line, NodeId(1), &nodes).ok().map(|message| (message.kind(), message.line(0, &nodes)))

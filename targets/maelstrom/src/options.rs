@@ -34,7 +34,7 @@ pub struct Limits {
     pub messages_per_op: Option<f64>,
     /// The median time until all reads have an element, in milliseconds.
     pub median_latency: Option<f64>,
-    /// The longest such time.
+    /// The longest time until all reads have an element, in milliseconds.
     pub latency: Option<f64>,
 }
 
@@ -59,7 +59,8 @@ impl Settings<'_> {
         T::deserialize(&value).map_err(|error| format!("{name} = {value}: {error}"))
     }
 
-    /// Returns a number from 0 to `most`; `None` for `none`. `total` is the largest one.
+    /// Reads a setting that is a number from 0 to `most`. The word `none` gives `None`, and the word `total`
+    /// gives `most`.
     fn number(&self, name: &str, most: f64) -> Result<Option<f64>, String> {
         let value = self.0.get(name).unwrap_or(&Value::Null);
         let number = match value.as_str().map(|word| word.trim().to_ascii_lowercase()).as_deref() {
@@ -79,7 +80,7 @@ impl Options {
     /// Reads the `[settings]` of a definition.
     ///
     /// # Errors
-    /// If one is invalid.
+    /// If a setting is invalid.
     pub fn of(settings: &BTreeMap<String, Value>) -> Result<Options, String> {
         const HOUR_MS: f64 = 3_600_000.0;
         let settings = Settings(settings);

@@ -1,4 +1,4 @@
-//! How the file of a program is executed, and why it cannot be.
+//! Determines whether a program is a binary or a script, and explains why it cannot be executed.
 
 use cluster::HarnessError;
 use std::ffi::OsStr;
@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// The shell that runs a text without `#!`, as `execvp` has it.
+/// The shell that runs a text file without `#!`, as in execvp(3).
 pub const SHELL: &str = "/bin/sh";
 
 /// The number of bytes from which the kernel takes the interpreter of a script.
@@ -24,7 +24,7 @@ pub enum ProgramFile {
 }
 
 impl ProgramFile {
-    /// Looks at a program.
+    /// Determines the kind of the program at `path` from its first bytes.
     ///
     /// # Errors
     /// If it cannot be executed on any target.
@@ -33,6 +33,7 @@ impl ProgramFile {
         let (head, mode) = head_and_mode(path).map_err(|error| HarnessError::new(&doing, error))?;
         // The first line without `#!`, if it begins with that.
         let line = head.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
+        // A file without NUL bytes is taken for text. The shell reads it, so it need not be executable.
         if line.is_none() && !head.contains(&0) {
             return Ok(ProgramFile::Launcher);
         }

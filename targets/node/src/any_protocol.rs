@@ -1,5 +1,5 @@
-//! A protocol without its type. Sockets, tasks and the main loop use only this, so they are compiled once and
-//! not once for each protocol.
+//! A type-erased protocol. Sockets, tasks and the main loop use only this interface, so they are compiled
+//! once and not once for each protocol.
 
 use crate::driver::Driver;
 use crate::log_writer::LogWriter;

@@ -120,7 +120,7 @@ impl<P: Protocol> Driver<P> {
             }
             match effect {
                 Effect::Persist(record) => records.push(wire::encode(&record)),
-                // The records before it will never be read.
+                // A rewrite replaces the whole log, so the earlier records need not be written.
                 Effect::Rewrite(all) => {
                     records = all.iter().map(wire::encode).collect();
                     rewrite = true;
@@ -132,8 +132,8 @@ impl<P: Protocol> Driver<P> {
         self.awaiting = Some(awaiting);
 
         let write = if rewrite { LogWrite::Rewrite(records) } else { LogWrite::Append(records) };
-        // If the disk's thread has ended, its last result contains the error. Until that is read, nothing
-        // more is performed.
+        // If the log writer's thread has ended, its last result contains the error. Until that is read,
+        // nothing more is performed.
         let _gone = self.log_writer.send(write);
     }
 

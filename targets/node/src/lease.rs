@@ -54,13 +54,13 @@ impl Lease {
     /// if it never was. Returns that time.
     fn await_end(&self, round: Duration) -> Duration {
         let mut limit = FIRST_ROUNDS;
-        let mut silent = 0;
-        while silent < limit {
+        let mut silent_rounds = 0;
+        while silent_rounds < limit {
             thread::sleep(round);
-            silent += 1;
+            silent_rounds += 1;
             if self.renewed.swap(false, Ordering::Relaxed) {
                 limit = ROUNDS;
-                silent = 0;
+                silent_rounds = 0;
             }
         }
         limit * round

@@ -56,7 +56,7 @@ pub fn run(args: NodeArgs, clock: WallClock) -> Result<(), NodeError> {
     node::run(protocol, &args, clock)
 }
 
-/// Returns the protocol that is selected by its name.
+/// The catalogue visitor that turns the selected protocol into an [`AnyProtocol`].
 struct EraseType;
 
 impl Visitor for EraseType {

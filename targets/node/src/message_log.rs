@@ -22,7 +22,7 @@ use std::path::Path;
 /// The maximum number of lines that one process writes.
 const MAX_LINES: usize = 1_000_000;
 
-/// The number of bytes from which on one process writes no more contents.
+/// After this many bytes, a process stops writing the trace: message contents, requests and records.
 const MAX_TRACE: usize = 16 << 20;
 
 /// A function that returns the time since 1970 in nanoseconds, for the log of messages.
@@ -34,10 +34,11 @@ pub struct MessageLog {
     file: File,
     clock: WallClock,
     lines: String,
+    /// How many more `sent` and `received` lines may be written.
     left: usize,
-    /// The size of the lines so far.
+    /// The number of bytes that this process has written to the file.
     written: usize,
-    /// Whether a complete write is synced, which a planted bug prevents.
+    /// Whether writes to the write-ahead log are synced. It is false with the planted bug `Bug::NoSync`.
     pub(crate) has_syncs: bool,
 }
 
@@ -93,8 +94,7 @@ impl MessageLog {
 
     /// Logs that all records so far are durable.
     pub(crate) fn synced(&mut self) {
-        // It is written a little longer than records are, or else the last ones would seem to lack their
-        // sync.
+        // Syncs have a higher size limit than records, or else the last records would seem to be unsynced.
         if self.has_syncs && self.written < 2 * MAX_TRACE {
             let _infallible = writeln!(self.lines, "synced {}", (self.clock)());
         }
@@ -106,6 +106,7 @@ impl MessageLog {
         }
     }
 
+    /// Counts one line against [`MAX_LINES`], and returns whether that line may be written.
     fn has_room(&mut self) -> bool {
         let has_room = self.left > 0;
         self.left = self.left.saturating_sub(1);

@@ -27,6 +27,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// The maximum number of events that are applied before their effects are performed: the size of a group
 /// commit.
 const BATCH: usize = 256;
+/// The maximum number of events that wait for the main loop.
+const INBOX_CAPACITY: usize = 4096;
 /// The name of the write-ahead log in the data directory.
 const WAL_FILE: &str = "wal";
 
@@ -49,8 +51,10 @@ pub fn run(protocol: AnyProtocol, args: &NodeArgs, clock: WallClock) -> Result<(
 
 /// A running node.
 struct Node {
+    /// The start of the node, which is time zero for the protocol core.
     clock: Instant,
     driver: Box<dyn AnyDriver>,
+    /// The tasks that send messages, one for each peer.
     senders: JoinSet<()>,
     events: mpsc::Receiver<Event>,
     results: WriteResults,
@@ -119,7 +123,7 @@ impl Node {
             why,
         })?;
 
-        let (inbox, events) = mpsc::channel(4096);
+        let (inbox, events) = mpsc::channel(INBOX_CAPACITY);
         let listeners = Listeners::open(args.listen, args.ports).await?;
         listeners.announce(&args.ready)?;
         tokio::spawn(peers::accept(listeners.peers, protocol.decode, nodes, inbox.clone()));
@@ -158,7 +162,7 @@ impl Node {
             tokio::task::yield_now().await;
             return WakeReason::Alarm;
         }
-        let rest = async {
+        let next_event = async {
             tokio::select! {
                 biased;
                 Some(result) = self.results.recv() => WakeReason::Durable(result),
@@ -167,8 +171,8 @@ impl Node {
             }
         };
         match [alarm, stop_by].into_iter().flatten().min() {
-            Some(limit) => timeout_at(limit, rest).await.unwrap_or(WakeReason::Alarm),
-            None => rest.await,
+            Some(limit) => timeout_at(limit, next_event).await.unwrap_or(WakeReason::Alarm),
+            None => next_event.await,
         }
     }
 
@@ -223,6 +227,7 @@ impl Node {
     /// Waits until the last messages are sent.
     async fn flush(self) {
         let Node { driver, mut senders, .. } = self;
+        // Dropping the driver closes the queues to the peers, so each sender ends when its queue is empty.
         drop(driver);
         let flushed = timeout(FLUSH_TIMEOUT, async { while senders.join_next().await.is_some() {} }).await;
         let how = if flushed.is_ok() { "all messages were sent" } else { "some messages could not be sent" };

@@ -14,15 +14,15 @@ pub enum Protocol {
     Http,
     /// HTTP/2 without TLS, and gRPC in it.
     Http2,
-    /// That of PostgreSQL or MySQL.
+    /// The wire protocol of PostgreSQL or MySQL.
     Sql,
-    /// That of Redis.
+    /// The protocol of Redis (RESP).
     Redis,
     /// AMQP 0-9-1, as RabbitMQ speaks it.
     Amqp,
-    /// TLS, which stays closed.
+    /// TLS, which is not decrypted.
     Tls,
-    /// Any other.
+    /// Any other protocol.
     Other,
 }
 
@@ -42,8 +42,8 @@ pub struct Request {
 /// What a request is for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It logs in, prepares a later request, or keeps the connection alive. Only in Redis can a fault name
-    /// it, and so hit it.
+    /// It logs in, prepares a later request, or keeps the connection alive. A fault applies to such a request
+    /// only in Redis, and only if the fault names the command.
     Session,
     Read,
     Write,
@@ -55,19 +55,19 @@ pub(super) enum Purpose {
 /// What the server has done with a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It has executed the request.
+    /// The server has executed the request.
     Executed,
-    /// It has answered, but that does not show an execution.
+    /// The server has answered, but that does not show an execution.
     Unknown(Doubt),
-    /// It has refused the request, or has undone it.
+    /// The server has refused the request, or has undone it.
     Refused,
     /// The protocol has no reply to this request.
     Unanswered,
-    /// Its reply, if it gets one, will not be recognised.
+    /// The reply to the request, if there is one, will not be recognised.
     Untracked,
-    /// Its headers refer to those of requests from before the fault.
+    /// The request's headers refer to headers of requests from before the fault.
     Hidden,
-    /// A part of a response has passed, which no status can follow.
+    /// A part of the response has already passed, so a status can no longer replace it.
     Begun,
 }
 
@@ -90,7 +90,7 @@ pub enum Doubt {
     Uncommitted,
     /// The copy of a request has got no reply.
     NoReply,
-    /// The headers of the reply refer to those from before the fault.
+    /// The headers of the reply refer to headers from before the fault.
     HiddenHeaders,
 }
 

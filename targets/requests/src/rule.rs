@@ -1,4 +1,8 @@
 //! What a fault does to which requests.
+//!
+//! A [`Rule`] selects requests in steps. `flows` and `port` select connections, and the [`Filter`] selects
+//! the requests on them that *count*. Of the requests that count, `nth`, `share` and `times` select the ones
+//! that are *hit*: the rule's [`Tampering`] is applied to them.
 
 use super::request::{Protocol, Purpose, Request};
 use super::status::Status;
@@ -35,7 +39,7 @@ pub enum Tampering {
     DropResets,
 }
 
-/// The requests that a rule applies to. The default has all.
+/// The requests that a rule applies to. The default matches all requests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
     /// The method of HTTP.
@@ -53,21 +57,22 @@ pub struct Filter {
 /// A fault of requests or connections.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
-    /// What happens.
+    /// What happens to the requests that are hit.
     pub tampering: Tampering,
     /// The rest of its status.
     pub status: Status,
-    /// The addresses of callers, each with that of a server.
+    /// The affected pairs of a caller's address and a server's address.
     pub flows: BTreeSet<(Ipv4Addr, Ipv4Addr)>,
     /// The port of the servers; `None` for any.
     pub port: Option<u16>,
     /// Which of their requests count.
     pub filter: Filter,
-    /// The first of these that is hit, counted from 1.
+    /// The position of the first request that is hit among the requests that count, starting at 1.
     pub nth: u32,
-    /// The share of those from then on that are hit, in thousandths, and the seed that chooses them.
+    /// The share of the requests from the `nth` on that are hit, in thousandths, and the seed that chooses
+    /// them.
     pub share: (u16, u64),
-    /// How many are hit at most.
+    /// The maximum number of requests that are hit.
     pub times: u32,
 }
 
@@ -83,7 +88,8 @@ impl Rule {
         request.protocol == Protocol::Http2 && (lacks_method || lacks_path)
     }
 
-    /// Returns whether a request counts. `sent` is how many bytes its connection has carried with it.
+    /// Returns whether a request counts. `sent` is how many bytes its connection has carried, including this
+    /// request.
     pub(super) fn accepts(&self, request: &Request, sent: u64) -> bool {
         let Filter { method, path, command, only_writes, after_bytes } = &self.filter;
         let is_http = request.is_http();
@@ -100,7 +106,8 @@ impl Rule {
         let has_path = path.as_ref().is_none_or(|path| matches_pattern(path, &request.subject));
         let has_protocol = if is_http { command.is_none() } else { !needs_http };
         let has_purpose = match request.purpose {
-            // In SQL, such a statement begins with the same word as others.
+            // In SQL, the command does not identify a session statement: other statements begin with the same
+            // word.
             Purpose::Session => command.is_some() && !only_writes && request.protocol == Protocol::Redis,
             Purpose::Read => !only_writes,
             Purpose::Write | Purpose::Unknown => true,

@@ -109,6 +109,7 @@ impl<P: Protocol> Simulation<P> {
         let _was_down = self.kill(node);
     }
 
+    /// Simulates a power failure of a node. Returns the evidence; `None` if the node is down already.
     fn crash(&mut self, node: NodeId, unsynced: Option<Unsynced>) -> Option<Evidence> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         if machine.core.is_none() && !machine.starting {
@@ -174,6 +175,7 @@ impl<P: Protocol> Simulation<P> {
                 return FaultResult::Skipped("membership changes are handled separately".to_owned());
             }
             FaultKind::Clock => {
+                // A rate of a million parts per million is normal speed.
                 return self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: 1_000_000 });
             }
         }
@@ -212,15 +214,15 @@ fn inject_into_each(
     act: &mut dyn FnMut(NodeId) -> Option<Evidence>,
 ) -> FaultResult {
     let mut done = Vec::new();
-    let mut left = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes {
         match act(*node) {
             Some(seen) => done.push(seen.of_node(*node)),
-            None => left.push(format!("{node} {otherwise}")),
+            None => skipped.push(format!("{node} {otherwise}")),
         }
     }
     if done.is_empty() {
-        FaultResult::skipped(&left)
+        FaultResult::skipped(&skipped)
     } else {
         FaultResult::Installed(Evidence::join(done, ", "))
     }

@@ -1,7 +1,7 @@
-//! The simulations of the built-in protocols. It may change in any version.
+//! The simulations of the built-in protocols. This module may change in any version.
 //!
-//! They are instantiated here, so that the optimisation of this crate decides their speed, and not that of
-//! its users.
+//! They are instantiated here, so that their speed depends on the optimisation level of this crate, and not
+//! on the level of the crates that use it.
 
 use crate::{Conditions, Simulation};
 use cluster::Cluster;

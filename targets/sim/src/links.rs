@@ -15,6 +15,7 @@ impl<P: Protocol> Simulation<P> {
             .network
             .matched_messages()
             .map(|count| fact!("matched", "{count} messages matched them", count));
+        // Cancel the scheduled deliveries on busy links, and record that those messages did not arrive.
         let now = self.now;
         let network = &self.network;
         let queued = self.events.remove(|event| match event {
@@ -31,6 +32,7 @@ impl<P: Protocol> Simulation<P> {
             _ => None,
         });
         let queued: Vec<_> = queued.collect();
+        // Remove the faults, then send the held-back and the cancelled messages again.
         for (from, to, message) in self.network.clear().into_iter().chain(queued) {
             self.send(from, to, message);
         }

@@ -1,4 +1,8 @@
 //! Membership changes in the simulation.
+//!
+//! A [`MembershipController`] decides the steps of a change: start a node, stop a node, or request the change
+//! from the leaders. The simulation performs its steps every [`INTERVAL`] until the controller has a result.
+//! Changes are numbered, so that the scheduled event of a superseded change is ignored.
 
 use crate::machine::Event;
 use crate::simulation::Simulation;
@@ -68,7 +72,7 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Records the membership that each running node reports.
+    /// Records in the roster the membership that each running node reports. Paused nodes are left out.
     fn read_members(&mut self) {
         let reported = self.machines.iter().filter(|machine| machine.paused.is_none());
         let reported: Vec<_> = reported.filter_map(|machine| machine.core.as_ref()?.members()).collect();

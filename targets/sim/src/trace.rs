@@ -14,9 +14,9 @@ const MAX_TRACED: usize = 400_000;
 pub struct Tracer {
     from: Time,
     trace: Vec<Traced>,
-    /// The place in the trace of each message, with its number among the recorded messages.
+    /// For each message, its index in `trace` and its number among the recorded messages.
     messages: Vec<(usize, usize)>,
-    /// The places of the records that wait for a sync.
+    /// For each node, the indices in `trace` of the records that wait for a sync.
     unsynced: BTreeMap<NodeId, Vec<usize>>,
     result: Sender<Vec<Traced>>,
 }
@@ -53,14 +53,15 @@ impl Tracer {
         mark_synced(&mut self.trace, self.unsynced.remove(&node).unwrap_or_default(), time);
     }
 
+    /// Forgets the unsynced records of a stopped node, so that a later sync does not mark them as synced.
     pub(crate) fn stopped(&mut self, node: NodeId) {
         self.unsynced.remove(&node);
     }
 
     /// Sends the trace, with the arrivals of the `recorded` messages.
     pub(crate) fn finish(mut self, recorded: &[SentMessage]) {
-        for (place, number) in self.messages {
-            if let Activity::Sent { arrives, .. } = &mut self.trace[place].activity {
+        for (index, number) in self.messages {
+            if let Activity::Sent { arrives, .. } = &mut self.trace[index].activity {
                 *arrives = recorded.get(number).and_then(|message| message.arrives);
             }
         }

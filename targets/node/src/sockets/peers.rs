@@ -16,7 +16,10 @@ use tokio::time::{sleep, timeout};
 
 /// The maximum number of messages that wait to be sent to one peer. Further messages are lost.
 pub const MAX_QUEUED: usize = 1024;
+/// The first and the longest pause before reconnecting. The pause doubles after each failed attempt.
 const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
+/// The maximum number of frames that are sent in one write.
+const FRAMES_PER_WRITE: usize = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a connection may stay without acknowledgements before it is given up. By default TCP waits longer
 /// after every retransmission, so that after a partition of a minute a peer would stay cut off for another
@@ -74,7 +77,7 @@ async fn send(stream: TcpStream, queue: &mut mpsc::Receiver<Vec<u8>>) -> io::Res
     let mut unexpected = [0; 1];
     loop {
         tokio::select! {
-            taken = queue.recv_many(&mut batch, 64) => {
+            taken = queue.recv_many(&mut batch, FRAMES_PER_WRITE) => {
                 if taken == 0 {
                     return to_peer.shutdown().await;
                 }

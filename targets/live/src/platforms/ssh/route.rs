@@ -7,8 +7,8 @@ use cluster::HarnessError;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-/// Keywords that change how ssh connects or which keys it trusts, and that are not supported here; and the
-/// argument that disables each.
+/// The unsupported keywords that change how ssh connects or which keys it trusts. Each is paired with the
+/// argument that disables it.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("ProxyJump", "none"),
     ("ProxyCommand", "none"),
@@ -135,8 +135,8 @@ impl<'a> Finder<'a> {
             let Some(setting) = self.config.get(&name.to_lowercase()) else { continue };
             let is_off = setting.words.first().is_some_and(|word| word.eq_ignore_ascii_case(off));
             // An address needs no canonical name.
-            let is_idle = *name == "CanonicalizeHostname" && self.host.parse::<IpAddr>().is_ok();
-            if !is_off && !is_idle {
+            let has_no_effect = *name == "CanonicalizeHostname" && self.host.parse::<IpAddr>().is_ok();
+            if !is_off && !has_no_effect {
                 return Err(format!("{} sets {name}, which is not supported", setting.place));
             }
         }
@@ -190,7 +190,7 @@ impl<'a> Finder<'a> {
         [with_port, hosts].concat()
     }
 
-    /// Returns the user's `known_hosts` files and those of the system.
+    /// Returns the user's `known_hosts` files and the system-wide `known_hosts` files.
     fn known_hosts(&self) -> Result<[Vec<PathBuf>; 2], String> {
         let of_user = match &self.options.known_hosts {
             Some(file) => vec![file.clone()],
@@ -210,6 +210,7 @@ impl<'a> Finder<'a> {
         files.into_iter().filter(|file| *file != "none").map(|file| self.expand(file)).collect()
     }
 
+    /// Returns the socket of the ssh-agent, as `IdentityAgent` selects it. The default is `$SSH_AUTH_SOCK`.
     fn agent(&self) -> Result<Option<PathBuf>, String> {
         Ok(match self.config.word("identityagent") {
             Some("none") => None,
