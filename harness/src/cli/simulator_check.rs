@@ -44,8 +44,9 @@ pub fn try_twice(
         store: store.path().to_owned(),
         ..TestSpec::new(name)
     };
-    // A workload for any API needs a whole test to make enough comparisons. It gets one client, because a
-    // race is no mistake in the definition, and users are told to ignore the fields that differ here.
+    // A workload for any API (`api::of_test`) keeps the default length and rate, because it needs a whole
+    // test to make enough comparisons. It gets one client: a race is no mistake in the definition, and users
+    // are told to ignore the fields that differ in this test.
     if api::of_test(&spec, system).is_some() {
         spec.concurrency = Some("1".to_owned());
     } else {
@@ -73,7 +74,7 @@ pub fn try_twice(
     Ok(())
 }
 
-/// Runs the test. A failure is an error, and so is the reason for a verdict other than valid.
+/// Runs the test. Returns an error if the harness fails, or if the verdict is not valid.
 fn run_successfully(spec: &TestSpec, warnings: &mut Warnings) -> Result<RunResult, HarnessError> {
     let mut run = Test::from(spec.clone()).prepare()?.run(warnings, &*signals::stop_flag()?)?;
     if let Some(error) = run.failure.take() {

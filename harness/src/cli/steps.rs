@@ -1,4 +1,11 @@
 //! `tribunal steps`: one fault at each step of a test.
+//!
+//! A step is a request between nodes. A way of failing is a variant of the fault `request`, such as
+//! `request:lose-reply`. The command first learns which steps the test has. Then it repeats the test for each
+//! step and each way of failing, and prints one row per run. With `--pairs`, each failure that broke no rule
+//! is also combined with each failure of a later step.
+//!
+//! Runs are exact if they are simulated with a fixed seed. Only exact runs can try pairs.
 
 use super::args::TestArgs;
 use super::exit::Exit;
@@ -78,7 +85,8 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
     Ok(Setting { ways, roles: system.application().roles.clone(), runner })
 }
 
-/// Returns the words that the user has typed before the command, without those that are for `steps` itself.
+/// Returns the options for each run: the arguments before `--`, without the options that `steps` handles
+/// itself.
 fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<String> {
     let mut words = words.take_while(|word| word != "--");
     let mut options = Vec::new();
@@ -96,7 +104,7 @@ fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<S
             _ => options.push(word),
         }
     }
-    // The run ends with its command.
+    // The time limit can be generous, because a run ends as soon as its command does.
     if is_exact && !options.iter().any(|option| option.replace('_', "-").starts_with("--time-limit")) {
         options.push("--time-limit=10m".to_owned());
     }
@@ -130,6 +138,7 @@ fn failures<'f>(
         }
     }
 
+    // If a step changes nothing, losing its reply is the same as losing the request, so one run suffices.
     let tries_lost_requests = is_exact && ways.iter().any(|way| way == "request:lose");
     let count = all
         .extract_if(.., |failure| {

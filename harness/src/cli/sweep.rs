@@ -1,4 +1,11 @@
 //! `tribunal sweep`, `search` and `merge`: run many tests, and print their anomalies in groups.
+//!
+//! A sweep runs the tests of a plan and records their results in its directory, from which it can be resumed.
+//! A search is a sweep with a time budget and a corpus: the records of earlier searches, which guide its
+//! faults. `merge` combines the results of shards that ran on different machines.
+//!
+//! A finding is a group of runs with the same anomaly. Known findings are those that the user has accepted in
+//! a file.
 
 use super::args::{CorpusArgs, KnownArgs, MergeArgs, MoreSweepArgs, SweepArgs};
 use super::consent::User;
@@ -183,6 +190,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
         None => sweep.run(options.limits, &stop, &progress)?,
     };
 
+    // Triage the results: retry the stored runs of known findings, and shrink the anomalies.
     let mut triage = Triage { known: sweep.known.clone(), ..Triage::default() };
     let mut unfinished = 0;
     triage.has_stopped = sweep.stops_at_anomalies(options.limits);
@@ -195,6 +203,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     triage.recognise(&results);
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
+    // Print and store the results, and warn of the work that is left for `--resume`.
     let unsaved =
         publish(&results, conclusion, &mut triage, options.corpus.as_ref(), &[sweep.directory().to_owned()])
             .err();
@@ -276,8 +285,8 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     Exit::of(conclusion)
 }
 
-/// Prints the results of these parts of a sweep, also where GitHub Actions shows them, and writes their page
-/// into the first.
+/// Prints the results of a sweep, also as annotations in GitHub Actions. `parts` are the directories of its
+/// shards; the report is written into the first one.
 ///
 /// # Errors
 /// If the corpus cannot be written.

@@ -1,4 +1,8 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
+//!
+//! It deploys one cluster, and a single client executes sample operations of each workload. Then it tries a
+//! membership change and each custom fault, if the definition has any. Each step prints one line, and the
+//! first step that fails ends the command. With `--on sim`, `simulator_check` takes over.
 
 use crate::backends::Request;
 use crate::check::analyze::DEFAULT_MEMORY_LIMIT;
@@ -220,7 +224,8 @@ fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) 
             step(label, remark);
         }
         if report.verdict != Verdict::Valid {
-            // `doctor` has no such option, and its time follows from `settle`.
+            // The report recommends `--time-limit`, which `doctor` lacks. Here the duration follows from
+            // `settle`.
             let why = report.to_string().replace("--time-limit, or use fewer faults", "`settle`");
             return Err(HarnessError::new(format!("use the workload {name}"), why));
         }
@@ -392,8 +397,8 @@ struct Client {
 }
 
 impl Client {
-    /// Executes an operation. One that fails has no effect, so it can be repeated while the cluster may still
-    /// be starting.
+    /// Executes an operation. Until the first success or the end of the warm-up, a failed operation is
+    /// repeated, because the cluster may still be starting. That is safe: a failed operation has no effect.
     fn execute(
         &mut self,
         cluster: &mut dyn Cluster,
@@ -455,8 +460,8 @@ fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<O
     last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
 }
 
-/// Returns an operation of each kind that needs no other client, in an order in which all but one can
-/// succeed.
+/// Returns an operation of each kind that needs no other client. In this order all of them can succeed,
+/// except the compare-and-set that expects `NEVER_WRITTEN`.
 fn samples(key: Key) -> Vec<Call> {
     let value = Value(1);
     vec![

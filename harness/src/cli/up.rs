@@ -1,4 +1,8 @@
 //! `tribunal up` and `tribunal fault`: a cluster that gets its faults by hand.
+//!
+//! `up` runs a test without planned faults, and prints the addresses of its nodes. `fault` runs in another
+//! process: it connects to `up` by way of the run directory, sends faults, and prints their results. When the
+//! cluster ends, its run is checked and reported like that of `tribunal test`.
 
 use super::args::{FaultArgs, TestArgs};
 use super::exit::Exit;
@@ -26,7 +30,8 @@ use systems::internal::SystemSpec;
 pub fn up(mut args: TestArgs) -> Exit {
     terminal::start_logging();
 
-    // Here the command is no suite of the test: it runs beside the cluster.
+    // Unlike in `tribunal test`, the command is not part of the test specification: it runs beside the
+    // cluster.
     let command = std::mem::take(&mut args.command);
     let (mut test, auto_reason) = match prepare(args) {
         Ok(prepared) => prepared,
@@ -50,8 +55,8 @@ pub fn up(mut args: TestArgs) -> Exit {
     }
 }
 
-/// Returns the exit code for so many faults that were skipped or doubtful. A fault does not count if a caller
-/// of `tribunal fault` has received its result.
+/// Returns the exit code for a run in which `without_effect` faults were skipped or doubtful. A fault does
+/// not count if a caller of `tribunal fault` has received its result.
 fn exit_of_faults(session: &Session, without_effect: usize) -> Exit {
     let unreported = without_effect.saturating_sub(session.reported_without_effect.load(Ordering::Relaxed));
     if unreported == 0 {

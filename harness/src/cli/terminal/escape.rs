@@ -6,7 +6,7 @@ use crate::spec::secrets::masked_log_line;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-/// The colours of verdicts, and their end.
+/// The ANSI sequences that colour verdicts: bold red, bold green, bold yellow, and reset.
 const COLOURS: [&str; 4] = ["\x1b[1;31m", "\x1b[1;32m", "\x1b[1;33m", "\x1b[0m"];
 
 /// Returns text without control characters, and without commands of GitHub Actions or Azure Pipelines. With
@@ -21,6 +21,7 @@ pub fn escaped(text: &str, colours: bool) -> String {
 /// Escapes the first colon of a line that GitHub Actions would take for a command, such as `::error::text`.
 fn escape_github_command(line: &str) -> String {
     let rest = line.trim_start().strip_prefix("::").unwrap_or_default();
+    // A digit after `::` begins an IPv6 address such as `::1`, not the name of a command.
     let is_command = rest.contains("::") && !rest.starts_with(|first: char| first.is_ascii_digit());
     if is_command { line.replacen(':', "\\u003a", 1) } else { line.to_owned() }
 }
@@ -34,7 +35,7 @@ pub fn without_controls(text: &str) -> String {
 fn escape_controls(text: &str, allowed: &[&str]) -> String {
     let mut safe = String::with_capacity(text.len());
     for (at, letter) in text.char_indices() {
-        // These reorder the text around them.
+        // The bidirectional embeddings, overrides and isolates of Unicode reorder the text around them.
         let is_bidirectional = matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         match letter {
             '\n' | '\t' => safe.push(letter),

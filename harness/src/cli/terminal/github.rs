@@ -18,7 +18,7 @@ use std::io::Write as _;
 /// step, and as an annotation unless the verdict is valid. `reproduce` is the command that repeats the run;
 /// `None` leaves it out.
 pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
-    if is_here() {
+    if is_in_github_actions() {
         terminal::print_unescaped(&annotation(name, analysis));
         append(&summary(name, analysis, reproduce));
     }
@@ -27,7 +27,7 @@ pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
 /// Shows the results of many runs in GitHub Actions, if this program runs there: an annotation for each group
 /// of equal anomalies (its name, its exit code, and its text), and the plain text `page` as a summary.
 pub fn publish_groups(groups: impl Iterator<Item = (String, Exit, String)>, page: &str) {
-    if is_here() {
+    if is_in_github_actions() {
         for (name, exit, text) in groups {
             let level = match exit {
                 Exit::Valid => "notice",
@@ -42,7 +42,7 @@ pub fn publish_groups(groups: impl Iterator<Item = (String, Exit, String)>, page
 
 /// Shows an error of the harness in the run `name` in GitHub Actions, if this program runs there.
 pub fn publish_error(name: &str, error: &HarnessError) {
-    if is_here() {
+    if is_in_github_actions() {
         let text = error.to_string();
         terminal::print_unescaped(&line("error", &format!("error: {name}"), &text));
         append(&format!("### ⚠️ error: {}\n\n{}\n", plain(name), code_block(&text)));
@@ -56,7 +56,7 @@ pub fn fail(name: &str, error: &HarnessError, exit: Exit) -> Exit {
 }
 
 /// Returns whether this program runs in GitHub Actions.
-fn is_here() -> bool {
+fn is_in_github_actions() -> bool {
     env::var("GITHUB_ACTIONS").as_deref() == Ok("true")
 }
 
@@ -128,7 +128,7 @@ fn summary(name: &str, analysis: &Analysis, reproduce: Option<&str>) -> String {
     page
 }
 
-/// Returns text as a block of code, between more backticks than it has in a row.
+/// Returns text as a Markdown code block. The fence is longer than any run of backticks in the text.
 fn code_block(text: &str) -> String {
     let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 /// Shows this text as the progress line, if standard error is a terminal. An empty text removes the line.
 pub fn show(line: &str) {
     if stderr().is_terminal() {
+        // Return to the first column, and erase the previous line.
         let _ = write!(stderr(), "\r\x1b[K{}", crate::cli::terminal::escape::without_controls(line));
         let _ = stderr().flush();
     }
@@ -20,9 +21,11 @@ pub struct Progress {
     drawn: Option<Instant>,
     /// The planned duration of the main phase.
     limit: Duration,
+    /// The time of the first line that was drawn in the main phase.
     main_began: Option<Time>,
     /// The counts of the last line, from which the rates follow.
     last: Counts,
+    /// Whether the caller wants progress and output, and not only warnings.
     wanted: bool,
     /// Whether the line is wanted and standard error is a terminal.
     enabled: bool,

@@ -32,7 +32,8 @@ fn install() -> io::Result<Arc<AtomicBool>> {
     let stop = Arc::clone(STOP.get_or_init(Arc::default));
     let is_second: Arc<AtomicBool> = Arc::default();
     for signal in [SIGINT, SIGTERM] {
-        // The order matters: the second signal finds the flag set and exits. Nodes exit with this process.
+        // Handlers run in the order of their registration. So only the second signal finds `is_second` set,
+        // and exits. Nodes exit with this process.
         flag::register_conditional_shutdown(signal, SIGNAL_EXIT_BASE + signal, Arc::clone(&is_second))?;
         flag::register(signal, Arc::clone(&is_second))?;
         flag::register(signal, Arc::clone(&stop))?;
@@ -60,13 +61,13 @@ pub fn stop_flag_at_terminal() -> Result<Arc<AtomicBool>, HarnessError> {
     Ok(stop)
 }
 
-/// Makes the first Ctrl-C or SIGTERM call `last` and end this process. For commands that have nothing else to
-/// clean up.
-pub fn on_signal(last: impl FnOnce() + Send + 'static) -> io::Result<()> {
+/// Makes the first Ctrl-C or SIGTERM call `before_exit` and end this process. For commands that have nothing
+/// else to clean up.
+pub fn on_signal(before_exit: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || {
         if let Some(signal) = signals.forever().next() {
-            last();
+            before_exit();
             process::exit(SIGNAL_EXIT_BASE + signal);
         }
     });

@@ -10,6 +10,7 @@ use systems::internal::SystemSpec;
 /// The options of `tribunal test` that a variant can have. Any other name is a setting of the system.
 const OPTIONS: [&str; 6] = ["nodes", "bug", "image", "static-binary", "disk-model", "snapshot-every"];
 
+/// One system of a comparison, with the options of its variant.
 pub struct Column {
     /// The heading, without passwords.
     pub name: String,
@@ -58,7 +59,8 @@ impl Column {
         Ok(Column { name, argument, system, options })
     }
 
-    /// Returns the command line of its runs. Its own options replace the `common` ones.
+    /// Returns the command line for the runs of this column. The options of the column replace the `common`
+    /// options of the same name, except `--set`, which can be repeated.
     pub fn words(&self, common: &[String]) -> Vec<String> {
         let (common, command) =
             common.split_at(common.iter().position(|word| word == "--").unwrap_or(common.len()));

@@ -1,4 +1,8 @@
 //! Measures a run for comparison with others.
+//!
+//! `measure` computes each `Metric` from the history and the observations of one run. An operation is
+//! "faulty" if it began while a fault was active, and "calm" otherwise. `Spread` summarises the values of a
+//! metric over several runs.
 
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
@@ -147,6 +151,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     let faults: Vec<&FaultAttempt> =
         result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
 
+    // Count the failures by kind, and collect the latencies and completion times of the successes.
     let mut calls = 0_u64;
     let mut failures = BTreeMap::from([
         (Metric::AbortedPercent, 0_u64),
@@ -198,6 +203,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         }
     }
 
+    // The costs per successful operation.
     let observations = &result.observations;
     let messages = observations.messages_sent(&(begin..end)) as u64;
     for (metric, used) in [

@@ -1,4 +1,4 @@
-//! The options of comparisons, as `compare.json` has them, and their defaults.
+//! Reads and normalises the options of `tribunal test` that a comparison records in `compare.json`.
 
 use crate::spec::syntax::Syntax;
 use crate::spec::{STORE, Target, TestSpec, command, passwords, programs};
@@ -52,6 +52,7 @@ pub fn default_target(systems: &[String]) -> Target {
 /// earlier versions did not record. The workload and the consistency model are left out, because each system
 /// can have its own. `None` if this version does not support an option.
 pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Syntax) -> Option<Vec<String>> {
+    // Parse the options as a test, and print that test again. `raft` is only a placeholder for the system.
     let mut words = vec!["test", "raft"];
     if !has_option(options, "--on") {
         words.extend(["--on", default_target(systems).name()]);

@@ -1,4 +1,7 @@
 //! Chooses the workload of a comparison, so that each protocol does its job.
+//!
+//! Atomic commit protocols have work to do only for transactions across nodes. If a column has such a
+//! protocol, the workload is `commit`. Otherwise it is the first workload that all systems support.
 
 use super::column::Column;
 use crate::spec::setup::{documented_level, supports};
@@ -7,15 +10,16 @@ use protocols::internal::commits_across_nodes;
 /// The workload whose transactions write keys of several nodes.
 const COMMIT: &str = "commit";
 
-/// With the few keys by which that workload provokes bugs, conflicts between clients would hide the effect of
-/// faults.
+/// The number of keys for `commit`. By default it uses few keys to provoke bugs, but then conflicts between
+/// clients would hide the effect of faults.
 const KEYS_OF_COMMIT: &str = "1000";
 
 fn option(flag: &str, value: &str) -> [String; 2] {
     [flag.to_owned(), value.to_owned()]
 }
 
-/// Returns the options for all columns. If no workload suits them all, the columns get options of their own.
+/// Returns the options for all columns. If only some columns can run `commit`, the options are added to those
+/// columns instead. `has_keys` is whether the user has given `--keys`.
 pub fn choose(columns: &mut [Column], has_keys: bool) -> Vec<String> {
     if !columns.iter().any(needs_transactions) {
         let common = workloads::WORKLOADS

@@ -9,8 +9,8 @@ use history::History;
 use linux::virtual_time::internal::REVISION;
 use std::collections::BTreeSet;
 
-/// What a repetition is compared with. It is noted beforehand, because the new run takes over the link
-/// `latest`.
+/// The recorded run that a repetition is compared with. Its directory is resolved before the repetition
+/// starts, because the new run takes over the link `latest`.
 pub struct Original<'r> {
     run: &'r RecordedRun,
     directory: Option<RunDirectory>,
@@ -29,8 +29,8 @@ pub struct Difference {
 #[derive(PartialEq, Eq)]
 pub enum HistoryMatch {
     Same,
-    /// The events are the same, but a custom check has seen something else, as this sentence says. It is no
-    /// part of the history.
+    /// The events are the same, but a custom check has another result, which the string describes. Results of
+    /// checks are not part of the history.
     OtherResult(String),
     Different {
         /// What may have caused it, as the end of a sentence with its punctuation.

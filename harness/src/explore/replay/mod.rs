@@ -1,4 +1,8 @@
 //! Repeats a recorded run: once, several times, or up to a time from which it continues differently.
+//!
+//! On a target that replays exactly, the same specification and seed repeat the run. On a real cluster, the
+//! repetition follows the recorded operations and the recorded fault plan instead. A branch repeats a run up
+//! to a time, and continues from there with another seed.
 
 mod cause;
 pub mod difference;
@@ -83,8 +87,8 @@ impl<'r> Replay<'r> {
         })
     }
 
-    /// Repeats the run up to the time `until`, and opens a shell in its machine. Before that, `stopped` gets
-    /// the number of events until then if they are the recorded ones.
+    /// Repeats the run up to the time `until`, and opens a shell in its machine. Before the shell opens,
+    /// `stopped` receives the number of events so far, or `None` if they differ from the recorded events.
     ///
     /// # Errors
     /// If the run fails before that time.
@@ -117,7 +121,8 @@ fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError>
 
     let history = run.history()?;
     let plan = run.run_directory.path.join(PLAN_FILE);
-    // Elections take another time than before, so single reads could fail at the end.
+    // The recorded final operations are dropped, and the workload generates new ones. Elections take a
+    // different time in each run, so a recorded final read could fail.
     let operations =
         Operations { finale: Vec::new(), own_final: true, ..Operations::of(&history, run.test.concurrency) };
     let faults = if plan.exists() { Faults::read_plan(&plan)? } else { Faults::Default };

@@ -6,7 +6,7 @@ use history::AwaitedEvent;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// How long before an event a run stops by default. A run looks at least this often whether to stop.
+/// How long before an event a run stops by default. A run checks at least this often whether it must stop.
 const LEAD: Duration = Duration::from_millis(100);
 
 /// When to stop a repeated run. Written as `12.3s`, `anomaly`, `new-leader:2` or `fault:3-500ms`.
@@ -59,6 +59,7 @@ impl FromStr for StopTime {
         }
         let named =
             StopEvent::ALL.into_iter().find_map(|event| Some((event, text.strip_prefix(event.name())?)));
+        // The syntax is `EVENT[:NUMBER][-LEAD]`.
         let named = named.filter(|(_, rest)| rest.is_empty() || rest.trim_start().starts_with([':', '-']));
         let (event, rest) = named.ok_or_else(|| {
             let hint = suggest::hint(text, StopEvent::ALL.map(StopEvent::name));

@@ -50,6 +50,7 @@ pub fn of_branches(branches: &RepeatedRuns) -> String {
 fn confidence(count: u32, of: u32) -> (f64, f64) {
     let count = f64::from(count);
     let of = f64::from(of.max(1));
+    // The 97.5th percentile of the standard normal distribution.
     let z = 1.96;
     let share = count / of;
     let middle = share + z * z / (2.0 * of);

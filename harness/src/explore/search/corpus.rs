@@ -1,5 +1,9 @@
 //! A corpus: a directory with one file of records for each search. Corpora are joined by putting their files
 //! together.
+//!
+//! The corpus is what a search has learnt from its runs, kept for later searches. A file has the format JSON
+//! Lines: a `Header`, and then one `Record` per line. The header has the number of records, so that a
+//! truncated file is detected.
 
 use super::Record;
 use crate::store::files;
@@ -8,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-/// Its name in the store, unless the user chooses a place.
+/// The name of the corpus directory in the store, unless the user gives `--corpus`.
 pub const DIRECTORY: &str = "corpus";
 const ENDING: &str = ".corpus.jsonl";
 const VERSION: u32 = 1;
@@ -18,7 +22,9 @@ const MAX_BYTES: u64 = 256 << 20;
 /// The first line of a file.
 #[derive(Serialize, Deserialize)]
 struct Header {
+    /// The version of the file format.
     tribunal_corpus: u32,
+    /// The number of records that follow.
     #[serde(default)]
     records: usize,
 }

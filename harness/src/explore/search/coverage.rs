@@ -1,5 +1,8 @@
-//! What the searches of a system have reached and tried, and what they never have: for the terminal and for a
-//! page.
+//! Reports the coverage of all searches of a system, for the terminal and as a page.
+//!
+//! A place is a point in a program at which a fault can be injected. Its name begins with its kind, as in
+//! `function:NAME`. A strike is a fault at a place. The report counts the places that were reached and
+//! struck, and lists the functions that never ran.
 
 use super::Ledger;
 use crate::report::count::counted;
@@ -20,7 +23,9 @@ pub struct Coverage {
     kinds: Vec<KindOfPlaces>,
     /// The modules that are much used, but only in part, come first.
     modules: Vec<Module>,
+    /// The number of pairs of a place and an action that were tried.
     pairs: usize,
+    /// The total number of tries of these pairs.
     tries: u32,
 }
 
@@ -32,6 +37,7 @@ struct KindOfPlaces {
     struck: usize,
 }
 
+/// How many functions of a module were reached, how many it has, and the names of those never reached.
 #[derive(Debug, Default, Serialize)]
 struct Module {
     name: String,

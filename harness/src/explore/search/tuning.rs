@@ -30,7 +30,7 @@ pub struct Tuning {
     pub rare_counts: Vec<u64>,
     /// The lengths of long holds, in milliseconds.
     pub long_lengths: Vec<u64>,
-    /// A run that only repeats a finding counts as so many in the time of its scenario.
+    /// The weight of a run that only repeats a finding, when the time spent on its scenario is counted.
     pub cost_of_repeats: f64,
 }
 
@@ -61,6 +61,7 @@ impl FromStr for Tuning {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Tuning, String> {
+        // In braces, the text is an inline table of TOML.
         let value: toml::Value =
             format!("{{{text}}}").parse().map_err(|why: toml::de::Error| why.to_string())?;
         value.try_into().map_err(|why: toml::de::Error| why.to_string())

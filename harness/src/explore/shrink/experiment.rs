@@ -1,5 +1,10 @@
-//! The first candidate for an anomaly of a system that is its own model: its one experiment, which the
-//! workload repeats many times.
+//! Builds the first candidate for shrinking an anomaly of a workload for any API.
+//!
+//! Such a workload has no model: it compares the system with itself, in many small experiments. An anomaly
+//! comes from a single experiment. So the candidate keeps only the requests of that experiment, the logins
+//! and the outlines (`Outline`), with the faults and holds that affected the experiment. A hold is a strike
+//! (a fault at a point in a program) that delays the program there. `settle` is the time that the system is
+//! given to come to rest.
 
 use super::candidate::Candidate;
 use crate::spec::{Operations, TestSpec, api, setup};
@@ -27,7 +32,8 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
         call.time = Time::ZERO;
     }
 
-    // The holds that have hit the pair of requests wait from the beginning.
+    // Keep only the holds that hit shortly after the racing pair of requests was sent. The requests now start
+    // at time zero, so these holds are armed from the beginning.
     let begin = history.began(Phase::Main)?;
     let entries = anomaly.events.iter().map(|event| &history.entries()[*event]);
     let pair_sent = entries
@@ -45,7 +51,8 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
         strike.at.nth = None;
     }
 
-    // The faults of a comparison at rest come when the first reads are over.
+    // Keep the faults that the anomaly names. They belong to a comparison of the system at rest, so they are
+    // moved to the time when the first reads are over.
     let fault_times: Vec<_> = entries
         .filter(|entry| matches!(entry.event, Event::Inject(_)))
         .map(|entry| Time::ZERO + entry.time.since(begin))
@@ -59,8 +66,8 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
         part.faults.clear();
     }
 
-    // A race keeps the delays that were in force. But the workload requests the failures of its database
-    // itself.
+    // A race keeps the faults, such as delays, that were in force when its requests were sent. An interrupted
+    // request does not need them: the workload itself requests the failure of the database.
     let mut requests = part.operations.main.iter().filter_map(|scheduled| Request::of(&scheduled.call));
     let is_interrupted = requests.any(|request| request.is_interrupted);
     if !is_interrupted && let Some(sent) = pair_sent {

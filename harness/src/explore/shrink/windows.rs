@@ -1,6 +1,9 @@
-//! Short parts of a run around the violation of a rule of the user. Each run of an application takes seconds,
-//! and Tribunal does not know which of its operations belong together. But what happened at the same time
-//! probably does.
+//! Builds candidates for shrinking the violation of a custom check: short time windows around the anomaly.
+//!
+//! Each run of an application takes seconds, and Tribunal does not know which of its operations belong
+//! together. But operations and faults that happened at the same time probably do. A window has the
+//! operations that the anomaly names, some others, and the faults in force, all shifted to the start of the
+//! run.
 
 use super::candidate::Candidate;
 use crate::spec::operations::Operations;
@@ -17,7 +20,7 @@ const ANOMALIES: usize = 2;
 const NEIGHBOURS: usize = 2;
 /// How long the main phase goes on around the first and the last event.
 const MARGIN: Duration = Duration::from_millis(300);
-/// The same for work that the system does in the background.
+/// A wider margin, which leaves time for work that the system does in the background.
 const WIDE_MARGIN: Duration = Duration::from_secs(3);
 
 /// Which operations a window has, besides those that its anomaly names.

@@ -21,9 +21,9 @@ use std::{io, thread};
 /// way.
 pub const REFUSED: u8 = 254;
 
-/// Ends a run cleanly, however often it is sent. A terminal sends Ctrl-C to all processes, so another SIGINT
-/// or SIGTERM from this program could be the second one. The signal that reports the end of a parent may
-/// arrive twice, too.
+/// The signal that ends the run of a child cleanly, however often it is sent. SIGINT and SIGTERM do not suit:
+/// a terminal sends Ctrl-C to the child too, and a second such signal makes it exit at once. The parent-death
+/// signal may also arrive twice.
 const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
 /// The time between two checks whether a process must be stopped.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -80,7 +80,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
 /// If the process cannot be started, or its output cannot be read.
 pub(in crate::explore) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
     share_setups(command);
-    // This thread stays until the process has ended.
+    // Linux sends the parent-death signal when the spawning thread exits, so this thread waits for the child.
     linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let process = Process::of(child.id());
@@ -102,11 +102,13 @@ pub(in crate::explore) fn run_until_stopped(command: &mut Command, stop: &Atomic
     }
 }
 
-/// Reads the result of a process from its last line of data. One that has crashed has only its error output.
+/// Reads the result of a child from its last line of JSON. If the child has crashed, the error is the line
+/// about its panic, or its exit status.
 fn read(status: ExitStatus, data: &[u8], errors: &[u8]) -> Ended {
     let ended =
         data.rsplit(|byte| *byte == b'\n').find_map(|line| serde_json::from_slice::<Ended>(line).ok());
     match ended {
+        // The exit codes 0 to 2 stand for verdicts.
         Some(ended) if matches!(status.code(), Some(0..=2)) => ended,
         Some(ended) if ended.error.is_some() => Ended { verdict: None, ..ended },
         _ => {

@@ -1,4 +1,8 @@
-//! The directory of a sweep, with its plan.
+//! Creates and reopens the directory of a sweep, which holds its plan in `sweep.json`.
+//!
+//! A plan names programs to run, so a directory from elsewhere is not trusted. The file `seal` ties the plan
+//! to the directory in which it was created. If the seal does not match, resuming needs the consent of the
+//! user, and no link may lead out of the directory.
 
 use super::kept_runs::SMALLEST;
 use super::plan::{self, SweepPlan};

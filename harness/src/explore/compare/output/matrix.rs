@@ -1,4 +1,8 @@
-//! What each cell of the matrix says, and the costs below it.
+//! Summarises the cells of the comparison matrix, and computes the table of costs below it.
+//!
+//! A cell holds the runs of one system in one failure scenario. Its `Summary` states whether the system was
+//! safe, and how available it was. A `Cost` is a row such as messages per operation. A column is marked as
+//! the best only if its lead exceeds the variation between runs.
 
 use super::table;
 use crate::explore::compare::measure::{Metric, Spread};
@@ -19,10 +23,14 @@ const MIN_RUNS: usize = 3;
 /// The share of the next lowest cost by which the best column must lead.
 const MIN_LEAD: f64 = 0.05;
 
+/// Durations nearly agree if their range is at most this share of their median, or at most `AGREEING_MS`.
+const AGREEING_SHARE: f64 = 0.15;
+const AGREEING_MS: f64 = 100.0;
+
 /// The result of a cell in a few words.
 #[derive(Serialize)]
 pub struct Summary {
-    /// The class of its colour.
+    /// The CSS class that colours the cell.
     grade: &'static str,
     safety: String,
     availability: String,
@@ -80,6 +88,7 @@ impl Summary {
             details.push(format!("{slowdown:.0}× slower"));
         }
 
+        // A second detail means that the system was blocked or much slower.
         let grade = match worst {
             _ if is_stuck => "stuck",
             Verdict::Unknown => "untested",
@@ -105,7 +114,7 @@ impl Summary {
 
 /// Returns the range of some milliseconds in seconds; only the median if the runs nearly agree.
 fn seconds(Spread { least, median, most }: Spread) -> String {
-    if most - least <= (0.15 * median).max(100.0) {
+    if most - least <= (AGREEING_SHARE * median).max(AGREEING_MS) {
         format!("{:.1} s", median / 1e3)
     } else {
         format!("{:.1}–{:.1} s", least / 1e3, most / 1e3)

@@ -1,4 +1,8 @@
 //! The plots of a comparison. Each is a complete SVG document, so that it can be saved.
+//!
+//! `over_time` plots one scenario in two panels, throughput and latency, with a curve for each system.
+//! `recoveries` plots the recovery time after each fault. Coordinates are SVG user units, and y grows
+//! downwards.
 
 use crate::explore::compare::measure::{Spread, quantile};
 use crate::explore::compare::timeline::{Period, Timeline};
@@ -29,6 +33,8 @@ struct Axis {
 }
 
 impl Axis {
+    /// Creates an axis from 0 to at least `most`. It has at most 7 steps, each of 1, 2 or 5 times a power of
+    /// ten.
     fn linear(most: f64) -> Axis {
         let unit = 10_f64.powf((most.max(1.0) / 7.0).log10().floor());
         let step = [1.0, 2.0, 5.0]
@@ -42,6 +48,7 @@ impl Axis {
         }
     }
 
+    /// Creates an axis with a tick at each power of ten. It covers 1 to 10 and all values down to 0.1.
     fn logarithmic(values: impl Iterator<Item = f64>) -> Axis {
         let (least, most) = values
             .fold((1.0_f64, 10.0_f64), |(least, most), value| (least.min(value.max(0.1)), most.max(value)));
@@ -70,6 +77,7 @@ fn label(x: f64, y: f64, anchor: &str, text: &str) -> String {
     format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}">{}</text>"#, escaped(text))
 }
 
+/// Returns the label of a tick, rounded to three decimals to hide floating-point errors.
 fn tick_text(value: f64) -> String {
     ((value * 1e3).round() / 1e3).to_string()
 }
@@ -145,6 +153,7 @@ pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<S
         legend.push((FAULT_COLOUR, "fault in force"));
     }
 
+    // Lay out the legend in rows below the panels. A character is estimated to be 7 units wide.
     let mut x = 50.0;
     let mut y = BOTTOM + 38.0;
     for (colour, name) in legend {

@@ -85,7 +85,8 @@ fn widest<'c>(cells: impl Iterator<Item = &'c String>) -> usize {
     cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
 }
 
-/// Returns a row as several, so that its cells fit into their columns. Only the first of them has the name.
+/// Splits a row into several lines, so that its cells fit into their columns. Only the first line has the
+/// name.
 fn wrapped(mut name: String, cells: &[String]) -> Vec<(String, Vec<String>)> {
     let cells: Vec<Vec<String>> = cells.iter().map(|cell| lines(cell)).collect();
     let height = cells.iter().map(Vec::len).max().unwrap_or(0).max(1);

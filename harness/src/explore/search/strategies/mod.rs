@@ -16,9 +16,10 @@ use history::Rng;
 
 pub(super) struct Strategy {
     pub name: &'static str,
-    /// Returns the share of the runs in which it takes part.
+    /// Returns the share of the runs in which the strategy takes part.
     pub share: fn(&Tuning) -> f64,
-    /// Whether it adds so many stops that it must stay out of runs with other plans for their nodes.
+    /// Whether the strategy stops nodes so often that it must stay out of runs in which an earlier strategy
+    /// needs calm nodes.
     pub stops_often: bool,
     pub add_strikes: fn(&mut Draft<'_>, &mut Rng),
 }

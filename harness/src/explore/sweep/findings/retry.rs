@@ -1,5 +1,8 @@
-//! Tries the stored runs of the known findings. A finding whose run passes cannot be the cause of other
-//! failures.
+//! Repeats the stored runs of the known findings.
+//!
+//! A known finding is an anomaly that the user has accepted, and its entry can name a run that shows it. That
+//! run is repeated against the current system as a regression test. If it passes, the finding is gone, and
+//! cannot be the cause of other failures in the sweep.
 
 use super::known::Entry;
 use super::{State, Triage};

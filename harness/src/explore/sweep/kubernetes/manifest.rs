@@ -24,8 +24,8 @@ const DEADLINE_SECONDS: u32 = 7 * 24 * 3600;
 /// How long Kubernetes keeps a Job that has ended.
 const KEPT_SECONDS: u32 = 3600;
 
-/// The exit codes of a container that would be the same at each attempt: those of a program that cannot be
-/// started, and that for wrong arguments, which older versions of Tribunal also have.
+/// The exit codes that a retry would not change, so that they fail the Job at once. 126 to 128 mean that the
+/// program cannot be started. `REFUSED` means wrong arguments, also in older versions of Tribunal.
 const FINAL_EXIT_CODES: [u8; 4] = [126, 127, 128, child::REFUSED];
 
 /// What network namespaces and clock faults need.
@@ -65,8 +65,8 @@ fn pod_spec(job: &Job, inputs: &Inputs) -> Value {
         .chain(inputs.directories.iter().map(AsRef::as_ref));
     let directories: Vec<(String, &Path)> =
         directories.enumerate().map(|(at, path)| (format!("files-{at}"), path)).collect();
-    // The runtime creates the working directory for root. In a volume, Tribunal must write into it, and so
-    // creates it itself.
+    // The container runtime would create a missing working directory with root as its owner. Tribunal must be
+    // able to write to one that lies in a volume, so the container starts in `/` and Tribunal creates it.
     let is_in_volume = directories.iter().any(|(_, path)| inputs.working_directory.starts_with(path));
     let volumes: Vec<_> = directories.iter().map(|(name, _)| json!({"name": name, "emptyDir": {}})).collect();
     let mounts: Vec<_> =
@@ -139,6 +139,7 @@ pub fn patched(mut job: Value, patch: &str) -> Result<Value, HarnessError> {
         let error = HarnessError::new("use --pod", format!("a pod has no field {key:?}"));
         return Err(error.advise("Write the file like the manifest of a Pod, with `spec:` and `metadata:`."));
     }
+    // Restore the labels of the sweep, which the patch must not override.
     for (label, value) in labels.as_object().into_iter().flatten() {
         pod["metadata"]["labels"][label] = value.clone();
     }

@@ -43,11 +43,11 @@ pub enum Report {
     Result(usize, Box<TestLine>),
     /// Nothing has happened for a while. This keeps proxies from closing the connection.
     Alive,
-    /// The part runs no more tests. If it failed, this has the fields of the error.
+    /// The pod runs no more tests. If it failed, the tuple has the fields of its `HarnessError`.
     End(Option<(String, String, Option<String>)>),
 }
 
-/// Sends a message with an archive.
+/// Sends the line `[message, size]`, followed by the `size` bytes of the archive.
 ///
 /// # Errors
 /// If it cannot be written.

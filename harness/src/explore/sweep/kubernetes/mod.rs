@@ -6,8 +6,8 @@
 //! A pod goes on without the controller, and exits only when its results are in that directory. Logs could
 //! not carry them: they are rotated, and vanish with the pod.
 //!
-//! In a sweep on Kubernetes, files and results pass through `kubectl exec`: logs are rotated and vanish with
-//! their pod, and a ConfigMap holds 1 MiB. A pod exits only when its results are recorded.
+//! A part is the share of the tests that one pod runs. Input files also pass through `kubectl exec`, because
+//! a ConfigMap holds only 1 MiB.
 
 mod controller;
 mod inputs;
@@ -215,8 +215,8 @@ impl Job {
         })
     }
 
-    /// Returns the part of the test with this number. The parts take turns in a rotating order, so that each
-    /// gets every combination.
+    /// Returns the part that runs the test with this number. Tests are dealt round-robin, and each round
+    /// starts one part later, so that each part gets every combination of options.
     fn part_of(&self, number: usize) -> usize {
         let parts = usize::from(self.parts);
         (number + number / parts) % parts

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What no test reads, or what is made again where it is needed.
+/// Directories that are not worth a warning: no test reads them, or they are regenerated when needed.
 const NEEDLESS: [&str; 2] = [".git", "__pycache__"];
 /// The number of names in a remark.
 const SHOWN: usize = 8;
 
-/// Returns a sentence for what is not `sent` of the directory `home`, and one for the links that lead to
-/// nothing that is sent.
+/// Returns up to two warnings: one for the files below `home` that are not in `sent`, and one for the
+/// symbolic links that are sent without their targets.
 pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<String> {
     let store = store.canonicalize().unwrap_or_default();
 
