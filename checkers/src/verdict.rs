@@ -106,8 +106,8 @@ impl Report {
         Report::invalid(checker, summary.join(", "), anomalies)
     }
 
-    /// Adds the completions of all calls with an invocation among the events of an anomaly, for checkers that
-    /// list only invocations.
+    /// Adds to each anomaly the completions of the invocations that it lists as events. This is for checkers
+    /// that list only invocations.
     #[must_use]
     pub(crate) fn with_results(mut self, history: &History) -> Report {
         for events in self.anomalies.iter_mut().map(|anomaly| &mut anomaly.events) {

@@ -1,10 +1,10 @@
 //! Commit timestamps reported by the system, checked against the results of the transactions.
 //!
-//! The transactions are executed in the order of their timestamps; for snapshot isolation and prefix
-//! consistency each reads as of its start timestamp, if all have one. If this explains every read, it proves
-//! the history valid in linear time, without a search. If not, the timestamps are not the order, but another
-//! order may still explain everything: the verdict is found as if there were no timestamps, and the measure
-//! `timestamps` reports the first transaction that does not fit.
+//! The transactions are executed in the order of their commit timestamps. For snapshot isolation and prefix
+//! consistency, each transaction reads as of its start timestamp, if all transactions have one. If this
+//! execution explains every read, it proves the history valid in linear time, without a search. Otherwise
+//! another order may still explain the reads. The verdict is then found as if there were no timestamps, and
+//! the measure `timestamps` reports the first transaction that does not fit.
 
 use super::explainer::{self, Explainer};
 use super::phenomenon::Order;
@@ -110,6 +110,7 @@ struct TimedStep {
     step: ExecutionStep,
 }
 
+/// Returns the steps before `until`, or no steps if `until` is not among them.
 fn steps_before(steps: &[ExecutionStep], until: ExecutionStep) -> &[ExecutionStep] {
     &steps[..steps.iter().position(|step| *step == until).unwrap_or(0)]
 }
@@ -165,7 +166,7 @@ impl Stamped {
         steps.into_iter().map(|timed| timed.step).collect()
     }
 
-    /// Says which transaction `name` stands for, with its timestamps.
+    /// Returns a phrase that defines `name`, such as `T1`, as the transaction `txn` with its timestamps.
     fn introduce(&self, explainer: &dyn Explainer, name: &str, txn: u32) -> String {
         let stamp = self.by_txn[txn as usize].map_or_else(String::new, |stamp| stamp.to_string());
         format!("{name} is {}, {stamp}", explainer::txn(explainer, txn))

@@ -22,7 +22,8 @@ pub(crate) struct ReportBuilder<'r> {
 }
 
 impl<'r> ReportBuilder<'r> {
-    /// Starts a report with the anomalies that need no cycle and the cycles, each counted by kind.
+    /// Starts a report. `counts` has two maps from the kind of an anomaly to its count: one for the anomalies
+    /// that need no cycle, and one for the cycles.
     pub fn new(
         checker: &'static str,
         expect: Level,
@@ -59,6 +60,7 @@ impl<'r> ReportBuilder<'r> {
         self.measure(report)
     }
 
+    /// Adds the statistics of the history, and the models that the anomalies rule out or leave possible.
     fn measure(&self, report: Report) -> Report {
         let txns = 0..self.table.len() as u32;
         let unknown = txns.filter(|txn| self.table.outcome_of(*txn) == TxnOutcome::Unknown).count();

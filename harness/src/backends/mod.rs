@@ -1,7 +1,8 @@
 //! The places where nodes run.
 //!
-//! Each [`Target`] has a module with its [`Backend`]. A backend knows nothing of tests: it gets a [`Request`]
-//! for a cluster. The other folders ask it, or its [`Properties`], and name no target.
+//! Each [`Target`] has a module with its [`Backend`]. A backend is independent of tests: it receives a
+//! [`Request`] for a cluster. The rest of the harness uses the backend or its [`Properties`], and never tests
+//! for a particular target.
 
 mod auto;
 pub(crate) mod docker;
@@ -32,7 +33,8 @@ pub enum Target {
     Auto,
     /// A deterministic simulation in virtual time.
     Sim(sim::SimOptions),
-    /// The same for a system with a definition. A test of one on [`Target::Sim`] gets this target.
+    /// A deterministic simulation of a system with a definition. A test of such a system on [`Target::Sim`]
+    /// gets this target.
     #[doc(hidden)]
     #[serde(rename = "sim-servers")]
     SimulatedServers,
@@ -66,8 +68,8 @@ impl Target {
         self.properties().replays_exactly
     }
 
-    /// Returns the target that runs this system. They differ only in that the simulator has another way for
-    /// servers.
+    /// Returns the target that runs this system. That is `self`, except that the default simulator becomes
+    /// [`Target::SimulatedServers`] for a defined system that does not speak Maelstrom's protocol.
     pub(crate) fn for_system(self, system: &SystemSpec) -> Target {
         let is_server = matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
         if is_server && self == Target::sim() { Target::SimulatedServers } else { self }
@@ -87,7 +89,7 @@ impl Target {
         }
     }
 
-    /// Returns what runs nodes there. The options of a target are its backend.
+    /// Returns the backend of the target. For a target with options, the options type implements [`Backend`].
     pub(crate) fn backend(&self) -> &dyn Backend {
         match self {
             Target::Auto => &auto::Auto,

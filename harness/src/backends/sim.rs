@@ -84,6 +84,7 @@ impl Backend for SimOptions {
     }
 }
 
+/// Converts a request and the options into the settings of a protocol simulation.
 fn setup(request: &Request<'_>, options: SimOptions) -> Setup {
     let Request { nodes, spares, bug, timing, elections, conditions, .. } = *request;
     let usual = Compaction::default();

@@ -1,4 +1,8 @@
 //! Reads recorded histories of real systems with known verdicts.
+//!
+//! The corpus is a directory with a file `MANIFEST.tsv`. After a header, each line of the manifest describes
+//! one history: the first column is its path in the corpus, and the fourth is its verdict. Lines with a
+//! verdict other than `valid` or `invalid` are ignored.
 
 use cluster::HarnessError;
 use history::formats::{self, Format, Options};

@@ -1,4 +1,8 @@
 //! Measures one row of `tribunal bench checkers` in a process of its own.
+//!
+//! A *row* is one benchmark: a history, or a folder of histories, and a checker. Reading and checking are
+//! timed separately. For a consistency model, a complete `tribunal check` process is measured, too. The
+//! verdicts are compared with the known ones.
 
 use super::corpus::{self, KnownFile, RecordedHistory};
 use super::rows::{Benchmark, CheckerChoice, HistorySource};
@@ -112,6 +116,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     };
     let checked = checked(&*checker, &histories);
 
+    // Compare the verdicts of the checker and of `tribunal check` with the known verdicts.
     let mut wrong = Vec::new();
     let mut undecided = 0;
     for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {

@@ -27,6 +27,7 @@ impl Checker for ConditionalInsert {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let mut anomalies = Vec::new();
         let mut keys = 0;
+        // A key is contested if it had several inserts and at least one of them succeeded.
         let mut contested = 0;
         let mut removed = None;
         for (key, ops) in history.by_key() {

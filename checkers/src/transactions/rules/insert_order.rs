@@ -6,11 +6,13 @@
 //! * By session: if a process added one element before another, no read may return the second without the
 //!   first: CockroachDB's `sequential`.
 //!
-//! Elements are added to a set one by one (or written: Jepsen's workload calls it that) and read as a whole.
-//! Or they are keys, each written by one transaction, and read by transactions that read several at once.
+//! The checker accepts two forms of history. In the first, elements are added to a set one by one (Jepsen's
+//! workload calls this a write), and the set is read as a whole. In the second, each insert is a key that one
+//! transaction writes, and other transactions read several keys at once.
 //!
-//! If the acknowledged additions are sorted by their completion, each element requires a prefix of them. So
-//! one number per element and one pass over each read are enough: O(n log n) time, plus the size of the
+//! An element *requires* the additions that a read must also return if it returns that element. If the
+//! acknowledged additions are sorted by their completion, each element requires a prefix of them. So one
+//! prefix length per element and one pass over each read are enough: O(n log n) time, plus the size of the
 //! reads.
 
 use crate::explanation::hints;
@@ -68,6 +70,7 @@ impl Checker for InsertOrder {
         let mut anomalies = Vec::new();
         let mut reads = 0;
         let mut unknown_reason = None;
+        // Check the inserts that add elements to a set.
         for (key, ops) in history.by_key() {
             if let Some(why) = removals(key, &ops) {
                 unknown_reason = Some(why);
@@ -84,6 +87,7 @@ impl Checker for InsertOrder {
                 anomalies.extend(chains.iter().filter_map(|chain| missing_insert(key, chain, &present, op)));
             }
         }
+        // Check the inserts that are keys written by transactions.
         match Inserted::of(history) {
             Ok(inserted) => {
                 for (op, results) in history.ops().filter_map(reading) {
@@ -108,9 +112,11 @@ impl Checker for InsertOrder {
     }
 }
 
-/// Acknowledged additions, sorted by completion, and for each addition how many of them it requires.
+/// A group of additions that must become visible in order.
 struct Chain<'a> {
+    /// The acknowledged additions, sorted by completion.
     acked: Vec<&'a Addition>,
+    /// Additions, each with the length of the prefix of `acked` that it requires.
     required: Vec<(&'a Addition, usize)>,
 }
 
@@ -181,8 +187,8 @@ fn missing_insert(key: Key, chain: &Chain<'_>, present: &BTreeSet<Value>, read: 
     Some(Anomaly::new("insert seen without an earlier one", key, explanation, events))
 }
 
-/// Returns the keys that a transaction read, each with whether it was written, if it read several and did
-/// nothing else.
+/// Returns the transaction and the keys that it read, each with whether the read found a value. Returns
+/// `None` unless the transaction succeeded, read several keys and did nothing else.
 fn reading(op: Op<'_>) -> Option<(Op<'_>, Vec<(Key, bool)>)> {
     let (Call::Txn { mops }, Outcome::Ok(Reply::Txn(results))) = (op.call, op.outcome) else { return None };
     let mut keys = Vec::new();
@@ -240,13 +246,13 @@ impl Inserted {
             }
         }
         groups.into_values().find_map(|[missed, latest]| {
-            let (a, one) = missed?;
-let (b, other) = latest?;
-            let acked = one.acked.filter(|acked| *acked < other.invoked)?;
+            let (a, missing) = missed?;
+            let (b, visible) = latest?;
+            let acked = missing.acked.filter(|acked| *acked < visible.invoked)?;
             let explanation = format!(
                 "A read returned {b} as written but not {a}, though {a} was acknowledged before the write of {b} began."
             );
-            let events = [one.invoked, acked, other.invoked, read.invoked].into_iter().chain(read.completed);
+            let events = [missing.invoked, acked, visible.invoked, read.invoked].into_iter().chain(read.completed);
             Some(Anomaly::new("insert seen without an earlier one", a, explanation, events))
         })
     }

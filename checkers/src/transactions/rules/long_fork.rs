@@ -27,7 +27,7 @@ struct Reading {
 
 impl Reading {
     /// Returns the first write that this read saw and another read of the same keys did not.
-    fn only_write(&self, other: &Reading) -> Option<(Key, Value)> {
+    fn write_missed_by(&self, other: &Reading) -> Option<(Key, Value)> {
         let mut seen = self.values.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         seen.find(|(key, value)| other.values[key] != Some(*value))
     }
@@ -46,6 +46,7 @@ impl Checker for LongFork {
     fn check(&self, history: &History, _: &Budget) -> Report {
         // The invocation of the write of each key.
         let mut writes: BTreeMap<Key, usize> = BTreeMap::new();
+        // The reads, grouped by the set of keys that they read.
         let mut groups: BTreeMap<Vec<Key>, Vec<Reading>> = BTreeMap::new();
         let mut lists: BTreeSet<Key> = BTreeSet::new();
         for op in history.ops() {
@@ -109,12 +110,12 @@ fn reading(op: &Op<'_>, mops: &[Mop]) -> Option<Reading> {
     if values.len() > 1 { Some(Reading { values, invoked: op.invoked }) } else { None }
 }
 
-/// Compares two reads; the first contains no more writes than the second. Reports a fork if it contains one
-/// that the second lacks.
+/// Returns an anomaly if the read `less` saw a write that the read `more` did not. `less` must not contain
+/// more writes than `more`.
 fn fork(less: &Reading, more: &Reading) -> Option<Anomaly> {
-    let (key, value) = less.only_write(more)?;
+    let (key, value) = less.write_missed_by(more)?;
     let events = [less.invoked, more.invoked];
-    Some(match (more.values[&key], more.only_write(less)) {
+    Some(match (more.values[&key], more.write_missed_by(less)) {
         (Some(changed), _) => {
             let explanation = format!("{key} was read as {value} and as {changed}, but is written once.");
             Anomaly::new("changed value", key, explanation, events)

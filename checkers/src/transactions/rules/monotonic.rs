@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Monotonic;
 
-/// The time in which a row was added.
+/// The interval in which a row was added, as indices of events in the history.
 #[derive(Debug, Clone, Copy)]
 struct Addition {
     /// The event with which the addition began.
@@ -50,7 +50,7 @@ impl Checker for Monotonic {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let mut anomalies = Vec::new();
         let mut row_count = 0;
-        let mut known = 0;
+        let mut checked_rows = 0;
         let mut reads = 0;
         let mut removed = None;
         for (key, ops) in history.by_key() {
@@ -66,7 +66,7 @@ impl Checker for Monotonic {
             reads += 1;
             row_count += rows.len();
             let sorted = sorted_rows(rows, &additions(&ops));
-            known += sorted.len();
+            checked_rows += sorted.len();
             for [first, second] in out_of_order(&sorted) {
                 let explanation = format!(
                     "{} has the timestamp {}, before {}, the timestamp of {}, which had been added before the addition \
@@ -77,6 +77,7 @@ impl Checker for Monotonic {
                 anomalies.push(anomaly("stamps out of order", key, explanation, read, &began));
             }
 
+            // Look for rows that are duplicated, lost, or present although their addition failed.
             let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
             for (_, value) in rows {
                 *copies.entry(*value).or_default() += 1;
@@ -107,7 +108,7 @@ impl Checker for Monotonic {
             }
         }
 
-        let unknown_reason = match (reads, known) {
+        let unknown_reason = match (reads, checked_rows) {
             _ if removed.is_some() => removed,
             (0, _) => Some(hints::too_little("no read of all rows succeeded")),
             (_, 0) if row_count > 0 => {
@@ -115,11 +116,11 @@ impl Checker for Monotonic {
             }
             _ => None,
         };
-        let mut summary = format!("{known} rows in the order of their timestamps");
-        if row_count > known {
+        let mut summary = format!("{checked_rows} rows in the order of their timestamps");
+        if row_count > checked_rows {
             summary += &format!(
                 "; not checked: the order of {} more, whose addition is not known",
-                row_count - known
+                row_count - checked_rows
             );
         }
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("rows", row_count)

@@ -1,15 +1,19 @@
 //! Torn commits: after a run, each transaction is visible as a whole or not at all.
 //!
-//! This uses only the results that clients got. After everything was repaired, the writes of a transaction
-//! must be present on every key or on none. In lists that is exact: an element is present or not. A register
-//! may have been overwritten since, so a write counts as missing only if the key still has a value that is
-//! certainly older: nil, or the value of a transaction that had completed before this one began. The latter
-//! assumes that a write replaces the writes of that key that had completed before it began. Torn commits
-//! violate atomicity at any level of isolation; a single fractured read during the run is left to the
-//! checkers of isolation. A transaction of unknown outcome may still take effect between two final reads, so
-//! it is torn only if the read that lacks its write came later. If a history has no phases, reads after the
-//! end of the last write count as final. Takes O(n log n) time, and for each transaction time in the square
-//! of its writes.
+//! This checker uses only the results that clients received. After all faults were repaired, the writes of a
+//! transaction must be present on every key or on none. Torn commits violate atomicity at any isolation
+//! level; a single fractured read during the run is left to the isolation checkers.
+//!
+//! * For a list, the check is exact: an element is present or not.
+//! * A register may have been overwritten. So a write counts as missing only if the key has a value that is
+//!   certainly older: nil, or the value of a transaction that had completed before this one began. This
+//!   assumes that a write replaces the writes of its key that had completed before it began.
+//! * A transaction of unknown outcome may still take effect between two final reads. So it is torn only if
+//!   the read that lacks one of its writes came after a read that contains another.
+//!
+//! The *final reads* are the reads of the final phase or, in a history without that phase, the reads after
+//! the last write has ended. The check takes O(n log n) time, plus time quadratic in the writes of each
+//! transaction.
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -33,19 +37,19 @@ struct FinalRead {
     /// The events with which the transaction began and ended.
     invoked: usize,
     completed: usize,
-    /// The place of the read in the transaction.
-    place: usize,
+    /// The index of the read among the micro-operations of the transaction.
+    mop_index: usize,
 }
 
 impl FinalRead {
     /// Returns whether this read certainly came after the other one.
     fn is_after(self, other: FinalRead) -> bool {
-        other.completed < self.invoked || (other.invoked == self.invoked && other.place < self.place)
+        other.completed < self.invoked || (other.invoked == self.invoked && other.mop_index < self.mop_index)
     }
 }
 
-/// Returns the summary of a valid history with so many `visible` transactions, of which some were only partly
-/// read.
+/// Returns the summary of a valid history. `visible` transactions are visible at the end, and `partly_read`
+/// of them also wrote keys that have no final read.
 fn summary(visible: usize, partly_read: usize) -> String {
     let summary = format!("{visible} transactions are visible at the end");
     match partly_read {
@@ -62,6 +66,7 @@ impl Checker for TornCommit {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let began = final_reads_start(history);
         let final_values = last_reads(history, began);
+        // Index the transaction that wrote each value to each key.
         let mut writers = BTreeMap::new();
         let mut txns = Vec::new();
         for op in history.ops() {
@@ -78,6 +83,7 @@ impl Checker for TornCommit {
         let mut anomalies = Vec::new();
         let mut complete = 0;
         let mut partly_read = 0;
+        // Compare the writes of each transaction with the final reads.
         for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
             let present = written
                 .iter()
@@ -94,6 +100,7 @@ impl Checker for TornCommit {
                 }
             }
 
+            // A missing write counts only if its key was read after the transaction had taken effect.
             lacking.retain(|(key, _)| came_after_commit(op, key, &present, &final_values));
             let (name, explanation) = match (present.first(), lacking.first()) {
                 (Some((x, _)), _) if op.outcome.is_fail() => (
@@ -178,10 +185,10 @@ fn last_reads(history: &History, began: usize) -> BTreeMap<Key, FinalValue> {
     let mut final_values = BTreeMap::new();
     for op in history.ops().filter(|op| op.invoked >= began) {
         let (Call::Txn { mops }, Outcome::Ok(Reply::Txn(results))) = (op.call, op.outcome) else { continue };
-        for (place, (mop, result)) in mops.iter().zip(results).enumerate() {
+        for (mop_index, (mop, result)) in mops.iter().zip(results).enumerate() {
             let Mop::Read { key } = mop else { continue };
             let completed = op.completed.unwrap_or(usize::MAX);
-            let read = FinalRead { invoked: op.invoked, completed, place };
+            let read = FinalRead { invoked: op.invoked, completed, mop_index };
             let value = match result {
                 MopResult::Value(value) => FinalValue::Value(*value, read),
                 MopResult::List(list) => FinalValue::List(list.iter().copied().collect(), read),
@@ -207,7 +214,9 @@ impl FinalValue {
         }
     }
 
-    /// Whether this certainly lacks the write of `op` and everything later.
+    /// Returns whether this final value certainly lacks the write of `value` to `key` by `op`. A register
+    /// lacks the write only if it is nil or has the value of a transaction that was acknowledged before `op`
+    /// began.
     fn lacks(&self, key: Key, value: Value, op: &Op<'_>, writers: &BTreeMap<(Key, Value), Op<'_>>) -> bool {
         match self {
             FinalValue::List(list, _) => !list.contains(&value),

@@ -39,8 +39,8 @@ pub(crate) fn has_rule(level: Level) -> bool {
     !rule::ladder(level).is_empty()
 }
 
-/// Decides a level for a history that is read committed and in which transactions read their own writes.
-/// `guess` returns the presumed place of a transaction in the order of commits.
+/// Decides whether a history satisfies a level. The history must be read committed, and its transactions must
+/// read their own writes. `guess` returns the presumed position of a transaction in the commit order.
 pub(crate) fn decide(
     level: Level,
     accesses: &Accesses<'_>,
@@ -51,8 +51,8 @@ pub(crate) fn decide(
     let Some((rule, weaker)) = rule::ladder(level).split_last() else { return Ok(()) };
     let Err(failure) = check(rule, accesses, explainer, guess, budget) else { return Ok(()) };
 
-    // A violation is reported as that of the weakest level, which says most. The weaker rules apply only to
-    // lists.
+    // Report the violation of the weakest violated level, because that is the strongest statement. The weaker
+    // rules apply only to lists.
     if accesses.are_lists {
         for rule in weaker {
             if let Err(violated @ Failure::Violated(..)) = check(rule, accesses, explainer, guess, budget) {
@@ -87,6 +87,7 @@ fn check(
         Searched::Found(()) => Ok(()),
         Searched::LimitReached => Err(Failure::Undecided(limit_message(accesses, chooser.choices()))),
         Searched::Contradiction => {
+            // Prefer violations that depend on no choice, since they occur under every version order.
             let mut anomalies: Vec<Anomaly> = Vec::new();
             for evidence in all.iter().filter(|one| one.choices.is_empty()).take(EXPLAINED) {
                 let explainer = EvidenceExplainer { explainer, accesses, evidence };
@@ -96,6 +97,7 @@ fn check(
                 return Err(Failure::Violated(rule.finding, anomalies));
             }
 
+            // Otherwise report a set of cycles that together rule out every version order.
             let forbidden =
                 all.iter().map(|one| ForbiddenCycle { cycle: one.cycle(), choices: one.choices.clone() });
             let cycles: Vec<ForbiddenCycle> = forbidden.chain(chooser.version_cycles).collect();
@@ -114,8 +116,8 @@ fn check(
     }
 }
 
-/// Returns violations of `rule` under one order of the versions; none only if there are none. Returns `None`
-/// if the time is used up before that is known.
+/// Returns some violations of `rule` under one version order. The list is empty only if there is no
+/// violation. Returns `None` if the budget runs out before that is known.
 fn evaluate(
     rule: &Rule,
     accesses: &Accesses<'_>,
@@ -124,6 +126,7 @@ fn evaluate(
 ) -> Option<Vec<Evidence>> {
     let graph = ViewGraph::new(rule, accesses, order);
     let mut found = Vec::new();
+    // The number of violations that depend on no choice of the version order.
     let mut certain = 0;
     let mut is_unexplained = false;
     let is_complete = violations::find(&graph, budget, &mut |walk| {

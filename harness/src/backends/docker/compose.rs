@@ -1,4 +1,8 @@
 //! Nodes that are the services of a Compose file.
+//!
+//! The roles of the system's definition name the services: each node belongs to the service that has the name
+//! of its role. This file converts a request into the settings of a `ComposeRun`, the platform that runs the
+//! services.
 
 use super::EngineOptions;
 use crate::backends::Request;
@@ -48,8 +52,8 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
     })
 }
 
-/// Returns why the services cannot be tested with these options or this definition. Services have images of
-/// their own, and no process of Tribunal beside them.
+/// Returns why the services cannot be tested with these options or this definition, or `None` if they can.
+/// The limits exist because services use their own images, and no Tribunal process runs beside them.
 fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str> {
     let application = system.application();
     let reconfigures = application.own.faults().keys().any(|name| application.own.reconfigures(name));

@@ -1,5 +1,5 @@
-//! `--on docker`: nodes in containers that Tribunal creates, in those of the user, or as the services of a
-//! Compose file.
+//! `--on docker`: runs nodes in containers that Tribunal creates, in existing containers of the user, or as
+//! the services of a Compose file.
 
 mod compose;
 mod options;
@@ -112,7 +112,7 @@ impl Backend for EngineOptions {
             }
             // Without a container engine there are no containers.
             Ok(None) => vec![Cleaned::Done(format!("skipped containers: {} is not installed", self.command))],
-            // On many machines it is installed and never used by Tribunal, so this is no failure.
+            // On many machines the engine is installed but never used by Tribunal, so this is no failure.
             Err(error) => vec![Cleaned::Unchecked(format!("containers were not checked: {error}"))],
         }
     }
@@ -121,7 +121,7 @@ impl Backend for EngineOptions {
 /// Returns a cluster with one container for each node.
 ///
 /// # Errors
-/// If it cannot be prepared.
+/// If the cluster cannot be prepared.
 pub fn cluster(mut engine: DockerOptions, request: &Request<'_>) -> Result<Box<dyn Cluster>, HarnessError> {
     engine.program = engine.program.or(program::of_library()?);
     let started_by = if engine.existing.is_empty() { StartedBy::Tribunal } else { StartedBy::Container };

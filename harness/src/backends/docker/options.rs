@@ -1,4 +1,4 @@
-//! The options of containers.
+//! The options of `--on docker`, which `--on vm` also uses for `--image`.
 
 use cluster::HarnessError;
 use live::{ContainerizedSystem, DockerOptions};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use systems::internal::SystemSpec;
 
-/// The options of containers.
+/// The options that select the container engine, the image and any existing containers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct EngineOptions {
@@ -40,7 +40,8 @@ impl EngineOptions {
         }
     }
 
-    /// Converts the options for a run of `system`, which `needs_image` if its containers are to be created.
+    /// Converts the options for a run of `system`. If `needs_image` is set, a system with a definition must
+    /// have an image or existing containers.
     pub(crate) fn for_system(
         &self,
         system: &SystemSpec,

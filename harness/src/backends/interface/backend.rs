@@ -1,4 +1,9 @@
 //! The trait that each target implements.
+//!
+//! A *target* is where nodes run, as chosen with `--on`. Its [`Backend`] takes a [`Request`] and returns a
+//! [`Deployed`]: either a cluster that this process drives, or an *enclosure*, such as a virtual machine,
+//! that runs the whole test inside itself. The other methods validate a test before it starts, record the
+//! target's options with a run, and serve the commands `doctor` and `clean`.
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
 use cluster::internal::{Cluster, FaultSupport, NamedFaults};
@@ -19,41 +24,41 @@ pub trait Backend {
     /// Returns what the target can do.
     fn properties(&self) -> Properties;
 
-    /// Creates what runs the nodes, without starting them. Others call `deploy`, which refuses and sets what
-    /// all targets do.
+    /// Creates the cluster or enclosure, without starting the nodes. Callers normally use `deploy`, which
+    /// adds the checks and the configuration that all targets share.
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
     fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError>;
 
-    // What a test may ask of it.
+    // Validation and sizing of a test.
 
-    /// Returns the forms of systems that it runs, of those that not every target does.
+    /// Returns the special forms of systems that the target runs. See [`Form`].
     fn forms(&self) -> &'static [Form] {
         &[]
     }
 
-    /// Refuses a system or an option with which no test can run here. It is called before anything is
-    /// created.
+    /// Refuses a system or an option with which no test can run on this target. This method is called before
+    /// anything is created.
     ///
     /// # Errors
-    /// If there is one.
+    /// If the target does not support the system or an option.
     fn refuse(&self, _system: &SystemSpec) -> Result<(), HarnessError> {
         Ok(())
     }
 
-    /// Replaces options that stand for something on this machine by what they stand for now.
+    /// Resolves options that refer to the state of this machine, such as the current context of kubectl.
     ///
     /// # Errors
-    /// If that cannot be found.
+    /// If an option cannot be resolved.
     fn look_up(&mut self) -> Result<(), HarnessError> {
         Ok(())
     }
 
-    /// Returns the number of nodes if it allows only one. `given` is the value of `--nodes`.
+    /// Returns the number of nodes if the target dictates it. `given` is the value of `--nodes`.
     ///
     /// # Errors
-    /// If that or the system contradicts it.
+    /// If `given` or the system conflicts with the nodes of the target.
     fn required_nodes(&self, _system: &SystemSpec, _given: Option<u16>) -> Result<Option<u16>, HarnessError> {
         Ok(None)
     }
@@ -61,7 +66,7 @@ pub trait Backend {
     /// Returns the number of nodes of a test without `--nodes`; `None` to leave it to the system.
     ///
     /// # Errors
-    /// If it cannot be found out.
+    /// If the number cannot be determined.
     fn default_nodes(&self) -> Result<Option<u16>, HarnessError> {
         Ok(None)
     }
@@ -74,22 +79,22 @@ pub trait Backend {
         Ok(SPARES)
     }
 
-    /// Returns where its runs are, if its name does not say that.
+    /// Describes where runs take place, such as which Kubernetes cluster, if the target's name is not enough.
     fn place(&self) -> Option<String> {
         None
     }
 
-    /// Describes what a run of this system would create and change, without doing it. The error beside the
-    /// text is why it would not start.
+    /// Describes what a run of this system would create and change, without doing it. Returns the
+    /// description, and the error that would keep the run from starting, if any.
     ///
     /// # Errors
-    /// If the target cannot find that out.
+    /// If the target has no dry run, or the dry run fails.
     fn preview(&self, _system: &SystemSpec) -> Result<(String, Option<HarnessError>), HarnessError> {
         let why = format!("it requires --on kubernetes, but this run uses --on {}", self.name());
         Err(HarnessError::new("use --dry-run", why))
     }
 
-    // Its options in recorded runs.
+    // The target's options in recorded runs.
 
     /// Adds the options that differ from their defaults to a command line, except secrets.
     fn add_words(&self, _words: &mut Words) {}
@@ -99,8 +104,8 @@ pub trait Backend {
         Vec::new()
     }
 
-    /// Returns what a run would use that is no part of Tribunal, such as `--kernel`. A stranger's run needs
-    /// `--trust` for it.
+    /// Names the external resource that a run would use, such as `--kernel`. Repeating such a run from an
+    /// untrusted source requires `--trust`.
     fn needs_trust(&self) -> Option<&'static str> {
         None
     }
@@ -108,28 +113,29 @@ pub trait Backend {
     /// Drops the options that name programs and files of this machine, for a portable file.
     fn make_portable(&mut self) {}
 
-    /// Takes what a recorded run leaves open from the environment variables, as the command line does.
+    /// Fills the options that a recorded run leaves unset from environment variables, as the command line
+    /// does.
     fn complete_from_environment(&mut self) {}
 
     // The commands `doctor` and `clean`.
 
-    /// Returns which faults it can inject into the cluster of a request. `given_nodes` is the value of
-    /// `--nodes`.
+    /// Returns which faults the target can inject into the cluster of a request. `given_nodes` is the value
+    /// of `--nodes`.
     ///
     /// # Errors
-    /// Why it cannot be used on this machine.
+    /// If the target cannot be used on this machine.
     fn examine(&self, request: &Request<'_>, _given_nodes: Option<u16>) -> Result<Vec<Support>, String> {
         Support::of(self.create(request))
     }
 
-    /// Removes what killed runs have left there.
+    /// Removes what killed runs have left on the target.
     fn clean(&self) -> Vec<Cleaned> {
         Vec::new()
     }
 }
 
 impl dyn Backend + '_ {
-    /// Creates what runs the nodes of a request, ready to start.
+    /// Checks a request, and creates its cluster or enclosure, configured and ready to start.
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
@@ -146,7 +152,7 @@ impl dyn Backend + '_ {
     /// Refuses a request that the forms and the properties of the target rule out.
     ///
     /// # Errors
-    /// If it is one.
+    /// If the target does not run the form of the system, or cannot be used with a custom client.
     pub fn admit(&self, request: &Request<'_>) -> Result<(), HarnessError> {
         if let Some(form) = request.form() {
             form.require_of(self)?;
@@ -178,7 +184,7 @@ impl Deployed {
         }
     }
 
-    /// Returns the same for the kinds of faults that [`Abilities`] cannot name.
+    /// Returns the support for the kinds of faults that [`Abilities`] cannot name.
     pub fn named_faults(&self) -> NamedFaults {
         match self {
             Deployed::Cluster(cluster) => cluster.named_faults(),
@@ -189,7 +195,7 @@ impl Deployed {
     /// Returns the cluster, for a caller that drives the nodes itself.
     ///
     /// # Errors
-    /// If they are in an enclosure.
+    /// If the nodes are in an enclosure.
     pub fn into_cluster(self) -> Result<Box<dyn Cluster>, HarnessError> {
         match self {
             Deployed::Cluster(cluster) => Ok(cluster),
@@ -205,15 +211,15 @@ pub struct Support {
     /// The host, if hosts can differ.
     pub host: Option<String>,
     pub fault: Kind,
-    /// `Ok` if it can; otherwise why not, and what to do.
+    /// `Ok` if the fault can be injected; otherwise why not, and what to do.
     pub result: Result<(), String>,
 }
 
 impl Support {
-    /// Returns what the nodes that a backend has created report for each kind of fault.
+    /// Returns the support for each kind of fault. `created` is the result of [`Backend::create`].
     ///
     /// # Errors
-    /// Why it has created none.
+    /// If `created` is an error.
     pub fn of(created: Result<Deployed, HarnessError>) -> Result<Vec<Support>, String> {
         let deployed = created.map_err(|error| error.to_string())?;
         let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());

@@ -12,7 +12,7 @@ pub enum Form {
     Manifests,
     /// Programs that speak Maelstrom's protocol on their standard input and output.
     Maelstrom,
-    /// A protocol that a program in Rust supplies, for which there is no executable.
+    /// A custom protocol that a Rust program supplies through the library. It has no executable.
     OwnProtocol,
     /// Services of systemd.
     Systemd,

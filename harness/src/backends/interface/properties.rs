@@ -1,12 +1,13 @@
 //! What the rest of the harness may know about a target.
 
-/// What a target can do. Code that treats targets differently asks for the reason here, and names no target.
+/// What a target can do. Code that treats targets differently tests one of these properties, and never the
+/// name of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Properties {
     /// Whether the same test gives the same history, event for event. Only such a run can branch.
     pub replays_exactly: bool,
-    /// Whether the harness itself plays the network and the clocks. Waiting costs nothing then, and no fault
-    /// takes time.
+    /// Whether the harness simulates the network and the clocks. Waiting and injecting faults then take no
+    /// real time.
     pub is_simulated: bool,
     /// Whether a run checks the invariants of the protocol, and not only what clients observe.
     pub checks_invariants: bool,
@@ -14,11 +15,11 @@ pub struct Properties {
     pub runs_without_files: bool,
     /// Whether tests that run at the same time cannot affect each other.
     pub runs_in_parallel: bool,
-    /// Whether the whole test runs inside an enclosure, so that code of the user in this process cannot take
-    /// part.
+    /// Whether the whole test runs inside an enclosure, such as a virtual machine. User code in this process
+    /// cannot take part in such a test.
     pub is_enclosed: bool,
-    /// Whether that has copies of the programs, and no others. They are recorded with the run, and it can be
-    /// stopped for a shell, or be copied for one branch.
+    /// Whether the enclosure contains copies of the programs under test, and no other programs. The programs
+    /// are recorded with the run, and the enclosure can be stopped for a shell or be copied for one branch.
     pub has_copies: bool,
     /// How long a run takes.
     pub cost: Cost,
@@ -73,7 +74,7 @@ pub enum Disks {
 }
 
 impl Properties {
-    /// Those of real processes on this machine. Each target states how it differs from them.
+    /// The properties of real processes on this machine. Each target states how it differs from them.
     pub const PROCESSES: Properties = Properties {
         replays_exactly: false,
         is_simulated: false,

@@ -23,7 +23,7 @@ pub struct Request<'r> {
     pub system: SystemSpec,
     /// The number of nodes.
     pub nodes: u16,
-    /// Their names, if the system does not use the usual ones.
+    /// The names of the nodes, if the system does not use the default names.
     pub names: &'r [String],
     /// The number of spare nodes that can join.
     pub spares: u16,
@@ -47,9 +47,9 @@ pub struct Request<'r> {
     /// Whether nodes use disks that can lose unsynced writes. These slow down every sync a little, so they
     /// are used only for disk faults and power cuts.
     pub lossy_disks: bool,
-    /// What these disks keep in a power cut; `None` for what the system's definition says.
+    /// What lossy disks keep in a power cut; `None` for the model in the system's definition.
     pub disk_model: Option<DiskModel>,
-    /// Whether they are synced when the cluster is ready.
+    /// Whether lossy disks are synced when the cluster is ready.
     pub first_start: FirstStart,
     /// Whether the clocks of nodes may be changed.
     pub clock_faults: bool,
@@ -57,7 +57,7 @@ pub struct Request<'r> {
     pub thread_delays: Option<Duration>,
     /// The simulator of a protocol that is not in the catalogue.
     pub simulator: Option<Simulator>,
-    /// The client that replaces that of the system, and the calls that it gets.
+    /// A custom client that replaces the system's client, and the kinds of calls that it receives.
     pub client: Option<(Connect, Vec<CallKind>)>,
     /// What client programs learn about the run.
     pub run: RunFacts,
@@ -68,7 +68,7 @@ pub struct Request<'r> {
     pub first_read: Option<Call>,
     /// Whether the messages between nodes are recorded, as far as they can be observed.
     pub records_messages: bool,
-    /// The service in which the suite runs, and whether that gets a new container for it.
+    /// The Compose service in which the test suite runs, and whether the suite gets a new container.
     pub suite_service: Option<(String, bool)>,
     /// Receives the contents of the messages and records of a simulated protocol.
     pub tracer: Option<sim::internal::Tracer>,
@@ -78,13 +78,12 @@ pub struct Request<'r> {
     pub details: Option<&'r dyn Details>,
 }
 
-/// What few backends need to know about a test, and what is therefore worked out only on demand.
+/// Facts about a test that few backends need, and that are therefore computed only on demand.
 pub trait Details {
-    /// Returns the kinds of messages that its faults name.
+    /// Returns the kinds of messages that the faults of the test name.
     fn named_messages(&self) -> Vec<MessageKind>;
 
-    /// Returns whether one of its faults acts on disks or files, and was chosen by its name and not as one of
-    /// `all`.
+    /// Returns whether a fault of the test acts on disks or files, and was chosen by name, not through `all`.
     fn names_fault_of_files(&self) -> bool;
 
     /// Returns operations that are the same for all seeds, if the seed draws faults that can aim at the
@@ -129,7 +128,7 @@ impl Request<'_> {
         }
     }
 
-    /// Returns the form of the system, unless it is one of the usual two.
+    /// Returns the form of the system, or `None` for plain processes and for protocols of the reference node.
     pub fn form(&self) -> Option<Form> {
         let SystemSpec::Defined(definition) = &self.system else {
             return self.simulator.map(|_| Form::OwnProtocol);

@@ -1,4 +1,8 @@
 //! `--on kubernetes`: nodes that are pods, in a namespace of the run or in one that the user names.
+//!
+//! Tribunal deploys reference nodes or applies manifests in a new namespace. With `--namespace`, it tests
+//! pods that already run. This file converts the options for `live::kubernetes`, which operates the pods;
+//! `nodes.rs` maps nodes to Kubernetes workloads.
 
 mod nodes;
 mod options;
@@ -139,7 +143,7 @@ impl Backend for KubernetesOptions {
 }
 
 impl KubernetesOptions {
-    /// Finds the nodes of a request, and what its run may do in the cluster.
+    /// Finds the nodes of a request, and examines what the run is allowed to do in the Kubernetes cluster.
     fn platform(&self, request: &Request<'_>) -> Result<PodPlatform, HarnessError> {
         let (pods, nodes) = nodes::of(self, &self.kubectl()?, &request.system)?;
         PodPlatform::examine(PodOptions { nodes, ..self.for_platform(pods, request)? })

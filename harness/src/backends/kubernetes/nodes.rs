@@ -1,4 +1,8 @@
 //! Decides where the pods of a system come from, and which workload each node belongs to.
+//!
+//! A *workload* here is a Kubernetes workload, such as a StatefulSet or a Deployment, and each of its pods is
+//! one node. The pods are reference nodes, are created from manifests, or already run in the namespace of
+//! `--namespace`. If the definition has roles, each role names a workload and must match its replica count.
 
 use super::KubernetesOptions;
 use cluster::HarnessError;
@@ -42,7 +46,7 @@ pub fn of(
     Ok((pods, names.into_iter().zip(1..).map(|(name, id)| node(definition, NodeId(id), name)).collect()))
 }
 
-/// Returns how to keep the custom resources that a copy leaves out, if there are any.
+/// Returns advice on how to keep the custom resources that the run omits from the manifests, if any.
 fn advice_on_operators(pods: &Pods) -> Option<String> {
     let Pods::Manifests(manifests) = pods else { return None };
     let kinds = manifests.custom_kinds_left_out().into_iter().collect::<Vec<_>>().join(", ");
@@ -128,10 +132,10 @@ fn workload_names(
 
 fn node(definition: &Description, id: NodeId, workload: String) -> PodNode {
     let ports: Vec<_> = definition.processes_of(id).into_iter().flat_map(|process| process.ports).collect();
-    let of_clients = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
+    let client_port = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
     PodNode {
         workload,
-        client_port: if definition.application().serves_clients(id) { of_clients } else { None },
+        client_port: if definition.application().serves_clients(id) { client_port } else { None },
         ports: ports.into_iter().map(|(_, port)| port).collect(),
     }
 }

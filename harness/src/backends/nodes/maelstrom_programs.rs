@@ -1,5 +1,10 @@
 //! Nodes that are programs which speak Maelstrom's protocol. The harness is their network, in virtual or in
 //! real time.
+//!
+//! This file builds the configuration of `maelstrom::Programs` from the system's definition. Faults that
+//! `--swarm` draws can aim at kinds of messages, which a program does not declare. So in virtual time, a
+//! short trial run with a fixed seed first records which kinds the nodes exchange. Its result is cached for
+//! the life of the process.
 
 use crate::backends::Request;
 use cluster::Cluster as _;
@@ -25,10 +30,10 @@ pub enum Clock {
     Real,
 }
 
-/// Returns the settings of the definition of such a program.
+/// Returns the settings in the definition of a Maelstrom program.
 ///
 /// # Errors
-/// If one is invalid.
+/// If a setting is invalid.
 pub fn options(definition: &Description) -> Result<Options, HarnessError> {
     Options::of(&definition.settings)
         .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
@@ -100,8 +105,8 @@ fn homes(definition: &Description) -> Vec<PathBuf> {
     homes
 }
 
-/// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node
-/// works in its data directory.
+/// Makes the path of the program absolute, and also each argument that names a file in one of the `homes`.
+/// This is needed because the working directory of a node is its data directory.
 fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
     let path: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
     for (index, word) in command.iter_mut().enumerate() {

@@ -1,4 +1,8 @@
 //! Nodes that are real processes, on any [`Platform`].
+//!
+//! The backends for real processes differ in their platform, such as containers or SSH hosts. This file has
+//! the steps that they share: building the [`System`] that starts nodes and connects clients, and applying
+//! the request's spare nodes, disks and thread delays to the cluster.
 
 use super::own_client::WithOwnClient;
 use crate::backends::Request;

@@ -17,7 +17,7 @@ pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
 /// The first argument with which the program runs a test for another process. The store and the test as JSON
 /// follow.
 pub const EXECUTE: &str = "execute";
-/// The same inside a virtual machine, whose host checks the history.
+/// Like [`EXECUTE`], but inside a virtual machine. The host of the machine checks the history.
 pub const EXECUTE_INSIDE: &str = "execute-inside";
 
 static IS_THIS_PROCESS: AtomicBool = AtomicBool::new(false);
@@ -40,10 +40,10 @@ pub fn find() -> Result<PathBuf, HarnessError> {
     INSTALLED.get_or_init(installed).clone()
 }
 
-/// Returns the path of the program, unless it is this executable.
+/// Returns the path of the program if Tribunal is used as a library; `None` if this process is the program.
 ///
 /// # Errors
-/// Those of [`find`].
+/// If [`find`] fails.
 pub fn of_library() -> Result<Option<PathBuf>, HarnessError> {
     if IS_THIS_PROCESS.load(Ordering::Relaxed) {
         return Ok(None);

@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// The variables, and the beginnings of the variables, by which programs and their libraries are found.
+/// The names of the variables through which programs and their libraries are found.
 const NAMES: [&str; 7] =
     ["PATH", "CLASSPATH", "JAVA_HOME", "NODE_PATH", "PERL5LIB", "RUBYLIB", "VIRTUAL_ENV"];
+/// The name prefixes of further such variables.
 const PREFIXES: [&str; 4] = ["GEM_", "LD_", "PYTHON", "ERL_"];
 
 /// The values that programs get in place of the user's.
@@ -25,8 +26,8 @@ const FIXED: [(&str, &str); 4] = [
 
 pub type Variables = BTreeMap<OsString, OsString>;
 
-/// Returns those of these variables that nodes inherit. `text` is the definition with its scripts, which may
-/// name further ones.
+/// Returns the variables of `all` that nodes inherit: search paths, and variables that `text` names. `text`
+/// is the definition with its scripts. `HOME` is inherited only if `text` names an existing path below it.
 pub fn inherited(all: &Variables, text: &str) -> Variables {
     let words: BTreeSet<&str> =
         text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').collect();
@@ -62,12 +63,12 @@ fn needs_files_in(home: &Path, text: &str) -> bool {
     false
 }
 
-/// Returns whether a variable has a password of a repeated run, which the controller needs.
+/// Returns whether a variable passes a password to a repeated run. The controller needs such variables.
 pub fn has_password(name: &OsStr) -> bool {
     ["TRIBUNAL_SET_", "TRIBUNAL_CLIENT_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
 }
 
-/// Returns these variables with fixed values for some that they lack.
+/// Returns `variables`, plus each variable of [`FIXED`] that is not among them.
 pub fn completed(variables: Variables) -> Vec<(OsString, OsString)> {
     let fixed = FIXED.into_iter().map(|(name, value)| (name.into(), value.into()));
     fixed.chain(variables).collect::<Variables>().into_iter().collect()

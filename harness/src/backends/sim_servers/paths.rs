@@ -1,10 +1,14 @@
 //! The paths of this machine that a definition names.
+//!
+//! Simulated servers get files of this machine only where they need them. The needed paths are found by
+//! scanning the text of the definition and its scripts for absolute paths. This file also validates the
+//! directories that the nodes share.
 
 use cluster::HarnessError;
 use linux::virtual_time::internal::Layout;
 use std::path::{Path, PathBuf};
 
-/// Returns whether a letter is usual in a path.
+/// Returns whether a character is common in paths.
 pub fn is_of_path(letter: char) -> bool {
     letter.is_alphanumeric() || "/._-+@".contains(letter)
 }
@@ -24,7 +28,7 @@ fn is_needed(path: &Path) -> bool {
     path.is_absolute() && !["/tmp", "/dev", "/proc"].iter().any(|private| path.starts_with(private))
 }
 
-/// Returns the directories of `shared` in `[cluster]`, without links.
+/// Returns the directories of `shared` in `[cluster]`, with symbolic links resolved.
 ///
 /// # Errors
 /// If one is missing, or cannot be shared.

@@ -1,4 +1,5 @@
-//! What needs a connection to the hosts, and therefore the feature `ssh`.
+//! The parts of the SSH backend that need the Cargo feature `ssh`: reading the hosts file, creating a
+//! cluster, and probing and cleaning the hosts. Without the feature, `disabled.rs` replaces this module.
 
 use super::{HostOptions, ssh_password};
 use crate::backends::interface::Support;

@@ -29,7 +29,7 @@ pub struct HostOptions {
     pub password: Option<Secret>,
     /// The file of known host keys.
     pub known_hosts: Option<PathBuf>,
-    /// Whether unknown host keys are accepted and added to it.
+    /// Whether unknown host keys are accepted and added to the file of known host keys.
     pub accept_new_hosts: bool,
     /// Whether the agent becomes root with `sudo -n`.
     pub sudo: bool,
@@ -81,10 +81,10 @@ impl Serialize for Secret {
     }
 }
 
-/// Reads the value of `--password`. A hidden one is taken from the environment.
+/// Reads the value of `--password`. The placeholder `…` is replaced by the value of `TRIBUNAL_SSH_PASSWORD`.
 ///
 /// # Errors
-/// If it is hidden, and the environment does not have it.
+/// If the value is the placeholder, and the variable is not set.
 pub fn ssh_password(text: &str) -> Result<String, String> {
     secret::reveal(text, SSH_PASSWORD_VARIABLE)
 }

@@ -1,4 +1,8 @@
 //! A virtual machine as the enclosure of a test.
+//!
+//! An *enclosure* runs a whole test inside itself. [`Machine`] describes the virtual machine, and `load`
+//! builds it with the files of the test. The built machine is the [`Guest`], which runs the test to its end,
+//! or stops it at a given time and opens a shell. Inside the machine, the nodes run in network namespaces.
 
 use super::VmOptions;
 use crate::backends::Target;

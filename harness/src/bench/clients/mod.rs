@@ -136,10 +136,10 @@ fn percentile(sorted: &[f64], percent: usize) -> f64 {
 impl ClientKind {
     /// Returns the row of the table.
     pub fn line(&self, measured: &ClientMeasurement) -> String {
-        let ClientMeasurement { operations_per_second: rate, latency_ms: [median, most] } = measured;
+        let ClientMeasurement { operations_per_second: rate, latency_ms: [median, p99] } = measured;
         let reached = if *rate < self.goal { "MISSED" } else { "met" };
         format!(
-            "| {}, {} clients | {rate:.0} | {median:.2} ms, {most:.2} ms | {:.0}: {reached} |",
+            "| {}, {} clients | {rate:.0} | {median:.2} ms, {p99:.2} ms | {:.0}: {reached} |",
             self.name, self.clients, self.goal
         )
     }

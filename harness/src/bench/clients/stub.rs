@@ -37,6 +37,7 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
     })
 }
 
+/// Serves one connection until the client closes it.
 async fn answer(mut stream: TcpStream, registers: &Registers) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut received = Vec::new();
@@ -64,6 +65,7 @@ struct Transaction {
     responses: Vec<u8>,
 }
 
+/// Executes a command and appends its response. Between `MULTI` and `EXEC`, responses are held back.
 fn execute(
     command: &[&[u8]],
     transaction: &mut Option<Transaction>,
@@ -89,6 +91,7 @@ fn execute(
     }
 }
 
+/// Executes a command other than `MULTI` and `EXEC`, and appends its response.
 fn access(command: &[&[u8]], registers: &mut HashMap<Vec<u8>, Vec<u8>>, responses: &mut Vec<u8>) {
     match command {
         [b"ROLE"] => responses.extend(b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"),
@@ -116,7 +119,8 @@ fn access(command: &[&[u8]], registers: &mut HashMap<Vec<u8>, Vec<u8>>, response
     }
 }
 
-/// Splits the first command, a list of texts, from the received bytes. Returns `None` if it is not complete.
+/// Splits the first command, a RESP array of bulk strings, from the received bytes. Returns the command and
+/// the remaining bytes, or `None` if the command is not complete.
 ///
 /// # Errors
 /// If it has another form.
@@ -126,6 +130,7 @@ fn parse(bytes: &[u8]) -> io::Result<Option<(Command<'_>, &[u8])>> {
     for _ in 0..count {
         let Some((length, after)) = length(b'$', rest)? else { return Ok(None) };
         let Some((word, after)) = after.split_at_checked(length) else { return Ok(None) };
+        // Skip the CRLF after the word.
         let Some(after) = after.get(2..) else { return Ok(None) };
         words.push(word);
         rest = after;
