@@ -13,8 +13,8 @@ pub struct WorkloadInfo {
     pub about: &'static str,
     /// The kinds of calls that the workload makes. A system must support all of them.
     pub calls: &'static [CallKind],
-    /// The edge cases that the workload generates, ascending. On some systems it leaves out those that their
-    /// clients may not support ([`Settings::all_edges`]).
+    /// The edge cases that the workload generates, ascending. On some systems it leaves out the cases that
+    /// the system's clients may not support ([`Settings::all_edges`]).
     pub edges: &'static [Edge],
     /// The settings that the workload supports.
     pub(crate) options: SupportedSettings,
@@ -48,7 +48,8 @@ pub(crate) enum SupportedSettings {
 pub const SINGLE_LEVEL: &str = "all";
 
 /// The descriptions of all workloads, in display order.
-// The closures of a constant, with all their checkers, would be compiled again in each crate that names it.
+// This is a static because the closures of a constant, with all their checkers, would be compiled again in
+// each crate that names it.
 pub static WORKLOADS: &[WorkloadInfo] = &[
     crate::register::INFO,
     crate::atomic::INFO,
@@ -101,7 +102,8 @@ const ALIASES: &[(&str, &str)] = &[
 /// If there is none; the error lists the valid names.
 pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
     let name = history::typed::name(name);
-    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, own)| own);
+    let name =
+        ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, canonical)| canonical);
     WORKLOADS.iter().chain(crate::maelstrom::WORKLOADS).find(|entry| entry.name == name).ok_or_else(|| {
         let known: Vec<&str> = WORKLOADS.iter().map(|entry| entry.name).collect();
         format!("there is no such workload: use one of {}", known.join(", "))

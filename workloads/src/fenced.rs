@@ -31,10 +31,10 @@ impl Model for Fenced {
         (self.lock.initial(), self.register.initial())
     }
 
-    fn step(&self, (held, holds): &Self::State, action: &Action) -> Option<Self::State> {
+    fn step(&self, (lock_state, register_state): &Self::State, action: &Action) -> Option<Self::State> {
         Some(match action {
-            Action::Lock(action) => (self.lock.step(held, action)?, *holds),
-            Action::Register(action) => (*held, self.register.step(holds, action)?),
+            Action::Lock(action) => (self.lock.step(lock_state, action)?, *register_state),
+            Action::Register(action) => (*lock_state, self.register.step(register_state, action)?),
         })
     }
 
@@ -79,7 +79,8 @@ impl Object for Fenced {
         true
     }
 
-    /// All items belong to the same part.
+    /// Delegates to the fast path of the lock or of the register. All items belong to the same one of the
+    /// two.
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
         let mut locks = Vec::new();
         let mut writes = Vec::new();
@@ -105,7 +106,7 @@ impl Object for Fenced {
     }
 }
 
-/// The two parts.
+/// The labels by which `part` splits the operations on a key into the lock's and the register's.
 const LOCK: Value = Value(0);
 const REGISTER: Value = Value(1);
 

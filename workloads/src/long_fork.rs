@@ -39,10 +39,11 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
 
 struct Groups {
     active: Vec<Group>,
+    /// The first key of the next new group.
     next: u64,
 }
 
-/// A group of keys: the number of its first key, and the number of its calls.
+/// A group of keys: the number of its first key, and how many calls were made on it so far.
 struct Group {
     first: u64,
     made: u64,
@@ -52,6 +53,7 @@ fn group(first: u64) -> Vec<Key> {
     (first..first + GROUP).map(Key).collect()
 }
 
+/// Returns the final reads: one transaction for each group that contains one of these keys.
 fn read_groups(keys: &BTreeSet<Key>) -> Vec<Call> {
     let firsts: BTreeSet<u64> = keys.iter().map(|key| key.0 / GROUP * GROUP).collect();
     firsts.into_iter().map(|first| read_txn(&group(first))).collect()
@@ -60,7 +62,7 @@ fn read_groups(keys: &BTreeSet<Key>) -> Vec<Call> {
 impl MainCalls for Groups {
     /// Every fourth call on a group is a write, until all keys are written and were read afterwards.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let calls = GROUP * (READS + 1);
+        let calls_per_group = GROUP * (READS + 1);
         while self.active.len() < GROUPS {
             self.active.push(Group { first: self.next, made: 0 });
             self.next += GROUP;
@@ -76,7 +78,7 @@ impl MainCalls for Groups {
         } else {
             read_txn(&group(chosen.first))
         };
-        if chosen.made == calls {
+        if chosen.made == calls_per_group {
             self.active.remove(at);
         }
         Some((inputs.free_process(), call))

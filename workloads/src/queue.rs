@@ -26,8 +26,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers,
 };
 
-/// Checks that every element is dequeued; for the stronger levels also that it is only once, and in which
-/// order.
+/// Checks that every element is dequeued; for the stronger levels also that it is dequeued only once, and in
+/// which order.
 fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> =
         vec![Box::new(TotalQueue { exactly_once: level != "at-least-once" })];
@@ -55,18 +55,21 @@ fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
 /// Dequeues all elements of every queue. No queue waits for another, which may never answer.
 #[derive(Default)]
 struct DrainAll {
+    /// The queues that the main phase has used.
     keys: BTreeSet<Key>,
     /// The queues that were empty.
     empty: BTreeSet<Key>,
+    /// The queue of each dequeue that is in progress.
     open: BTreeMap<ProcessId, Key>,
+    /// The dequeues of the current round; `None` until the final phase begins.
     round: Option<UntilOk>,
     /// Whether any call succeeded in this round.
     progress: bool,
 }
 
 impl DrainAll {
-    /// Begins with every queue that may have elements. The round ends when each of them is empty or was given
-    /// up.
+    /// Begins a round with a dequeue of every queue that may have elements. The round ends when each of them
+    /// is empty or was given up.
     fn next_round(&mut self) -> UntilOk {
         self.progress = false;
         until_ok(self.keys.difference(&self.empty).map(|key| Call::Dequeue { key: *key }))

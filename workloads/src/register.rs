@@ -49,7 +49,7 @@ struct RecentValues {
     held: Option<Value>,
     /// The value before that.
     before: Option<Value>,
-    /// The value of the last call that was made.
+    /// The last new value that a call tried to write, whatever its outcome.
     attempted: Option<Value>,
 }
 

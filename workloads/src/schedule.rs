@@ -25,6 +25,7 @@ pub struct ScheduledCall {
 /// still waits for an earlier one.
 #[derive(Debug)]
 pub struct Schedule {
+    /// When the phase began, which is the time of the first call of `next`.
     begin: Option<Time>,
     clients: BTreeMap<u32, VecDeque<ScheduledCall>>,
 }
@@ -41,6 +42,7 @@ impl Schedule {
 
     /// Returns when the next call of a process's client is due, if the client has one.
     fn due(&self, process: ProcessId, workers: u32, begin: Time) -> Option<Due> {
+        // After an unknown outcome, a client continues as a new process with the same remainder.
         let client = process.0 % workers;
         let first = self.clients.get(&client)?.front()?;
         Some(Due { time: begin + Duration::from_nanos(first.time.0), client, process })

@@ -7,7 +7,7 @@ use checkers::transactions::internal::Level;
 use history::{Call, Key, Mop, ProcessId, Value};
 
 /// Transactions in which half of the micro-operations are reads. One in a hundred is empty.
-/// Each workload defines how the others change a key.
+/// Each workload defines how the other micro-operations change a key.
 pub(crate) struct Transactions {
     change: fn(Key, Value) -> Mop,
     /// The bounds of the number of micro-operations.

@@ -20,7 +20,7 @@ pub struct Workload {
     pub main: Box<dyn Generator>,
     /// The calls of the final phase, after all faults are repaired. They may depend on the main phase.
     pub finale: Box<dyn Generator>,
-    /// The checkers of the workload. The harness adds those of coverage and availability.
+    /// The checkers of the workload. The harness adds the checkers of coverage and availability.
     pub checkers: Vec<Box<dyn Checker>>,
 }
 
@@ -62,10 +62,10 @@ pub struct Settings {
     /// The duration of the leases of locks; `None` for half a second, zero for locks that are held until they
     /// are released.
     pub lease: Option<Duration>,
-    /// Whether the system supports all edge cases ([`Edge`](crate::Edge)). If not, those are left out that
-    /// existing clients often treat wrongly although the system is correct: empty transactions, negative
-    /// transfers and transfers from an account to itself, additions of present elements, and releases of
-    /// locks that the client does not hold.
+    /// Whether the system supports all edge cases ([`Edge`](crate::Edge)). If not, the workload leaves out
+    /// the cases that existing clients often treat wrongly although the system is correct: empty
+    /// transactions, negative transfers and transfers from an account to itself, additions of present
+    /// elements, and releases of locks that the client does not hold.
     pub all_edges: bool,
 }
 

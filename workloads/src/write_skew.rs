@@ -30,6 +30,7 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
 
 #[derive(Default)]
 struct Pairs {
+    /// The first key of the next pair.
     next: u64,
     /// The keys of the second transaction of a pair, if the first was the last call.
     second: Option<Pair>,

@@ -32,8 +32,8 @@ pub struct ReferenceSystem {
 
 impl ReferenceSystem {
     /// Creates the system for the protocol with this name. `program` is the path of this program, which runs
-    /// each node with its command `node`. `bug` is the name of the known bug that the nodes have; `None` for
-    /// the correct protocol.
+    /// each node with its command `node`. `bug` is the name of the planted bug that the nodes have; `None`
+    /// for the correct protocol.
     pub fn new(program: PathBuf, protocol: String, bug: Option<String>) -> ReferenceSystem {
         ReferenceSystem {
             program,
@@ -145,6 +145,8 @@ impl System for ReferenceSystem {
         Box::pin(async move {
             let request = async {
                 let mut stream = TcpStream::connect(address).await?;
+                // A node sends a status report on every new control connection, and another after a change
+                // request.
                 let _before: StatusReport = frames::read(&mut stream).await?;
                 let request = rpc::frame(&change)
                     .map_err(|_| io::Error::other("a membership change always fits in a frame"))?;

@@ -81,8 +81,8 @@ impl SystemSpec {
         driver.is_some_and(|driver| !["http", "nats", "maelstrom"].contains(&driver))
     }
 
-    /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for
-    /// it.
+    /// Returns whether nodes can report which of them is the leader. A system with a definition needs the
+    /// probe `[cluster] leader` for that.
     pub fn reports_leader(&self) -> bool {
         !matches!(self, SystemSpec::Defined(definition) if definition.cluster.leader.is_none())
     }
@@ -117,11 +117,11 @@ fn with_setting(mut definition: Description, setting: &str) -> Result<Descriptio
     let value = definition.for_condition(key, value)?;
     definition.settings.insert(key.to_owned(), value);
 
-    // The size of a role changes which nodes there are, and a scenario which faults.
+    // The size of a role changes which nodes there are, and a scenario changes which faults there are.
     if key.starts_with(NODES_OF) || key == scenario::SETTING { definition.checked() } else { Ok(definition) }
 }
 
-/// Parses `KEY=VALUE`. A value that is no TOML is a text without quotes, and so is one that TOML would
+/// Parses `KEY=VALUE`. A value that is not valid TOML is taken as a string. So is a value that parsing would
 /// change: 3.10 may be a version, not the number 3.1.
 fn option(text: &str) -> Result<(&str, toml::Value), String> {
     let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;

@@ -40,7 +40,7 @@ pub fn ports<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<String, u16
     Ok(ports.into_iter().map(|(name, port)| (name, port.0)).collect())
 }
 
-/// Reads one status of HTTP, or a list of them.
+/// Reads one HTTP status, or a list of them.
 pub fn statuses<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<u16>, D::Error> {
     let list = match toml::Value::deserialize(input)? {
         toml::Value::Array(list) => list,
@@ -85,7 +85,7 @@ pub fn optional_name<'de, D: Deserializer<'de>, T: DeserializeOwned>(
         .transpose()
 }
 
-/// Reads the name of a signal, with or without `SIG`, and returns it in capitals without.
+/// Reads the name of a signal, with or without `SIG`, and returns it in upper case without `SIG`.
 pub fn signal<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     let signal = Option::<String>::deserialize(input)?.map(|text| text.trim().to_ascii_uppercase());
     Ok(signal.map(|signal| signal.strip_prefix("SIG").unwrap_or(&signal).to_owned()))

@@ -1,5 +1,5 @@
-//! Maelstrom's workloads, for programs that speak its protocol. They make only the calls that it has, and
-//! check by its rules.
+//! Maelstrom's workloads, for programs that speak its protocol. They make only the calls that the protocol
+//! has, and check histories by Maelstrom's rules.
 
 mod kafka;
 mod rules;
@@ -139,7 +139,8 @@ fn generate() -> Call {
     Call::own("generate", &json!({}))
 }
 
-/// Makes calls on the only object. In the end each worker makes the `last` one, after a pause.
+/// Returns the generators of a workload with a single object. The main phase draws its calls from `mix`. In
+/// the final phase, each worker makes the call `last` after `pause`.
 fn single(
     mix: &'static [WeightedCall],
     pause: Duration,
@@ -169,8 +170,8 @@ fn lin_kv(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     (main_phase(KeyValue::default(), keys, settings, &rng), read_each(|key| Call::Read { key }))
 }
 
-/// The calls of `register`. The protocol has no compare-and-set that expects an absent key, so that is a
-/// write.
+/// The calls of `register`. The protocol has no compare-and-set that expects an absent key, so such a call is
+/// replaced by a write.
 #[derive(Default)]
 struct KeyValue(Registers);
 

@@ -27,7 +27,8 @@ fn report(checker: &str, anomalies: Vec<Anomaly>, valid: String) -> Report {
     }
 }
 
-/// Returns whether an event has happened when the nodes had had time to agree.
+/// Returns a predicate on event indices: whether the event happened at least [`GRACE`] after the final phase
+/// began, so that the nodes had time to converge. It is always false if the history has no heal phase.
 fn is_settled(history: &History) -> impl Fn(usize) -> bool {
     let repaired = history.began(Phase::Heal).and(history.began(Phase::Final));
     move |event| history.entries()[event].time >= repaired.map_or(Time::NEVER, |time| time + GRACE)
@@ -127,6 +128,8 @@ impl Checker for Unseen {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let is_settled = is_settled(history);
+        // Collect the keys assigned to each process, the settled empty poll that shows that the end of a
+        // key's log was reached, and all messages that were polled.
         let mut assigned = BTreeMap::new();
         let mut ends = BTreeMap::new();
         let mut polled = BTreeSet::new();
@@ -146,6 +149,8 @@ impl Checker for Unseen {
             }
         }
 
+        // An acknowledged message that was never polled is lost if a later poll reached the end of its log.
+        // Otherwise nothing is known about it.
         let mut anomalies = Vec::new();
         let mut unread = 0;
         for op in history.ops().filter(|op| op.outcome.is_ok()) {

@@ -1,10 +1,11 @@
-//! How an argument of an operation of the user gets its value.
+//! How an argument of a custom operation gets its value.
 
 use serde_json::Value as Json;
 
 /// The size of the longest text, which leaves room in a line of a history for a result of the same size.
 const MAX_BYTES: i64 = 8 << 20;
 
+/// The error for an invalid argument, which lists the valid forms.
 const KINDS: &str = "use \"key\", \"unique\", a list of choices, { min = 1, max = 9 }, { bytes = 100 }, { from = \"OPERATION\" }, \
                      or { value = … } for a constant";
 
@@ -14,7 +15,7 @@ pub enum Argument {
     Key,
     /// A number that never occurs again.
     Unique,
-    /// A number from the first to the second.
+    /// A number between a minimum and a maximum.
     Range(i64, i64),
     Choice(Vec<Json>),
     /// A text of this many letters.

@@ -1,5 +1,8 @@
-//! Workloads that a definition describes: operations with names of the user, and arguments that the seed
-//! draws.
+//! Custom workloads ("own" in the code), which a definition describes in `[workloads.NAME]`. The user names
+//! the operations, and their arguments are drawn at random from the seed.
+//!
+//! The main phase chooses operations by their weights. An argument may come from a recent success of another
+//! operation, which is called its source. The final phase calls the operations listed in `final`.
 
 mod argument;
 mod generators;
@@ -106,8 +109,8 @@ impl OwnWorkload {
         if possible.is_empty() { Err("no operation has a weight above 0".to_owned()) } else { Ok(()) }
     }
 
-    /// Returns the operations that the main phase can call: they have a weight, and so have all from which
-    /// they take arguments.
+    /// Returns the operations that the main phase can call: they have a weight, and so do all their direct
+    /// and indirect sources.
     fn possible_operations(&self) -> Vec<&String> {
         let mut possible: Vec<&String> = Vec::new();
         // Each round reaches one step further along the chains of sources.
@@ -141,14 +144,15 @@ impl OwnWorkload {
     }
 }
 
-/// Returns a workload that makes no calls, and has the checkers of one with this name and these operations.
+/// Returns a workload that makes no calls, and has the checkers of a custom workload with this name and these
+/// operations.
 pub fn for_checking(name: &str, operations: Vec<String>) -> Workload {
     let mut checkers: Vec<Box<dyn checkers::Checker>> = Vec::new();
     if !operations.is_empty() {
         checkers.push(Box::new(EachSucceeds(operations)));
     }
     Workload {
-        // A few bytes for each run of real processes.
+        // This leaks a few bytes for each run of real processes.
         name: String::leak(name.to_owned()),
         calls: Vec::new(),
         main: Box::new(Schedule::new(Vec::new())),

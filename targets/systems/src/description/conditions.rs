@@ -1,4 +1,8 @@
 //! Which settings the templates of a definition use as conditions.
+//!
+//! In a template, every non-empty string is true, even `"no"`. So a boolean setting that a condition tests
+//! must not be changed to a string. These settings are found by a scan of the words in template tags, without
+//! parsing: `{% if settings.sync %}` tests the setting `sync`.
 
 use super::Description;
 use std::collections::BTreeSet;
@@ -41,8 +45,8 @@ fn tested_by(expression: &str) -> Vec<String> {
 }
 
 impl Description {
-    /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every
-    /// word would be true.
+    /// Returns the value to store for a changed setting. If the setting is a boolean that a condition tests,
+    /// a string is converted to a boolean or refused, because any non-empty string would count as true.
     pub(crate) fn for_condition(
         &self,
         key: &str,

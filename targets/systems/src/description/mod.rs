@@ -66,21 +66,21 @@ pub struct Description {
     pub(crate) roles: BTreeMap<String, Spanned<typed::Whole<u16>>>,
     /// The Compose files whose services are the roles.
     pub(crate) compose: Option<Files>,
-    /// The services of these that run, with their dependencies; empty for all.
+    /// The services of the Compose files that run, with their dependencies; empty for all.
     #[serde(default)]
     pub(crate) services: Vec<String>,
-    /// The manifests of Kubernetes whose workloads are the roles; an empty list if they are deployed already.
+    /// The Kubernetes manifests whose workloads are the roles; an empty list if they are deployed already.
     pub(crate) manifests: Option<Files>,
-    /// The workloads of the user, by name.
+    /// The custom workloads, by name.
     #[serde(default)]
     pub(crate) workloads: BTreeMap<String, WorkloadSection>,
-    /// The rules of the user.
+    /// The custom checks.
     #[serde(default, rename = "check")]
     pub checks: Vec<CheckSection>,
-    /// The faults of the user.
+    /// The custom faults.
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<OwnFault>,
-    /// The lines of logs for which faults can wait, by name.
+    /// The log lines for which faults can wait, by name.
     #[serde(default)]
     pub(crate) triggers: BTreeMap<String, Trigger>,
     /// The values of settings from which `--swarm` draws.
@@ -131,8 +131,8 @@ impl Description {
         self.compose.is_some() || self.manifests.is_some()
     }
 
-    /// Returns the directories that nodes in the simulator share with this machine, apart from that of the
-    /// definition.
+    /// Returns the directories that nodes in the simulator share with this machine, apart from the directory
+    /// of the definition.
     pub fn shared_directories(&self) -> Vec<PathBuf> {
         self.cluster.shared.iter().map(|path| self.home.clone().unwrap_or_default().join(path)).collect()
     }
@@ -148,10 +148,11 @@ impl Description {
     }
 
     /// Returns the sections `[workloads.NAME]` as the type that generates their operations, which this crate
-    /// does not know. These are either the workloads for any API, or the others.
+    /// does not know. With `are_of_api` it returns only the workloads that test an arbitrary API and have no
+    /// `operations`; without, only the other workloads.
     ///
     /// # Errors
-    /// If one does not fit that type: where, and why.
+    /// If a section does not fit that type. The error has the line and the reason.
     pub fn workloads<W: DeserializeOwned>(&self, are_of_api: bool) -> Result<BTreeMap<String, W>, String> {
         let mut workloads = BTreeMap::new();
         for (name, section) in &self.workloads {

@@ -1,5 +1,7 @@
-//! Programs that speak Maelstrom's protocol as systems: the definition that stands for one, and what such
-//! definitions share.
+//! Definitions of Maelstrom nodes: programs that speak Maelstrom's protocol on their standard streams.
+//!
+//! The user may name such a program in place of a definition file. Then a definition is generated for it. All
+//! Maelstrom definitions, generated or written, get the same default settings and may use only a few keys.
 
 use super::Description;
 use super::sections::{ClientDefinition, Process};
@@ -10,10 +12,10 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// The driver by which a definition says that its process speaks the protocol.
+/// The value of `[client] driver` that marks a Maelstrom definition.
 const DRIVER: &str = "maelstrom";
 
-/// The settings of all such definitions, with their defaults. docs/reference/maelstrom.md explains them.
+/// The settings of all Maelstrom definitions, with their defaults. docs/reference/maelstrom.md explains them.
 const SETTINGS: &str = r#"
 args = []
 availability = "none"
@@ -35,8 +37,8 @@ fn is_program(path: &Path) -> bool {
         path.is_file() && File::open(path).and_then(|file| file.take(256).read_to_end(&mut head)).is_ok();
     let is_executable = path.metadata().is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
     let is_script = head.starts_with(b"#!") || (is_executable && !head.is_empty() && !head.contains(&0));
-    let has_ending = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
-    if !is_read || has_ending {
+    let has_toml_extension = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
+    if !is_read || has_toml_extension {
         return false;
     }
     head.starts_with(b"\x7fELF") || (is_script && !is_toml(path))
@@ -71,14 +73,15 @@ impl Description {
         self.client.speaks_maelstrom()
     }
 
-    /// Returns the definition that stands for a program; `None` if the file is none.
+    /// Generates the definition for a program; `None` if the file is not a program.
     pub(super) fn of_program(path: &Path) -> Option<Result<Description, String>> {
         let file = path.file_name()?.to_string_lossy();
         if !is_program(path) {
             return None;
         }
 
-        // A link keeps its name, by which a program may choose what to do.
+        // Only the directory is canonicalised. A symbolic link keeps its name, because a program may choose
+        // what to do by the name under which it is run.
         let home = path.with_file_name(".").canonicalize().ok()?;
         let name = file.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
         let [start, directory] = [format!("./{file}"), home.display().to_string()].map(toml::Value::from);
@@ -88,7 +91,7 @@ impl Description {
         Some(Description::parse(&text, Some(home)))
     }
 
-    /// Adds the settings and faults that such a definition need not name.
+    /// Adds the settings and faults that a Maelstrom definition has by default.
     pub(super) fn add_maelstrom_defaults(&mut self) {
         let defaults: BTreeMap<String, Value> = toml::from_str(SETTINGS).unwrap_or_default();
         self.settings = defaults.into_iter().chain(std::mem::take(&mut self.settings)).collect();
@@ -97,7 +100,7 @@ impl Description {
         }
     }
 
-    /// Refuses what such a definition cannot have.
+    /// Refuses the sections and keys that a Maelstrom definition cannot have.
     pub(super) fn check_for_maelstrom(&self) -> Result<(), String> {
         let known = ["name", "about", "nodes", "settings", "process", "client", "guarantees"];
         let sections = self.written.iter().filter(|key| !known.contains(&key.as_str()));

@@ -60,7 +60,7 @@ pub struct Process {
     /// The roles that must be ready before it starts.
     #[serde(default, skip_serializing)]
     pub(crate) after: Vec<String>,
-    /// The shipped definition from which it is taken.
+    /// The shipped definition from which the process is taken.
     #[serde(default, skip_serializing, rename = "use", deserialize_with = "typed::optional_name")]
     pub(crate) shipped: Option<Box<str>>,
 }
@@ -144,7 +144,7 @@ impl MembersDefinition {
         self.add_before_start || self.driver == Some(MembersDriver::Etcd)
     }
 
-    /// Checks that the section is complete, and its texts with these variables.
+    /// Checks that the section is complete, and that its templates can be rendered with these variables.
     ///
     /// # Errors
     /// If something is missing, superfluous, or has an unknown variable.
@@ -188,7 +188,7 @@ pub struct ClientDefinition {
     pub port: String,
     /// The role to which clients connect; `None` for all roles with the port.
     pub(crate) role: Option<String>,
-    /// The Service of Kubernetes through which clients connect; `None` if they connect to the nodes.
+    /// The Kubernetes Service through which clients connect; `None` if they connect to the nodes.
     pub(crate) service: Option<String>,
     /// How clients choose a node for an operation.
     #[serde(default, deserialize_with = "typed::variant")]
@@ -256,14 +256,14 @@ pub(crate) struct WorkloadSection {
 }
 
 impl WorkloadSection {
-    /// Returns whether it tests any API, with the system as its own model.
+    /// Returns whether the workload tests an arbitrary API, against a model that is learnt from the system.
     pub fn is_api(&self) -> bool {
         self.operations.is_none()
             && ["openapi", "include", "writes", "reads"].iter().any(|key| self.options.contains_key(*key))
     }
 }
 
-/// A section `[[check]]`: a rule of the user. The harness decides which keys may be combined.
+/// A section `[[check]]`: a custom check. The harness decides which keys may be combined.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckSection {

@@ -1,4 +1,4 @@
-//! Checks what the types of a description do not express.
+//! Checks the rules of a parsed definition that its types do not enforce, such as unique names and ports.
 
 use super::Description;
 use super::sections::Process;
@@ -8,8 +8,8 @@ use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Description {
-    /// Derives the application and the number of nodes from the other fields, and checks everything. A
-    /// setting that changes the size of a role needs this again.
+    /// Derives the application and the number of nodes from the other fields, and checks everything. It must
+    /// be called again after a setting has changed the size of a role.
     pub(crate) fn checked(mut self) -> Result<Description, String> {
         self.application = Application::of(&self)?;
 
@@ -71,14 +71,15 @@ impl Description {
             check_ports(&processes, client_port)?;
         }
 
+        // If no node serves clients, this fails with the error that no process has the client port.
         if !nodes.iter().any(|node| application.serves_clients(*node)) {
             check_ports(&[], Some(&self.client.port))?;
         }
         Ok(())
     }
 
-    /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before
-    /// anything is started.
+    /// Renders all templates with the values of an imaginary cluster, so that a misspelt variable is found
+    /// before anything is started.
     fn check_texts(&self) -> Result<(), String> {
         let application = &self.application;
         for variables in self.imaginary_variables() {
@@ -165,15 +166,15 @@ fn check_names(processes: &[Process]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the ports of a node have different names, and that it has the one for its `clients`.
-fn check_ports(processes: &[Process], clients: Option<&String>) -> Result<(), String> {
+/// Checks that the ports of a node have different names, and that the node has the port named `client_port`.
+fn check_ports(processes: &[Process], client_port: Option<&String>) -> Result<(), String> {
     let ports: BTreeSet<&str> =
         processes.iter().flat_map(|process| process.ports.keys()).map(String::as_str).collect();
     if ports.len() != processes.iter().map(|process| process.ports.len()).sum::<usize>() {
         return Err("two processes have a port of the same name: choose different names".to_owned());
     }
 
-    let Some(port) = clients.filter(|port| !ports.contains(port.as_str())) else { return Ok(()) };
+    let Some(port) = client_port.filter(|port| !ports.contains(port.as_str())) else { return Ok(()) };
     let known = if ports.is_empty() {
         String::new()
     } else {

@@ -88,7 +88,7 @@ impl HttpConnection {
 
     async fn over(stream: Box<dyn Stream>, address: SocketAddr) -> io::Result<HttpConnection> {
         let (requests, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        // It ends when the connection is closed or dropped; requests report its errors.
+        // The task ends when the connection is closed or dropped; requests report its errors.
         tokio::spawn(connection);
         Ok(HttpConnection { address, requests })
     }
@@ -121,7 +121,7 @@ impl HttpConnection {
     }
 }
 
-/// A connection with or without TLS. As an object, it needs only one copy of the code of `hyper`.
+/// A connection with or without TLS. With a trait object, the code of `hyper` is compiled only once.
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
@@ -156,7 +156,7 @@ fn is_end_of_connection(error: &(dyn Error + 'static)) -> bool {
     cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
 }
 
-/// Reads a body. One without a length ends with the connection, even if the server does not end TLS first.
+/// Reads a body. A body without a length ends with the connection, even if the server does not end TLS first.
 async fn read_body(body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
     let mut body = Limited::new(body, MAX_RESPONSE);
     let mut bytes = Vec::new();

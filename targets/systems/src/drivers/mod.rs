@@ -121,7 +121,7 @@ impl Description {
     /// Returns the driver of the clients, which also executes the operations of `[workloads]`.
     ///
     /// # Errors
-    /// Those of [`driver`], and if the driver cannot execute these operations.
+    /// The same as for [`driver`], and if the driver cannot execute these operations.
     pub fn driver(&self, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
         let application = self.application();
         let client = &self.client;
@@ -214,6 +214,7 @@ fn no_options(client: &ClientDefinition) -> Result<(), String> {
 /// Returns whether the server has kept the connection open. The outcome of an operation on a closed one would
 /// be unknown, although the server never received it.
 fn is_open(stream: &TcpStream) -> bool {
+    // `POLLRDHUP` is set once the server has shut down its side, so no ready descriptor means "open".
     let closing = PollFlags::from_bits_retain(POLLRDHUP);
     poll(&mut [PollFd::new(stream.as_fd(), closing)], PollTimeout::ZERO) == Ok(0)
 }

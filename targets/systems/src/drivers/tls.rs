@@ -19,7 +19,8 @@ use tokio_rustls::rustls::{self, ClientConfig, DigitallySignedStruct, RootCertSt
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
-    /// The file with the certificates that may sign those of nodes. With `None`, any certificate is accepted.
+    /// The file with the CA certificates that may sign the certificates of nodes. With `None`, any
+    /// certificate is accepted.
     ca: Option<String>,
     /// The name that clients request, and that the certificate must have; by default the address of the node.
     server_name: Option<String>,
@@ -69,7 +70,8 @@ impl Tls {
         })
     }
 
-    /// Reads the files each time, because the nodes may create them.
+    /// Builds the TLS configuration. It reads the files for each connection, because the nodes may create
+    /// them.
     fn config(&self, variables: &Variables) -> Result<ClientConfig, String> {
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
             .with_safe_default_protocol_versions();
@@ -113,8 +115,8 @@ fn refused(why: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, format!("{why}; check `tls` of [client]"))
 }
 
-/// Accepts every certificate. Those of nodes under test are mostly self-signed, and lack the addresses that a
-/// run chooses.
+/// Accepts every certificate. The certificates of nodes under test are mostly self-signed, and lack the
+/// addresses that a run chooses.
 #[derive(Debug)]
 struct AnyCertificate;
 

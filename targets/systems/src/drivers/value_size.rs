@@ -4,9 +4,9 @@
 use crate::typed;
 use serde::{Deserialize, Deserializer, de::Error};
 
-/// The smallest size, in which the words fit with any number, and the largest.
+/// The allowed sizes in bytes. The smallest size has room for one `41 of 5000 bytes;` with any value.
 const SIZES: std::ops::RangeInclusive<u32> = 64..=32 << 20;
-/// What a damaged text is read as. No workload with large values has written it.
+/// The value that a damaged text is read as. No workload with large values writes this value.
 const DAMAGED: i64 = i64::MIN;
 
 /// The option `value_bytes` of a driver. By default a value is only its digits.
@@ -40,7 +40,8 @@ impl ValueSize {
     }
 }
 
-/// Returns the value of a large text; `None` if it does not begin like one.
+/// Returns the value of a large text; `None` if it does not begin like one. A text with a wrong length or
+/// content gives `i64::MIN`.
 pub fn large_value(text: &str) -> Option<i64> {
     let (value, size) = text.split_once(" bytes;")?.0.split_once(" of ")?;
     let value = value.parse().ok()?;

@@ -1,7 +1,7 @@
 //! Finds the files that real nodes write outside their data directories.
 //!
-//! No system call of a real node is seen. So its supervisor looks at the node from time to time, and the
-//! harness compares the directory of the definition before and after the run.
+//! The system calls of real nodes are not traced. So the supervisor of a node inspects it from time to time,
+//! and the harness compares the directory of the definition before and after the run.
 
 mod definition_directory;
 mod of_node;
@@ -17,7 +17,7 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// How many entries of directories one search reads.
+/// The maximum number of directory entries that one search reads.
 const MOST_ENTRIES: usize = 10_000;
 
 /// What the harness knows about the files outside the data directories.
@@ -78,8 +78,8 @@ impl Findings {
     }
 }
 
-/// Returns the regular files in and below a directory, nearer ones first. It leaves out hidden entries, and
-/// those that are `skipped`.
+/// Returns the regular files in and below a directory, breadth first. It leaves out hidden entries, and
+/// entries for which `skipped` returns true.
 fn files_below(top: &Path, skipped: impl Fn(&Path) -> bool) -> Vec<(PathBuf, Metadata)> {
     let mut files = Vec::new();
     let mut directories = VecDeque::from([top.to_owned()]);

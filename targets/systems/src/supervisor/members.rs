@@ -1,5 +1,6 @@
 //! Reads and changes the members of the cluster for the harness: by commands of the definition, or by the
-//! system's own interface for that. This runs beside the node, where the commands are.
+//! system's membership API. This code runs in the node's supervisor, because the commands are installed where
+//! the node runs.
 
 use crate::description::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
@@ -23,8 +24,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 const DRIVER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A request to the supervisor of a node, as one line of JSON: to change the members or, without a change, to
-/// read them. The response to a change is a `Result<(), String>`, that to a read a
-/// `Result<Membership, String>`.
+/// read them. The response to a change is a `Result<(), String>`.
+/// The response to a read is a `Result<Membership, String>`.
 pub type MembersRequest = Option<MembershipChange>;
 
 /// How to read and change the members of the cluster, and which nodes can be members.
@@ -38,7 +39,7 @@ pub struct MembersSpec {
 
 /// Reads and changes members on behalf of the harness, on one node.
 pub struct Administrator {
-    /// What to do.
+    /// How to read and change the members.
     pub spec: MembersSpec,
     /// The variables of the node.
     pub variables: Variables,

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// The endings of files that an interpreter runs.
+/// The extensions of files that an interpreter runs.
 const SCRIPTS: [&str; 15] =
     ["bash", "cjs", "dll", "exs", "jar", "java", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh", "ts"];
 
@@ -21,7 +21,8 @@ pub fn of<'v>(process: &Process, variables: &'v Variables) -> Result<Cow<'v, Pat
     }
 }
 
-/// Returns the words of a command with absolute paths for the programs and scripts that are in `home`.
+/// Returns the words of a command with absolute paths for the programs and scripts that are in `home`, the
+/// directory of the definition.
 ///
 /// Other files keep their relative paths. An earlier run may have left a data file in `home`, and the
 /// process must not get that one.

@@ -1,4 +1,9 @@
 //! The names of programs and files in the texts of a definition.
+//!
+//! These names show which programs and files a virtual machine needs. The texts are templates, so [`fill_in`]
+//! first replaces the variables that are the same on all nodes, and puts a zero byte in place of the others.
+//! [`words`] then splits the text and cuts each word at its first zero byte: `kv /srv/{{ name }}/a` gives
+//! `kv` and `/srv/`.
 
 use crate::image::shell_scripts::shell_script;
 use std::collections::BTreeSet;
@@ -10,6 +15,7 @@ use systems::Definition;
 pub fn commands(definition: &Definition) -> Vec<Vec<String>> {
     let mut commands = definition.commands();
     let mut scripts = BTreeSet::new();
+    // The list grows while it is scanned, because a script may name further scripts.
     let mut next = 0;
     while let Some(command) = commands.get(next) {
         for (path, text) in named_scripts(command, definition) {
@@ -40,7 +46,7 @@ pub fn fill_in(template: &str, definition: &Definition) -> String {
     replace_tags(&text, "{{", "}}", |variable| value_of(variable, definition))
 }
 
-/// Returns the value of a variable, if all nodes have the same.
+/// Returns the value of a variable, if it is the same on all nodes.
 fn value_of(variable: &str, definition: &Definition) -> Option<String> {
     if variable == "home" {
         return Some(definition.home.as_ref()?.display().to_string());
@@ -55,7 +61,7 @@ fn replace_tags(text: &str, begin: &str, end: &str, value: impl Fn(&str) -> Opti
     let mut parts = text.split(begin);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |all, part| {
-        // Scripts are no templates.
+        // A tag that is never closed stays as it is: the text may be a script, not a template.
         let Some((tag, rest)) = part.split_once(end) else { return all + begin + part };
         // Hyphens remove the white space around a tag.
         let tag = tag.trim_matches(|c: char| c == '-' || c.is_whitespace());
@@ -70,7 +76,7 @@ fn is_separator(character: char) -> bool {
 /// Returns the parts of a text that may be names of programs or files. The first one is the whole text, if it
 /// has one line.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
-    // A name with other characters, such as spaces.
+    // The whole text may be one name that contains separators, such as spaces.
     let whole = Some(text).filter(|text| text.contains(is_separator) && !text.contains(['\0', '\n']));
     let known = text.split(is_separator).filter_map(|word| word.split('\0').next());
     whole.into_iter().chain(known.filter(|word| !word.is_empty()))

@@ -1,4 +1,4 @@
-//! How large the files of a virtual machine may be, which holds them in its memory.
+//! Limits the total size of the files of a virtual machine, because the machine holds them in its memory.
 
 use cluster::HarnessError;
 use std::cmp::Reverse;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// How many bytes the files of a machine may have. While it boots, its 3 GiB of memory contain them twice:
 /// packed, and in the root file system, which Linux limits to half of the memory that the packed files leave.
 pub const LIMIT: u64 = 900 << 20;
-/// The least that a file takes: a page of memory.
+/// The minimum memory that a file takes: one page.
 const PAGE: u64 = 4096;
 /// How many files and directories an error names: the largest ones.
 const NAMED: usize = 3;

@@ -1,5 +1,5 @@
-//! The processors for which there are virtual machines, and everything on the host's side in which these
-//! machines differ. Requests from a machine to QEMU differ, too: `linux::virtual_machine`.
+//! The CPU architectures that virtual machines support, and the host-side settings that depend on the
+//! architecture. The guest side, which sends requests to QEMU, is in `linux::virtual_machine`.
 
 use crate::kernel::kernel_image::{self, KernelImage};
 use cluster::HarnessError;
@@ -43,7 +43,7 @@ pub static X86_64: Processor = Processor {
     machine: "pc",
     cpu: "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,-rdrand,-rdseed",
     pause_device: "pvpanic",
-    // QEMU is slow at the repeated instructions with which the kernel otherwise copies and clears memory.
+    // QEMU is slow at the `rep` string instructions with which the kernel otherwise copies and clears memory.
     kernel_options: "console=ttyS0 tsc=reliable clearcpuid=rep_good",
 };
 

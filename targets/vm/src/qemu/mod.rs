@@ -1,4 +1,9 @@
 //! Starts QEMU with an instruction counter: one processor, and time that advances with executed instructions.
+//!
+//! The purpose is a deterministic machine, in which a run repeats exactly. So the options of [`command`] keep
+//! the host from affecting it: the CPU is emulated in one thread, the clock starts at a fixed date, and
+//! QEMU's random seed is fixed. The machine's memory is a file. With that file and the saved state of the
+//! devices, [`start`] continues a machine that has booted before.
 
 pub mod cache;
 pub mod console;
@@ -32,7 +37,7 @@ pub enum MemoryChanges {
 /// Returns the command that starts a machine with this processor and kernel. `memory` is the file with its
 /// memory. The caller adds the serial port for the console, and the character devices `results` and `shell`.
 /// Output to the console must never wait, so that it cannot affect the machine. Input arrives at other times
-/// in each run, so a test does not repeat after any.
+/// in each run, so a test is no longer deterministic once the machine has received input.
 pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: MemoryChanges) -> Command {
     let mut command = Command::new(processor.qemu);
     let share = if changes == MemoryChanges::Kept { "on" } else { "off" };
@@ -49,7 +54,7 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
         .args(["-machine", &format!("{},memory-backend=memory,suppress-vmdesc=on", processor.machine)])
         .arg("-object")
         .arg(format!("memory-backend-file,id=memory,size={MEMORY}M,share={share},mem-path={memory}"))
-        // The state of the devices is saved without that of the memory.
+        // The state of the devices is saved without the contents of the memory.
         .args(["-global", "migration.send-configuration=off"])
         .args(["-global", "migration.store-global-state=off"])
         // With this device the machine pauses itself.
@@ -104,11 +109,11 @@ pub fn messages(console: &Path) -> String {
 
 /// Stops the clock of QEMU that shows the time of day. QEMU shrinks its cache of page table entries (TLB)
 /// when its use was low for 100 ms. What is in this cache can affect the machine: rarely, but then a run
-/// takes another course.
+/// diverges.
 fn stop_wall_clock(qemu: i32) -> Result<(), ClockError> {
     // Kept until QEMU ends: dropping it would restore the clock.
     let clock = ManuallyDrop::new(Skew::attach(qemu)?);
-    // It also goes back, in case that QEMU has already read it.
+    // The clock is also set back by 10 s, in case QEMU has already read it.
     clock.change(ClockChange { jump: Jump::By(-10_000_000_000), rate_ppm: 0 }, ClockChange::STEADY)
 }
 

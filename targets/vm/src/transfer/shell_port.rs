@@ -1,5 +1,8 @@
 //! The messages between the host and the shell in a stopped virtual machine. They go through a virtual serial
 //! port.
+//!
+//! A message consists of one byte for its [`Kind`], the length of its contents as a little-endian `u32`, and
+//! the contents.
 
 use linux::terminal::Size;
 use serde::{Deserialize, Serialize};
@@ -40,6 +43,7 @@ pub enum Kind {
     Exited,
 }
 
+/// All kinds in the order of their declaration, so that the first byte of a message is an index into them.
 const KINDS: [Kind; 8] = [
     Kind::Start,
     Kind::Input,

@@ -8,11 +8,13 @@ use super::{Connection, Failure, Result, encode, integer, put, register};
 use history::{FailReason, Key, ProcessId, Reply, Value};
 use serde_json::{Value as Json, json};
 
+/// Returns the etcd key of a lock.
 fn lock(key: Key) -> String {
     format!("lock/{}", key.0)
 }
 
-/// The condition that the key of a lock was created at this revision; 0 if there is none.
+/// The condition that the key of a lock was created at this revision. Revision 0 means that the key does not
+/// exist.
 fn created(key: Key, revision: u64) -> Json {
     let revision = revision.to_string();
     json!({"key": encode(&lock(key)), "target": "CREATE", "result": "EQUAL", "create_revision": revision})

@@ -1,4 +1,4 @@
-//! The members of etcd, by its own interface for administrators.
+//! Lists, adds and removes the members of an etcd cluster through its cluster API.
 
 use super::{Connection, Etcd, Failure, register};
 use crate::drivers::http_connection::HttpConnection;

@@ -135,7 +135,8 @@ type Result<T> = std::result::Result<T, Failure>;
 struct TxnResponse {
     /// Whether all conditions were met, so that the requests were executed.
     is_met: bool,
-    /// The results of the requests. If a condition was not met: the key of the first one.
+    /// The results of the requests. If a condition was not met: the result of a read of the first condition's
+    /// key.
     results: Vec<Json>,
     /// The revision of the cluster's state after the transaction.
     revision: Json,
@@ -294,8 +295,8 @@ impl Connection {
     /// Executes `requests`, at least one, at the same time, on the condition that all of `conditions` are
     /// met.
     async fn execute_if(&mut self, conditions: Vec<Json>, requests: Vec<Json>) -> Result<TxnResponse> {
-        // etcd leaves out what is false or empty. So there is always a request, whose result shows what was
-        // executed.
+        // etcd leaves out what is false or empty. So the failure branch also gets a request, a read, and the
+        // results show which branch was executed.
         let otherwise = match conditions.first() {
             Some(condition) => vec![json!({"requestRange": {"key": condition["key"]}})],
             None => Vec::new(),
@@ -417,7 +418,7 @@ impl Connection {
 }
 
 impl Failure {
-    /// Returns the reason of the failure of something that certainly had no effect.
+    /// Returns the reason to report if the failed request cannot have had an effect, such as a read.
     fn without_effect(self) -> FailReason {
         match self {
             Failure::Definite(reason) => reason,
@@ -426,7 +427,7 @@ impl Failure {
         }
     }
 
-    /// Marks this as the failure of something that certainly had no effect.
+    /// Turns the failure of a request that cannot have had an effect into a definite failure.
     fn definite(self) -> Failure {
         Failure::Definite(self.without_effect())
     }
@@ -504,15 +505,18 @@ fn content(object: &MopResult) -> Json {
     }
 }
 
+/// Returns the etcd key of a register, counter or list.
 fn register(key: Key) -> String {
     format!("object/{}", key.0)
 }
 
+/// Returns the common prefix of the etcd keys of the elements of a set or queue.
 fn prefix(key: Key) -> String {
     format!("element/{}/", key.0)
 }
 
-/// The end of the range of all keys with this prefix: `0` follows `/`.
+/// Returns the exclusive end of the range of all etcd keys that begin with [`prefix`]. In ASCII, `0` follows
+/// `/`.
 fn end(key: Key) -> String {
     format!("element/{}0", key.0)
 }
@@ -529,7 +533,7 @@ fn put(key: &str, value: &impl serde::Serialize) -> Json {
     json!({"key": encode(key), "value": encode(&json!(value).to_string())})
 }
 
-/// The condition that a key was last changed at this revision; 0 if it does not exist.
+/// The condition that a key was last changed at this revision. Revision 0 means that it does not exist.
 fn unchanged(key: &str, revision: &str) -> Json {
     json!({"key": encode(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision})
 }

@@ -31,7 +31,7 @@ pub struct Operation {
     #[serde(default)]
     pub result: String,
     /// Statuses which mean that the object does not exist yet; for `contains`, that the value is not in the
-    /// set. Then an empty response with another successful status means that it is.
+    /// set. Then an empty response with another successful status means that the value is in the set.
     #[serde(default, deserialize_with = "typed::statuses")]
     pub missing: Vec<u16>,
     /// Statuses which mean that the operation was certainly not executed.
@@ -92,7 +92,7 @@ pub struct TemplateValues<'a> {
     password: Option<&'a str>,
     /// The response to the read before a compare-and-set.
     read: Option<&'a Response>,
-    /// The arguments of an operation of the user. Each is a variable, and `arguments` is the JSON of all.
+    /// The arguments of a custom operation. Each is a variable, and `arguments` is the JSON of all.
     arguments: Option<serde_json::Value>,
 }
 
@@ -194,7 +194,8 @@ impl Operation {
     /// Checks that requests can be created and are sent as they are written, and that the result can be
     /// found.
     pub fn check(&self, values: &TemplateValues<'_>) -> Result<(), String> {
-        // What a read returns is not known yet.
+        // The response to the first read is not known yet. So templates that use `read` are only checked for
+        // syntax, and are replaced by a text that is valid as a request, a body and a header.
         let mut known = self.clone();
         if self.read_first {
             for text in self.templates() {

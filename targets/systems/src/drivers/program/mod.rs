@@ -1,5 +1,9 @@
 //! Clients in any language: one process for each client, which reads operations and writes results as lines
 //! of JSON.
+//!
+//! Programs may be slow to start, so each node has a pool of them (`pool.rs`), which is filled before the
+//! clients begin. A connection takes a program from the pool with its first call, and hands it back when the
+//! connection is dropped. `process.rs` runs one program and exchanges the lines with it.
 
 mod pool;
 mod process;
@@ -25,8 +29,8 @@ pub struct ClientProgram {
     tribunal: PathBuf,
     run: RunFacts,
     pools: Arc<Mutex<BTreeMap<NodeId, Arc<Pool>>>>,
-    /// The number of clients of the run, which may all turn to one node. It has no limit until they are
-    /// started.
+    /// The number of clients of the run, which may all connect to one node. It is `usize::MAX` until the
+    /// clients are started.
     all_clients: Arc<AtomicUsize>,
 }
 
@@ -77,7 +81,7 @@ impl Driver for ClientProgram {
         })
     }
 
-    /// Starts one program alone, so that one that cannot work ends the run before the first operation.
+    /// Starts one program alone, so that a program that cannot work ends the run before the first operation.
     fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
         let driver = self.clone();
         Box::pin(async move {
@@ -104,7 +108,7 @@ impl Driver for ClientProgram {
     }
 }
 
-/// One client of one node. It takes a program with its first call, and keeps it until it ends.
+/// One client of one node. It takes a program with its first call, and keeps the program until it is dropped.
 struct Connection {
     driver: ClientProgram,
     pool: Arc<Pool>,
