@@ -1,4 +1,8 @@
 //! Limits on time and memory for a check.
+//!
+//! A [`Budget`] is a deadline and a number of bytes. Checkers poll it, and return `unknown` when it is used
+//! up. Work that only improves an explanation is also limited to a number of steps, so that the explanation
+//! does not depend on the speed of the machine. A thread-local counter holds the steps that are left.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -9,7 +13,7 @@ const EXPLANATION_STEPS: usize = 4 << 20;
 
 thread_local! {
     /// The steps that are left for the explanation on which this thread works; `None` if it works on none.
-    /// `Budget` is released, and cannot get a field for them.
+    /// This is not a field of `Budget`, because a new field would break the public API.
     static STEPS_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
@@ -52,6 +56,7 @@ impl Budget {
     /// steps, so that the result does not depend on the speed of the machine. A step of a user's own model
     /// can take any time, so it also ends after a quarter of the time that is left.
     pub(crate) fn for_explanation<T>(&self, work: impl FnOnce(&Budget) -> T) -> T {
+        /// Restores the previous value of `STEPS_LEFT` when it is dropped, also after a panic.
         struct Restore(Option<usize>);
         impl Drop for Restore {
             fn drop(&mut self) {
@@ -69,7 +74,8 @@ pub(crate) fn spend(steps: usize) {
     STEPS_LEFT.set(STEPS_LEFT.get().map(|left| left.saturating_sub(steps)));
 }
 
-/// Returns whether this thread counts its steps. Other threads would not, so it must do its work alone.
+/// Returns whether this thread counts its steps. The counter is thread-local, so such a thread must not pass
+/// work to other threads.
 pub(crate) fn counts_steps() -> bool {
     STEPS_LEFT.get().is_some()
 }

@@ -1,4 +1,8 @@
 //! The traits for checkers, and functions that run several of them.
+//!
+//! A [`Checker`] gets a whole history and returns a [`Report`] with the verdict valid, invalid or unknown. An
+//! [`OnlineChecker`] gets the events one by one, so it can stop a run at the first violation and need not
+//! keep the history. An anomaly is *final* if no later event can explain it; only final anomalies stop a run.
 
 pub(crate) mod early_end;
 pub(crate) mod old_methods;

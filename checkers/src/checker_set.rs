@@ -1,4 +1,8 @@
 //! Runs several checkers on one history that is read event by event.
+//!
+//! Checkers with an online check get each event at once. All others share one copy of the history, and run at
+//! the end. If that copy exceeds its memory limit, it is dropped and the checkers that need it return
+//! `unknown`. A checker that panics returns `unknown` too, and does not affect the others.
 
 use crate::checker::catch_panic;
 use crate::checker::early_end::{self, Ending};
@@ -10,9 +14,11 @@ use history::{Call, Event, History, IdInfo, MopResult, Outcome, Reply, TimedEven
 /// need the whole history share one copy of it.
 pub struct CheckerSet<'c> {
     members: Vec<Member<'c>>,
+    /// The shared copy of the history; `None` if every checker has an online check.
     whole: Option<SharedHistory>,
     /// The number of bytes that the shared copy may take.
     limit: usize,
+    /// Tracks whether the run ended early.
     ending: Ending,
 }
 

@@ -37,8 +37,8 @@ pub(crate) fn each<T: Send>(threads: usize, work: impl Fn(usize) -> T + Sync) ->
 /// time.
 const MAX_BATCH: usize = 16;
 
-/// How often each thread takes a batch, if the list is long enough.
-const BATCHES: usize = 64;
+/// The number of batches for each thread that the size of a batch aims at.
+const BATCHES_PER_THREAD: usize = 64;
 
 /// Calls `work` for each item of a list, on `threads` threads, and returns the results in the order of the
 /// list.
@@ -50,7 +50,7 @@ pub(crate) fn parallel_map<T: Send, R: Send>(
     if threads <= 1 {
         return list.into_iter().map(work).collect();
     }
-    let batch = (list.len() / (threads * BATCHES)).clamp(1, MAX_BATCH);
+    let batch = (list.len() / (threads * BATCHES_PER_THREAD)).clamp(1, MAX_BATCH);
     let rest = Mutex::new(list.into_iter().enumerate());
     let by_thread = each(threads, |_| {
         let mut done = Vec::new();
@@ -61,11 +61,11 @@ pub(crate) fn parallel_map<T: Send, R: Send>(
             if mine.is_empty() {
                 return done;
             }
-            done.extend(mine.into_iter().map(|(place, one)| (place, work(one))));
+            done.extend(mine.into_iter().map(|(index, one)| (index, work(one))));
         }
     });
     let mut done: Vec<(usize, R)> = by_thread.into_iter().flatten().collect();
-    done.sort_unstable_by_key(|(place, _)| *place);
+    done.sort_unstable_by_key(|(index, _)| *index);
     done.into_iter().map(|(_, one)| one).collect()
 }
 

@@ -1,4 +1,8 @@
-//! Restricts a checker to its own operations in a history about several kinds of objects.
+//! Passes to a checker only the operations of its model, in a history about several kinds of objects.
+//!
+//! For example, if a history has both register and queue operations, the register checker must not get the
+//! enqueues. A read that may belong to several kinds of objects is passed to no checker, and turns a valid
+//! verdict into an unknown one.
 
 use crate::catalog::CallFilter;
 use crate::checker::LEFT_OUT;

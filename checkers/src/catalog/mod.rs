@@ -3,6 +3,9 @@
 //!
 //! To add a checker, add an entry to [`MODELS`]. Names that other tools use for the same models are in
 //! `catalog/aliases.rs`.
+//!
+//! A *level* is one of the guarantees that a model can be checked for, by the name that `--expect` accepts:
+//! an isolation level, or `exactly-once` for a queue. Models without a choice have the single level `all`.
 
 mod aliases;
 mod filtered_checker;
@@ -319,11 +322,12 @@ fn isolation_levels() -> Vec<&'static str> {
     Level::all().iter().rev().map(|level| level.name()).collect()
 }
 
+/// Returns the levels of a model that has only one.
 fn all() -> Vec<&'static str> {
     vec!["all"]
 }
 
-/// Used until a checker that needs more than the history gets its own constructor.
+/// Fills the `checker` argument of [`timed`] in entries that then override that field. It is never called.
 fn placeholder(_: &str) -> BoxedChecker {
     Box::new(Atomicity::default())
 }
@@ -391,6 +395,7 @@ impl ModelInfo {
     fn level(&self, name: &str, levels: &[&'static str]) -> Result<&'static str, String> {
         let plain = normalize(name);
         let choice = levels.join(", ");
+        // First translate the name to that of a level. `isolated` is true if the model has isolation levels.
         let isolated = levels.iter().any(|level| level.parse::<Level>().is_ok());
         let meant = match plain.parse::<Level>() {
             Ok(isolation) if isolated => isolation.name(),
@@ -403,6 +408,7 @@ impl ModelInfo {
         if let Some(level) = levels.iter().find(|level| **level == meant) {
             return Ok(level);
         }
+        // The model has no such level, so choose the most helpful hint for the error.
         let advice = match EXACT.iter().find(|(model, _)| *model == self.name) {
             _ if isolated => ambiguous_name_advice(&plain).map(str::to_owned),
             Some((_, exact)) if LINEARIZABLE.contains(&&*plain) => {

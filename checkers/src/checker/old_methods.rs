@@ -40,6 +40,7 @@ pub(crate) fn is_final(checker: &dyn Checker, anomaly: &str) -> bool {
     checker.is_final(anomaly) && checker.stands_by(anomaly)
 }
 
+/// Adapts a check with the old interface [`Case`] to [`OnlineChecker`].
 struct OldCase<'c>(Box<dyn Case + 'c>);
 
 impl OnlineChecker for OldCase<'_> {
@@ -56,6 +57,7 @@ impl OnlineChecker for OldCase<'_> {
     }
 }
 
+/// Adapts an [`OnlineChecker`] to the old interface [`Case`].
 struct Online<'c>(Box<dyn OnlineChecker + 'c>);
 
 impl Case for Online<'_> {

@@ -48,7 +48,9 @@ struct Write {
 /// The operations on one register.
 #[derive(Default)]
 struct RegisterOps {
+    /// The successful writes.
     writes: Vec<Write>,
+    /// The write of each value, including writes of unknown outcome.
     by_value: FxHashMap<Value, Write>,
     /// Whether a value was written twice.
     repeated: bool,
@@ -88,6 +90,8 @@ impl RegisterOps {
     /// before another.
     fn stale_reads(&mut self, key: Key, history: &History) -> Vec<StaleRead> {
         self.writes.sort_unstable_by_key(|write| write.invoked);
+        // Each query is the event at which the write of the returned value completed, and the invocation of
+        // the read. For a read of nil the first is 0, because every write is newer than nil.
         let mut queries: Vec<(u32, u32)> = Vec::new();
         for (value, read) in &self.reads {
             match value.map(|value| self.by_value.get(&value)) {
@@ -98,7 +102,9 @@ impl RegisterOps {
         }
         queries.sort_unstable_by_key(|(after, _)| std::cmp::Reverse(*after));
 
-        // Writes are added from the last to the first. A Fenwick tree counts them by their return.
+        // Sweep backwards through the history: before each query, add the writes that were invoked after the
+        // event `after`. A Fenwick tree counts the added writes by the rank of their return. In such a tree,
+        // `at & at.wrapping_neg()`, the lowest set bit of `at`, is the distance to the next node.
         let mut returns: Vec<u32> = self.writes.iter().map(|write| write.returned).collect();
         returns.sort_unstable();
         let mut counts = vec![0u64; returns.len() + 1];
@@ -118,6 +124,7 @@ impl RegisterOps {
                     at += at & at.wrapping_neg();
                 }
             }
+            // Count the added writes that returned before the read was invoked.
             let mut at = returns.partition_point(|other| *other < read);
             let mut missed = 0;
             while at > 0 {
@@ -205,6 +212,7 @@ fn quantiles(sorted: &[StaleRead]) -> [Option<&StaleRead>; 3] {
     [0.5, 0.99, 1.0].map(|share| sorted.get((sorted.len() as f64 * share) as usize).or(sorted.last()))
 }
 
+/// Adds the quantiles of staleness to the report, in missed writes and in time.
 fn measured(report: Report, stale: &mut [StaleRead]) -> Report {
     stale.sort_unstable_by_key(|read| read.missed);
     let [median, p99, max] = quantiles(stale).map(|read| read.map_or(0, |read| read.missed));

@@ -3,7 +3,7 @@
 
 use history::{FailReason, Outcome, Value};
 
-/// Parts of failure reasons after which the operation may have taken effect.
+/// Substrings of failure reasons after which the operation may have taken effect.
 const UNCLEAR: [&str; 16] = [
     "timeout",
     "timed-out",
@@ -23,8 +23,8 @@ const UNCLEAR: [&str; 16] = [
     "unknown",
 ];
 
-/// Parts of failure reasons which show that the request was never sent.
-const CERTAIN: [&str; 3] = ["refused", "unknown-host", "connect-time"];
+/// Substrings of failure reasons which show that the request was never sent. They override [`UNCLEAR`].
+const NEVER_SENT: [&str; 3] = ["refused", "unknown-host", "connect-time"];
 
 /// What to change if a violation depends on which processes are one client, to be appended to a sentence.
 pub(crate) const NAME_CLIENTS: &str = "; name the client in the results of calls on locks: {:client \"a\"}";
@@ -47,8 +47,8 @@ pub(crate) fn ends_early(cause: impl std::fmt::Display) -> String {
 pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {
     let Outcome::Fail(FailReason::Other(reason)) = outcome else { return None };
     let plain = crate::names::normalize(reason);
-    let is_unclear =
-        UNCLEAR.iter().any(|part| plain.contains(part)) && !CERTAIN.iter().any(|part| plain.contains(part));
+    let is_unclear = UNCLEAR.iter().any(|part| plain.contains(part))
+        && !NEVER_SENT.iter().any(|part| plain.contains(part));
     if is_unclear { Some(reason) } else { None }
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn operation(op: &Op<'_>, object: Option<&str>) -> String {
         Outcome::Ok(reply) => Some(reply),
         _ => None,
     };
-    let (name, before_object) = match op.call {
+    let (name, preposition) = match op.call {
         Call::Write { value, .. } => (format!("write of {value}"), "to"),
         Call::Guarded { value, token, .. } => (format!("write of {value} with token {token}"), "to"),
         Call::Cas { expected, new, .. } => {
@@ -63,7 +63,7 @@ pub(crate) fn operation(op: &Op<'_>, object: Option<&str>) -> String {
         Call::Txn { mops } => return format!("transaction ({})", list_mops(mops, op.outcome)),
         other => return reply.map_or_else(|| other.to_string(), |reply| format!("{other}: {reply}")),
     };
-    let object = object.map(|object| format!(" {before_object} {object}")).unwrap_or_default();
+    let object = object.map(|object| format!(" {preposition} {object}")).unwrap_or_default();
     match op.outcome {
         Outcome::Fail(FailReason::Mismatch { found }) => {
             format!("failed {name}{object} (it found {})", value(*found))
@@ -114,6 +114,7 @@ pub(crate) fn removals(key: Key, ops: &[Op<'_>]) -> Option<String> {
     Some(format!("{key} has removals, which are not supported here: use the model exact-set"))
 }
 
+/// Formats the result of a read or dequeue, such as `of 5` or `of nil`, after a space.
 fn returned(reply: Option<&Reply>) -> String {
     match reply {
         Some(Reply::Read(None)) => " of nil".to_owned(),

@@ -1,4 +1,8 @@
 //! Draws an anomaly as SVG: its operations on a time axis (`timeline.rs`), or a cycle of transactions.
+//!
+//! A cycle is a column of boxes, one for each transaction, that list its micro-operations. Each arrow between
+//! two boxes is labelled with the kind of dependency and its evidence. Text is not measured: its width is
+//! estimated from the number of letters. All coordinates are in pixels.
 
 use crate::Anomaly;
 use history::History;
@@ -11,6 +15,8 @@ const MAX_PARTS: usize = 8;
 
 /// The width of a letter in pixels, rounded up.
 pub(crate) const LETTER: usize = 7;
+/// The width of a bold letter in pixels, as estimated for titles and the names of transactions.
+const BOLD_LETTER: usize = 9;
 /// The height of a line of text in pixels.
 pub(crate) const LINE: usize = 16;
 /// The height above the first transaction in pixels, for the title.
@@ -77,11 +83,12 @@ impl Anomaly {
                 format!("{}: every order contains one of these cycles, or one of {more} more", self.title())
             }
         };
-        let width = (WIDTH * cycles.len()).max(20 + 9 * title.chars().count());
+        let width = (WIDTH * cycles.len()).max(20 + BOLD_LETTER * title.chars().count());
         format!("{}{ARROW}{body}</svg>\n", begin(width, height + 16, &title))
     }
 }
 
+/// The SVG definition of the arrowhead.
 const ARROW: &str = "<defs><marker id=\"arrow\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"8\" markerHeight=\"8\" \
                      orient=\"auto\"><path d=\"M0,0 L8,4 L0,8 z\" fill=\"#444\"/></marker></defs>\n";
 
@@ -90,6 +97,7 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
     let letters = width / LETTER;
     let mut y = TOP;
     for (place, link) in cycle.iter().enumerate() {
+        // Draw the box of the transaction.
         let mut lines: Vec<String> =
             link.parts.iter().take(MAX_PARTS).flat_map(|part| folded(part, letters - 4)).collect();
         if link.parts.len() > MAX_PARTS {
@@ -103,13 +111,14 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
             left + 8,
             y + LINE,
             escaped(&link.name),
-            left + 12 + 9 * link.name.chars().count(),
+            left + 12 + BOLD_LETTER * link.name.chars().count(),
             y + LINE,
             escaped(&link.who)
         );
         write_lines(svg, &lines, left + 16, y + 2 * LINE);
         y += height;
 
+        // Draw the arrow to the next transaction, with the evidence beside it.
         let why = folded(&link.why, letters - 5);
         let from = y;
         let x = left + 20;

@@ -2,9 +2,9 @@
 
 use crate::Anomaly;
 
-/// Beginnings of names with their rules. The first that matches counts.
+/// Prefixes of anomaly names, each with its rule. The first prefix that matches is used.
 const RULES: &[(&str, &str)] = &[
-    // A system as its own model.
+    // Checks that compare a system with its own behaviour, instead of with a given model.
     ("race of", "Two concurrent requests must leave the state of one of their serial orders."),
     (
         "not all or nothing:",

@@ -53,8 +53,8 @@ impl Checker for Election {
                     [at, op.invoked, completed],
                 ));
             }
-            // Histories of other tools do not name the node that answered, and another node may report an old
-            // term.
+            // Node 0 means that the history does not name the node that answered, as in files of other tools.
+            // Such responses are not compared, because another node may still report an old term.
             if op.node != NodeId(0) {
                 responses.entry(op.node).or_default().push(Response {
                     invoked: op.invoked,
@@ -80,6 +80,7 @@ impl Checker for Election {
 
 /// Finds the responses of a node with an older term than one that it had reported before the call.
 fn regressions(node: NodeId, responses: &[Response]) -> Vec<Anomaly> {
+    // Sweep over the calls by invocation. `highest` has the highest term of the calls that completed before.
     let mut ended: Vec<&Response> = responses.iter().collect();
     ended.sort_unstable_by_key(|response| response.completed);
     let mut ended = ended.into_iter().peekable();

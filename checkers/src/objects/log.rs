@@ -48,8 +48,9 @@ impl Checker for Log {
         "log"
     }
 
-    /// All anomalies are final except some: a message may still be polled or sent later, and a later
-    /// subscription may excuse what a subscriber polled within a transaction.
+    /// Most anomalies remain violations whatever events follow. `is_final` lists the exceptions: a message
+    /// may still be polled or sent later, and a later subscription may excuse what a subscriber polled within
+    /// a transaction.
     fn supports_online(&self) -> bool {
         true
     }
@@ -130,6 +131,7 @@ fn describe_unseen(unseen: &[(Key, Value, &Message)], ops: &[Operation<'_>]) -> 
     let what =
         format!("{} acknowledged messages were never polled ({}{more})", unseen.len(), names.join(", "));
 
+    // Count the successful polls that began after the first of these messages was acknowledged.
     let senders = unseen.iter().flat_map(|(.., message)| &message.senders).map(|sender| &ops[*sender].op);
     let first = senders.filter(|op| op.outcome.is_ok()).filter_map(|op| op.completed).min();
     let later_polls = ops.iter().filter(|Operation { op, mops, .. }| {

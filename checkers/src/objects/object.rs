@@ -1,4 +1,8 @@
 //! Translates the calls of a history to the actions of a model.
+//!
+//! A [`Model`] is a sequential state machine. An [`Object`] adds what a linearizability check needs: the
+//! meaning of each recorded operation as an action of the model, and optional algorithms that avoid or
+//! shorten the search. Only [`Object::meaning`] must be implemented.
 
 use crate::{Budget, Model, Violation};
 use history::{Call, History, IdInfo, Key, Op, Value};

@@ -41,6 +41,7 @@ pub fn check_order(ops: &[Staged]) -> Result<(), OrderViolation> {
     let mut by_call: Vec<&Staged> = ops.iter().collect();
     by_call.sort_unstable_by_key(|op| op.invoked);
     let mut returned = by_return.into_iter().peekable();
+    // Sweep over the invocations. `highest` has the highest stage of the operations that returned before.
     let mut highest: Option<&Staged> = None;
     for op in by_call {
         while let Some(before) = returned.next_if(|before| before.returned < op.invoked) {

@@ -59,6 +59,7 @@ impl Checker for UniqueIds {
         let mut anomalies = Vec::new();
         let mut count = 0;
         let mut range = None::<(Value, Value)>;
+        // The first id that is not an integer, if the ids are expected to ascend.
         let mut unordered = None;
         for (key, ops) in history.by_key() {
             let calls: Vec<Issued> = ops.iter().filter_map(Issued::of).collect();
@@ -113,6 +114,7 @@ impl Checker for UniqueIds {
 
 /// Finds the calls that returned a smaller id than a call that had ended before they began.
 fn descents(key: Key, calls: &[Issued]) -> Vec<Anomaly> {
+    // Sweep over the calls by invocation. `largest` has the largest id of the calls that completed before.
     let mut by_completion: Vec<&Issued> = calls.iter().collect();
     by_completion.sort_unstable_by_key(|call| call.completed);
     let mut ended = by_completion.into_iter().peekable();

@@ -13,14 +13,14 @@ use regex::bytes::{Regex, RegexBuilder};
 pub struct LogPattern {
     /// The regular expression that no line may match.
     pub pattern: Regex,
-    /// The text of each node's log; `None` if it could not be read. A node that has both has a log with a
-    /// gap.
+    /// The text of each node's log; `None` if it could not be read. A node that is listed both with a text
+    /// and with `None` has a log with a gap.
     pub logs: Vec<(NodeId, Option<String>)>,
 }
 
 /// The number of matching lines that are shown for each node; further ones are counted.
 const MAX_LINES: usize = 5;
-/// The number of lines of context before and after each.
+/// The number of lines that are shown before and after each matching line.
 const CONTEXT: usize = 2;
 
 impl LogPattern {
@@ -112,6 +112,7 @@ const OF_LOG: &str = " of the log of ";
 pub fn forbidden_line(explanation: &str) -> Option<&str> {
     let (number, _) = explanation.strip_prefix("Line ")?.split_once(OF_LOG)?;
     let number: usize = number.parse().ok()?;
+    // The heading is followed by `CONTEXT` lines of context, or by fewer at the start of the log.
     explanation.lines().nth(number.min(CONTEXT + 1))
 }
 

@@ -1,10 +1,11 @@
-//! The coverage of faults that a user has defined. [`Coverage`](crate::Coverage) knows only kinds of faults.
+//! Checks that each custom fault, one that a user has defined, was installed at least once.
+//! [`Coverage`](crate::Coverage) counts only kinds of faults, so it cannot distinguish custom faults by name.
 
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
 use history::History;
 
-/// Returns unknown unless each fault of the user with one of these names was installed, and never invalid.
+/// Returns valid if each custom fault with one of these names was installed, and unknown otherwise.
 #[derive(Debug, Clone)]
 pub struct OwnFaultCoverage(pub Vec<String>);
 

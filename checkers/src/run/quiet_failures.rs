@@ -2,6 +2,10 @@
 //!
 //! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean
 //! little.
+//!
+//! A *disturbance* lasts from the request of a fault until the system has had time to recover from it. An
+//! operation of the main phase is *quiet* if it overlaps no disturbance. The verdict becomes unknown if more
+//! than half of the quiet operations got no answer.
 
 use crate::faults::{fault_requests, fault_spans};
 use history::{Event, FailReason, History, Outcome, Phase, Time, UnknownReason};
@@ -9,7 +13,7 @@ use std::time::Duration;
 
 /// How long a system may take to recover after a fault.
 const RECOVERY: Duration = Duration::from_secs(5);
-/// The number of operations without faults from which on their share of failures means something.
+/// The least number of quiet operations for which the share of failures is meaningful.
 const MIN_OPERATIONS: usize = 20;
 
 /// Returns why a valid verdict would mean little, if most operations had no answer although no fault was
@@ -53,8 +57,8 @@ struct Disturbance {
     end: Time,
 }
 
-/// Returns the disturbances, sorted. Each has the latest end of all up to it, so that a search by time is
-/// enough.
+/// Returns the disturbances, sorted by their beginning. The end of each is raised to the latest end of the
+/// earlier ones, so that one binary search shows whether an operation overlaps any disturbance.
 fn disturbances(history: &History) -> Vec<Disturbance> {
     let entries = history.entries();
     let mut all = Vec::new();
@@ -79,6 +83,7 @@ fn disturbances(history: &History) -> Vec<Disturbance> {
     all
 }
 
+/// Returns whether an outcome means that no node served the call, as after a timeout or a lost connection.
 pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Unknown(UnknownReason::Timeout | UnknownReason::Disconnected)

@@ -1,4 +1,7 @@
 //! Tests that a violation reported while a history goes on implies the verdict invalid in the end.
+//!
+//! For each model of the catalogue, random histories come from a fake database that sometimes returns wrong
+//! results. An online check is asked for a violation after every event, so it is tested on every prefix.
 
 use crate::catalog::{MODELS, ModelInfo};
 use crate::testing::cases::cases;
@@ -68,7 +71,8 @@ impl Database {
         }
     }
 
-    /// Returns the result of a call, and applies it unless it is `idle`.
+    /// Returns the result of a call, which is wrong in 6 % of the cases. If `idle` is true, a write, addition
+    /// or similar change is not applied.
     fn answer(&mut self, call: &Call, idle: bool, rng: &mut Rng) -> Reply {
         let wrong = rng.permille(60);
         let error = if wrong { rng.between(1, 3) as i64 } else { 0 };
@@ -239,6 +243,7 @@ fn random(model: &str, rng: &mut Rng) -> History {
                     1 => Outcome::Unknown(UnknownReason::Timeout),
                     _ => Outcome::Ok(reply),
                 };
+                // As in Jepsen, a worker continues as a new process after an unknown outcome.
                 workers[worker] += if outcome.is_unknown() { 4 } else { 0 };
                 Event::Complete { process, outcome }
             }

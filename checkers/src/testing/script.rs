@@ -19,6 +19,7 @@ pub fn script(text: &str) -> History {
         let (process, rest) = line.split_once(' ').unwrap_or_else(|| panic!("{line:?} has no call"));
         let (process, node) = process.split_once('#').unwrap_or((process, "1"));
         let (name, key) = process.split_once('@').unwrap_or((process, "0"));
+        // The name is a number in base 26: `A` is process 0, `B` is process 1.
         let process = ProcessId(name.bytes().fold(0, |sum, byte| sum * 26 + u32::from(byte - b'A')));
         if rest == ")" {
             let outcome = open.remove(&process).unwrap_or_else(|| panic!("{line:?} completes no open call"));
@@ -62,6 +63,7 @@ fn message(text: &str) -> (Key, u64, Value) {
     (key(log), offset.parse().unwrap(), Value(value.parse().unwrap()))
 }
 
+/// Parses a list of pairs, such as `[1:5 2:7]`.
 fn pairs(text: &str) -> Vec<(u64, i64)> {
     let words = text.trim_matches(['[', ']']).split_whitespace();
     words
@@ -70,6 +72,7 @@ fn pairs(text: &str) -> Vec<(u64, i64)> {
         .collect()
 }
 
+/// Parses a call with its outcome, such as `add 1 ok` or `elements [1 2]`.
 fn call(key: Key, text: &str) -> (Call, Outcome) {
     let (what, result) = match text.rfind('[') {
         Some(at) if !text.starts_with("txn") => (text[..at].trim(), &text[at..]),

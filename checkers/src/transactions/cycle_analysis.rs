@@ -1,5 +1,9 @@
 //! Finds the cycles of dependent transactions in a history: how many there are of each class, and examples
 //! for the report.
+//!
+//! The strongly connected components are computed on all edges, including process order and real time. If
+//! there is no cycle, a topological order is a serial order that respects real time. Otherwise only the
+//! components with cycles are classified (`G0`, `G1c`, `G-single` and so on), and searched for examples.
 
 use super::graph::cycle_finder::{Cycle, CycleFinder};
 use super::graph::cycles::{CycleFinding, classify, mask};
@@ -70,7 +74,8 @@ impl CycleAnalysis {
     }
 }
 
-/// Selects some findings of each kind.
+/// Selects the findings to show: [`MAX_CYCLES`] is shared equally among the pairs of order and class that
+/// occur.
 fn choose(findings: &[CycleFinding]) -> Vec<CycleFinding> {
     let mut kinds: BTreeMap<(Order, Class), Vec<CycleFinding>> = BTreeMap::new();
     for finding in findings {

@@ -9,7 +9,8 @@ use super::phenomenon::Phenomenon;
 use crate::Anomaly;
 use std::fmt;
 
-/// A kind of anomaly. Unlike [`Phenomenon`], which is released, this type can get further variants.
+/// A kind of anomaly. It extends [`Phenomenon`], which cannot get new variants without breaking the public
+/// API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Finding {
     /// A kind that [`Phenomenon`] has.
@@ -23,7 +24,8 @@ pub(crate) enum Finding {
     GCursor,
     /// A transaction missed something on which one of its earlier reads or writes depends.
     GMonotonic,
-    /// The reads of the transactions are no growing snapshots of one order of commits.
+    /// No order of commits lets each read return a snapshot that is at least as new as that of the previous
+    /// read of its transaction.
     GMsr,
     /// Two transactions wrote one object, and neither saw all effects of the other.
     WriteConflict,

@@ -1,4 +1,7 @@
 //! The consistency models of transactions, and which of them imply which.
+//!
+//! The models form a partial order. [`Isolation::weaker`] lists its direct edges, and [`Isolation::implies`]
+//! follows them transitively. Names such as PL-2 are the portable levels of Adya's thesis.
 
 use super::level::Level;
 use super::phenomenon::{Order, Phenomenon};
@@ -205,8 +208,9 @@ impl Isolation {
         self.implies(ReadCommitted)
     }
 
-    /// Returns whether an anomaly of this name remains a violation whatever events follow. Only a garbage
-    /// read may not: the value may still be written, which is a violation only if real time counts.
+    /// Returns whether an anomaly of this name remains a violation whatever events follow. The only exception
+    /// is a garbage read, because a later transaction may still write the value. Under strong snapshot
+    /// isolation and strict serializability, such a read from the future is a violation too.
     pub(crate) fn is_final(self, anomaly: &str) -> bool {
         let timely = self.respects() == Order::Realtime && self.implies(SnapshotIsolation);
         timely || anomaly != Phenomenon::GarbageRead.to_string()

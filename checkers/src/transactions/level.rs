@@ -9,7 +9,8 @@ use history::History;
 use std::fmt;
 use std::str::FromStr;
 
-/// An isolation level. Unlike [`Isolation`], which is released, this type can get further variants.
+/// An isolation level. It extends [`Isolation`], which cannot get new variants without breaking the public
+/// API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Level {
@@ -112,8 +113,8 @@ impl FromStr for Level {
     }
 }
 
-/// A checker of transactions that expects `level`. Its own field `expect` is the [base](Level::base) of that
-/// level.
+/// A checker of transactions that expects `level`. The field `expect` of the inner checker is the
+/// [base](Level::base) of that level.
 struct AtLevel<C> {
     checker: C,
     level: Level,

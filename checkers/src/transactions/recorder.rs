@@ -1,4 +1,8 @@
 //! Records the transactions of a history event by event, for lists and registers alike.
+//!
+//! A [`TxnRecorder`] stores each transaction with its micro-operations (`mops`: the single reads, writes and
+//! appends) in a compact table. A [`TxnChecker`] needs only this record, so [`OnlineTxnChecker`] can check a
+//! history at any time without keeping its events.
 
 use super::level::Level;
 use super::txn_table::TxnTable;

@@ -1,5 +1,9 @@
 //! The set of configurations that a search has entered. It compares whole keys and not only hashes, because a
 //! collision could lead to a false violation.
+//!
+//! A *configuration* is a point that a search can reach: which operations have taken effect, and the state of
+//! the object after them. The caller encodes it as a key with a fixed number of words. The keys are stored in
+//! one vector, and found through a hash table with linear probing that is at most half full.
 
 use super::shared_budget::{SharedBudget, StopReason};
 use rustc_hash::FxHasher;
@@ -15,6 +19,7 @@ pub(crate) struct ConfigurationSet<'m> {
     /// power of two.
     table: Vec<u32>,
     shared: &'m SharedBudget,
+    /// The number of bytes that are reserved from `shared`.
     bytes: usize,
 }
 
@@ -59,33 +64,36 @@ impl<'m> ConfigurationSet<'m> {
         false
     }
 
+    /// Returns the key for a nonzero entry of `table`.
     fn key(&self, number: u32) -> &[u64] {
         &self.words[(number as usize - 1) * self.stride..][..self.stride]
     }
 
+    /// Returns the index in `table` at which probing for `key` starts.
     fn start(&self, key: &[u64]) -> usize {
         let mut hasher = FxHasher::default();
         for word in key {
             hasher.write_u64(*word);
         }
+        // The length is a power of two, so the mask takes the hash modulo the length.
         hasher.finish() as usize & (self.table.len() - 1)
     }
 
     /// Doubles the table, and reserves memory for the keys that fit in it.
     fn grow(&mut self) -> Result<(), StopReason> {
-        let places = self.table.len() * 2;
-        let bytes = places * size_of::<u32>() + places / 2 * self.stride * size_of::<u64>();
-        if u32::try_from(places).is_err() {
+        let slots = self.table.len() * 2;
+        let bytes = slots * size_of::<u32>() + slots / 2 * self.stride * size_of::<u64>();
+        if u32::try_from(slots).is_err() {
             return Err(StopReason::Memory);
         }
         self.shared.reserve(bytes - self.bytes)?;
         self.bytes = bytes;
-        self.words.reserve_exact(places / 2 * self.stride - self.words.len());
-        self.table = vec![0; places];
+        self.words.reserve_exact(slots / 2 * self.stride - self.words.len());
+        self.table = vec![0; slots];
         for number in 1..=self.len() as u32 {
             let mut at = self.start(self.key(number));
             while self.table[at] != 0 {
-                at = (at + 1) % places;
+                at = (at + 1) % slots;
             }
             self.table[at] = number;
         }

@@ -25,7 +25,7 @@ pub(super) fn order<M: Model>(
         open: Vec::new(),
         earliest: NEVER,
         order: Vec::with_capacity(items.len()),
-        left: STEPS * items.len(),
+        left: STEPS_PER_OP * items.len(),
     };
     for (number, item) in (0u32..).zip(items) {
         greedy.settle(item.invoked)?;
@@ -39,10 +39,10 @@ pub(super) fn order<M: Model>(
 }
 
 /// The number of steps that may be tried for each operation. If more are needed, many operations overlap.
-const STEPS: usize = 4;
+const STEPS_PER_OP: usize = 4;
 
 /// The number of steps between two checks of the limits.
-const INTERVAL: usize = 1 << 8;
+const CHECK_INTERVAL: usize = 1 << 8;
 
 struct Greedy<'a, M: Model> {
     model: &'a M,
@@ -51,18 +51,21 @@ struct Greedy<'a, M: Model> {
     state: M::State,
     /// The operations that were invoked and have not taken effect yet.
     open: Vec<u32>,
-    /// An event before which none of them returns. So a new operation costs no search among all open ones.
+    /// A lower bound for the event indexes at which the operations in `open` return. It saves a scan of
+    /// `open` for each new operation.
     earliest: u32,
+    /// The operations that have taken effect so far, as indexes in `items`.
     order: Vec<u32>,
     /// The number of steps that may still be tried.
     left: usize,
 }
 
 impl<M: Model> Greedy<'_, M> {
-    /// Applies all operations that return up to this event.
+    /// Applies all open operations that return at or before the event `at`, in the order of their returns.
+    /// Returns `None` if one of them cannot be applied.
     fn settle(&mut self, at: u32) -> Option<()> {
         while self.earliest <= at {
-            let first = (0..self.open.len()).min_by_key(|place| self.item(self.open[*place]).returned);
+            let first = (0..self.open.len()).min_by_key(|index| self.item(self.open[*index]).returned);
             let Some(first) = first else { break };
             self.earliest = self.item(self.open[first]).returned;
             if self.earliest > at {
@@ -78,10 +81,11 @@ impl<M: Model> Greedy<'_, M> {
         &self.items[number as usize]
     }
 
-    /// Returns the state after an operation, if it is possible now.
+    /// Returns the state after an operation, or `None` if the operation is not possible now or a limit is
+    /// reached.
     fn step(&mut self, number: u32) -> Option<M::State> {
         self.left = self.left.checked_sub(1)?;
-        if self.left.is_multiple_of(INTERVAL) {
+        if self.left.is_multiple_of(CHECK_INTERVAL) {
             self.shared.check_time().ok()?;
             // A state that was just computed may have allocated up to twice what it needs.
             if 4 * self.model.weight(&self.state) > self.shared.bytes() {
@@ -91,6 +95,7 @@ impl<M: Model> Greedy<'_, M> {
         self.model.step(&self.state, &self.item(number).action)
     }
 
+    /// Appends an operation to the order. `after` is the state that it leads to.
     fn take(&mut self, number: u32, after: M::State) {
         self.order.push(number);
         self.state = after;
@@ -110,11 +115,12 @@ impl<M: Model> Greedy<'_, M> {
             return Some(());
         }
 
-        for place in 0..self.open.len() {
-            let Some(between) = self.step(self.open[place]) else { continue };
+        // The operation is not possible now. Look for one open operation after which it is.
+        for index in 0..self.open.len() {
+            let Some(between) = self.step(self.open[index]) else { continue };
             let Some(after) = self.model.step(&between, &self.item(number).action) else { continue };
-            let helper = self.open.swap_remove(place);
-            self.take(helper, between);
+            let enabler = self.open.swap_remove(index);
+            self.take(enabler, between);
             self.apply_observers();
             self.take(number, after);
             return Some(());
@@ -125,13 +131,13 @@ impl<M: Model> Greedy<'_, M> {
     /// Applies all open operations that only observe and are possible now, because the state is about to
     /// change.
     fn apply_observers(&mut self) {
-        let mut place = 0;
-        while let Some(number) = self.open.get(place).copied() {
+        let mut index = 0;
+        while let Some(number) = self.open.get(index).copied() {
             let observes = self.model.observes(&self.item(number).action);
             if observes && self.step(number).is_some() {
-                self.order.push(self.open.swap_remove(place));
+                self.order.push(self.open.swap_remove(index));
             } else {
-                place += 1;
+                index += 1;
             }
         }
     }

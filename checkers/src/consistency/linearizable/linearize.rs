@@ -1,6 +1,9 @@
-//! Decides whether the operations of one object have an order, if they do not belong to a history with
-//! [`Call`](history::Call)s. There are no fast algorithms for such objects, so this is the attempt to find an
-//! order without a search, and the search, with the same checks of their results.
+//! Decides whether the operations of one object are linearizable, for callers that build the items themselves
+//! instead of taking them from the [`Call`](history::Call)s of a history.
+//!
+//! There are no fast algorithms for such objects. The greedy method is tried first, and then the full search.
+//! An order that is found is verified. If there is none, the operations are reduced to a *core*, a few that
+//! rule out every order, and the core is checked again by separate code.
 
 use super::search::{SearchResult, search};
 use super::shared_budget::SharedBudget;
@@ -53,7 +56,8 @@ pub(crate) fn linearize_reducing<O: Object>(
             budget.bytes >> 20
         ));
     }
-    // The search stores every state that it reaches, so large ones need too much memory.
+    // Try the greedy method first, for a quarter of the time. The search stores every state that it reaches,
+    // so it needs too much memory if states are large.
     let brief = SharedBudget::new(&budget.at_most(budget.left() / 4, budget.bytes));
     let result = greedy::order(object, items, &brief).map(SearchResult::Order);
     match result.unwrap_or_else(|| search(object, items, &shared)) {

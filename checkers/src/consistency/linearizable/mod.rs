@@ -18,6 +18,9 @@
 //! Separate code checks every result again: it follows an order that was found ([`verify_order`]). If there
 //! is none, the history is reduced to a few operations that rule out every order ([`shrink`]), and these are
 //! checked ([`recheck`]). If the two contradict each other, the verdict is unknown.
+//!
+//! An [`Item`] is an operation translated to an action of the object's model, with the event indexes of its
+//! invocation and return. An *order* is a linearization: a list of indexes of items.
 
 mod configuration_set;
 mod explain;
@@ -96,7 +99,8 @@ struct Checked<A> {
 enum Finding<A> {
     Valid,
     Invalid(Evidence<A>),
-    /// There is no violation if some processes belong to one client.
+    /// The object has a violation only if certain processes are different clients, and the history does not
+    /// show whether they are. The verdict is unknown.
     OneClient,
     Unknown {
         /// The event up to which a search explained the object.
@@ -136,7 +140,10 @@ impl<A> Checked<A> {
 
 /// Why an object is not linearizable.
 enum Evidence<A> {
+    /// A fast algorithm found this violation, or a result is impossible by itself.
     Violation(Violation),
+    /// The search found no order of `items`. `stuck` is the event index of the first return that no order
+    /// explains.
     NoOrder { items: Vec<Item<A>>, stuck: u32 },
 }
 
@@ -257,7 +264,8 @@ impl<O: Object> Linearizable<O> {
         checked.iter().filter(|one| one.is_invalid()).map(|one| one.key).collect()
     }
 
-    /// Replaces violations that are none if some processes belong to one client.
+    /// Changes a violation to [`Finding::OneClient`] if it would disappear when some processes belong to one
+    /// client.
     fn excuse_one_client(&self, history: &History, checked: &mut [Checked<O::Action>], budget: &Budget) {
         if !checked.iter().any(Checked::is_invalid) {
             return;
@@ -270,6 +278,8 @@ impl<O: Object> Linearizable<O> {
         }
     }
 
+    /// Turns the violation of one object into an anomaly with an explanation. Fails if a second check
+    /// contradicts the search.
     fn explain(
         &self,
         history: &History,
@@ -288,6 +298,8 @@ impl<O: Object> Linearizable<O> {
         let anomaly = match invalid {
             Evidence::Violation(violation) => explainer.violation(violation),
             Evidence::NoOrder { items, stuck } => {
+                // Reduce the items to a few that still have no order. A fast algorithm may find a violation
+                // among these, which is easier to explain.
                 let core = budget.for_explanation(|limit| shrink::shrink(&self.model, items, *stuck, limit));
                 let quick = match self.model.quick(&core) {
                     FastPath::Invalid(_, violation) => Some(violation),
@@ -406,6 +418,7 @@ fn worth_explaining<'c, A>(invalid: &[&'c Checked<A>]) -> Vec<&'c Checked<A>> {
     chosen
 }
 
+/// Returns why the verdict of some object is unknown, or `None` if all objects were decided.
 fn summary_of_unknown<A>(checked: &[Checked<A>]) -> Option<String> {
     if let Some(one) = checked.iter().find(|one| matches!(one.finding, Finding::OneClient)) {
         return Some(format!(
@@ -431,6 +444,7 @@ fn summary_of_unknown<A>(checked: &[Checked<A>]) -> Option<String> {
     ))
 }
 
+/// Adds statistics to the report, such as how many objects each algorithm decided.
 fn measure<A>(
     report: Report,
     prepared: &Prepared<A>,

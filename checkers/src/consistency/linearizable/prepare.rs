@@ -3,6 +3,9 @@
 //! The object defines the meaning of each operation. A change of unknown outcome may take effect at any time
 //! after its invocation: its return is [`NEVER`]. If all calls on an object concern single parts of it, each
 //! part becomes an object of its own.
+//!
+//! A long history is split into *pieces* of consecutive operations, which threads convert in parallel. The
+//! pieces are then joined in order, so the items of each object stay sorted by invocation.
 
 use crate::{Interpretation, Item, NEVER, Object, Violation, threads};
 use history::{EventNumber, History, Key, Op, Value};
@@ -32,14 +35,14 @@ pub(crate) struct Prepared<A> {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct UnsupportedCall(pub String);
 
-/// The number of operations from which on several threads convert the history.
-const LONG: usize = 1 << 14;
+/// Histories with at least this many operations are converted by several threads.
+const MIN_PARALLEL_OPS: usize = 1 << 14;
 
-/// More threads than these would only wait for memory.
-const THREADS: usize = 8;
+/// The largest number of threads. Further ones would only wait for memory.
+const MAX_THREADS: usize = 8;
 
-/// Keys below this number are looked up in a table.
-const MOST_KEYS: usize = 1 << 20;
+/// The largest size of the table that is indexed by key. Larger keys are looked up in a hash map.
+const MAX_TABLE_KEYS: usize = 1 << 20;
 
 impl<A> Prepared<A> {
     /// Groups the operations of `history` by the object that they act on. `object` defines their meaning.
@@ -55,7 +58,8 @@ impl<A> Prepared<A> {
             )));
         }
         let count = history.ops().len();
-        let threads = if count < LONG { 1 } else { threads::available_threads().min(THREADS) };
+        let threads =
+            if count < MIN_PARALLEL_OPS { 1 } else { threads::available_threads().min(MAX_THREADS) };
         let whole = find_whole(object, history);
         let size = count.div_ceil(threads);
         let mut prepared = Prepared {
@@ -72,13 +76,14 @@ impl<A> Prepared<A> {
         {
             prepared.add(piece?, &mut places);
         }
+        // An object that is checked in parts has several entries, but its key counts once.
         let mut in_parts = FxHashSet::default();
         let keys = prepared.objects.iter().filter(|(key, part)| part.is_none() || in_parts.insert(*key));
         prepared.keys = keys.count();
         Ok(prepared)
     }
 
-    /// Adds the next part of the history.
+    /// Appends the next piece of the history.
     fn add(&mut self, piece: Piece<A>, places: &mut Places) {
         for (object, items) in piece.objects.into_iter().zip(piece.items) {
             match places.of(object, self.objects.len()) {
@@ -174,17 +179,18 @@ impl<A> Items<A> {
     }
 }
 
-/// The place of each object.
+/// Maps each object to its *place*: its index in the list of objects.
 struct Places {
     /// For each key, 0 if it is new, else its place plus one. Keys are usually small numbers.
     keys: Vec<u32>,
+    /// The place plus one of each part of an object, and of each key that is too large for `keys`.
     others: FxHashMap<(Key, Option<Value>), u32>,
 }
 
 impl Places {
-    /// For the objects of this many operations.
+    /// Creates an empty map for the objects of `count` operations.
     fn up_to(count: usize) -> Places {
-        Places { keys: vec![0; count.min(MOST_KEYS)], others: FxHashMap::default() }
+        Places { keys: vec![0; count.min(MAX_TABLE_KEYS)], others: FxHashMap::default() }
     }
 
     /// Returns the place of an object. If it is new, records `new` as its place and returns `None`.
@@ -214,6 +220,8 @@ struct Piece<A> {
 }
 
 impl<A> Piece<A> {
+    /// Converts up to `size` operations, from the one with the index `begin`. The keys in `whole` are not
+    /// split into parts.
     fn of<O: Object<Action = A>>(
         object: &O,
         history: &History,

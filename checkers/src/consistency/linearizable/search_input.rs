@@ -1,4 +1,8 @@
 //! The preparation of a search: the events of a history in order, with what the search needs for each.
+//!
+//! Each operation that returns gets a *slot*, which is reused after the return, so there are only as many
+//! slots as concurrent calls. Operations of unknown outcome never return, so they get no slot. They are
+//! grouped into *classes* of equal actions instead. The *lane* of an operation is its slot or its class.
 
 use super::interned::Interned;
 use super::state_cache::NumberedModel;
@@ -38,8 +42,9 @@ impl<'a> SearchInput<'a> {
         let events = events(&items);
         let lanes = vec![0; items.len()];
         let mut input = SearchInput { model, items, events, lanes, slots: 0, classes: Vec::new() };
+        // Assign the lanes in the order of the events. An odd event is a return, which frees its slot.
         let mut free = Vec::new();
-        let mut known = FxHashMap::default();
+        let mut class_of_action = FxHashMap::default();
         for event in &input.events {
             let number = event / 2;
             let item = input.items[*event as usize / 2];
@@ -47,7 +52,7 @@ impl<'a> SearchInput<'a> {
             if event % 2 == 1 {
                 free.push(*lane);
             } else if item.returned == NEVER {
-                *lane = *known.entry(item.action).or_insert(input.classes.len() as u32);
+                *lane = *class_of_action.entry(item.action).or_insert(input.classes.len() as u32);
                 if *lane as usize == input.classes.len() {
                     input.classes.push(Vec::new());
                 }
@@ -72,7 +77,8 @@ impl<'a> SearchInput<'a> {
 /// Returns the events in order: twice the number of an item for its invocation, and one more for its return.
 fn events(items: &[Item<u32>]) -> Vec<u32> {
     let mut events = Vec::with_capacity(2 * items.len());
-    // The open items by return, the earliest last. There are few of them at any time.
+    // For each open item, the index of its return in the history and the encoded return event. The earliest
+    // return is last. Few items are open at any time.
     let mut open: Vec<(u32, u32)> = Vec::new();
     for (number, item) in (0u32..).zip(items) {
         while let Some((_, event)) = open.pop_if(|(returned, _)| *returned <= item.invoked) {

@@ -9,10 +9,10 @@ use super::search::PreparedSearch;
 use super::shared_budget::SharedBudget;
 use crate::{Budget, FastPath, Item, NEVER, Object};
 
-/// The memory that one attempt may use, and the number of configurations that it may enter in addition to two
-/// for each operation. A history that needs more to be refuted could not be explained in a few operations
-/// anyway.
+/// The memory that one attempt to refute a relaxed history may use. A history that needs more could not be
+/// explained in a few operations anyway.
 const ATTEMPT_BYTES: usize = 16 << 20;
+/// The number of configurations that one attempt may enter, in addition to two for each operation.
 const CONFIGURATIONS: usize = 1 << 12;
 
 /// Returns whether a fast algorithm or a short search shows that the items have no order.
@@ -36,6 +36,7 @@ pub(crate) fn shrink<O: Object>(
     budget: &Budget,
 ) -> Vec<Item<O::Action>> {
     let shared = SharedBudget::new(&Budget { bytes: ATTEMPT_BYTES.min(budget.bytes), ..*budget });
+    // Cut the history off at the event `stuck`.
     let mut core = items.to_vec();
     core.retain_mut(|item| {
         // Operations that were still open may or may not have taken effect later.
@@ -47,7 +48,8 @@ pub(crate) fn shrink<O: Object>(
     });
     core = object.prune(core);
 
-    // Usually the last few operations are enough.
+    // Usually the last few operations are enough: relax all but the last 8, then all but the last 16, and so
+    // on.
     let mut last = 8;
     while last < core.len() && shared.check_time().is_ok() {
         let smaller = relaxed(object, &core, 0..core.len() - last);
@@ -86,7 +88,7 @@ pub(crate) fn decisive<O: Object>(object: &O, core: &[Item<O::Action>]) -> Vec<u
     decisive.map(|item| item.invoked).collect()
 }
 
-/// Returns the items without the outcomes of those in `range`.
+/// Returns a copy of `items` in which the items at the indexes `range` are relaxed, and which is then pruned.
 fn relaxed<O: Object>(
     object: &O,
     items: &[Item<O::Action>],

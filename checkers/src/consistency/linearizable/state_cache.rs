@@ -14,7 +14,7 @@ pub(crate) const IMPOSSIBLE_STEP: u32 = u32::MAX;
 const UNTRIED: u32 = u32::MAX - 1;
 
 /// The largest number of distinct actions for which steps are cached.
-const TABLE: usize = 256;
+const MAX_CACHED_ACTIONS: usize = 256;
 
 /// About how many bytes it takes to number a state, beside the state itself.
 const BYTES_PER_STATE: usize = 64;
@@ -57,6 +57,7 @@ struct ModelActions<'a, M: Model> {
     actions: Vec<M::Action>,
 }
 
+/// Hides the type of a model from the search.
 trait StartStates: Sync {
     /// Returns the states that one search has reached, at first only the initial state with the number 0, and
     /// the memory that they take.
@@ -86,6 +87,7 @@ struct ModelStates<'a, M: Model> {
 }
 
 impl<M: Model> ModelStates<'_, M> {
+    /// Returns the number of a state, and the bytes that it takes if it is new, else 0.
     fn number(&mut self, state: M::State) -> (u32, usize) {
         let (number, is_new) = self.states.number(state);
         if !is_new {
@@ -112,11 +114,12 @@ pub(crate) struct StateCache<'a> {
     states: Box<dyn States + 'a>,
     /// The number of actions, if their steps are cached; otherwise 0.
     cached: usize,
-    /// For each state and action, the state afterwards.
+    /// The state after each step, or [`UNTRIED`], at the index `state * cached + action`.
     steps: Vec<u32>,
     shared: &'a SharedBudget,
-    /// The number of bytes that the states take, and how many of them count against the memory limit already.
+    /// The number of bytes that the states and their cached steps take.
     bytes: usize,
+    /// How many of these bytes already count against the memory limit.
     reserved: usize,
 }
 
@@ -125,7 +128,7 @@ impl<'a> StateCache<'a> {
     /// states counts against the limit in `shared`.
     pub fn new(model: &'a NumberedModel<'a>, shared: &'a SharedBudget) -> StateCache<'a> {
         let (states, bytes) = model.model.start();
-        let cached = if model.observes.len() <= TABLE { model.observes.len() } else { 0 };
+        let cached = if model.observes.len() <= MAX_CACHED_ACTIONS { model.observes.len() } else { 0 };
         let mut cache =
             StateCache { model, states, cached, steps: Vec::new(), shared, bytes: 0, reserved: 0 };
         cache.add(bytes);

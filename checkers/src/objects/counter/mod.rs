@@ -44,7 +44,8 @@ impl Model for Counter {
 
     fn step(&self, state: &i64, action: &Action) -> Option<i64> {
         match action {
-            // Real counters wrap, or are wider: a sum may leave the range for a while.
+            // Real counters wrap or have more than 64 bits, so a sum may leave the range of `i64` for a
+            // while.
             Action::Add(by) => Some(state.wrapping_add(*by)),
             Action::Made { by, after } if state.wrapping_add(*by) == *after => Some(*after),
             Action::Read(seen) if seen == state => Some(*state),

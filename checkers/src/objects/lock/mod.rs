@@ -88,9 +88,9 @@ impl Model for Lock {
     }
 }
 
-/// Returns the process that stands for the client of an operation: the first of the client's processes, if
-/// `ids` shows which belong to it, else the process of the call. For the release of a lock that the client
-/// acquired as another process, returns that one.
+/// Returns the process that stands for the client of an operation: the client's first process if `ids` shows
+/// which processes belong to it, else the process of the call. If the outcome of a release names the earlier
+/// process that acquired the lock, that process is used in place of the process of the call.
 pub(crate) fn client_of(op: &Op<'_>, ids: &IdInfo) -> ProcessId {
     let process = match op.outcome {
         Outcome::Unknown(reason) => reason.acquired_by().unwrap_or(op.process),
@@ -104,6 +104,7 @@ fn acquisition(by: ProcessId, token: Option<u64>, lease_ms: Option<u64>) -> Inte
     Interpretation::Action(Action::Acquire { by, token, leased: lease_ms.is_some() })
 }
 
+/// Returns whether an item is an acquisition that succeeded without returning a fencing token.
 fn lacks_token(item: &Item<Action>) -> bool {
     matches!(item.action, Action::Acquire { token: None, .. }) && !holders::is_unknown_acquisition(item)
 }
@@ -126,8 +127,8 @@ impl Object for Lock {
             (Call::Acquire { lease_ms, .. }, Outcome::Unknown(_)) if clients.client(op.process).is_some() => {
                 acquisition(by, None, *lease_ms)
             }
-            // The process makes no further calls, so the lock is never released if it was acquired: assuming
-            // that it was not allows most.
+            // The process makes no further calls, so it would never release the lock. The most lenient
+            // assumption is that it did not acquire the lock.
             (Call::Acquire { .. }, Outcome::Unknown(_)) => Interpretation::Nothing,
             (Call::Release { .. }, Outcome::Ok(Reply::Done) | Outcome::Unknown(_)) => {
                 Interpretation::Action(Action::Release { by })

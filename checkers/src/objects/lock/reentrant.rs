@@ -1,4 +1,8 @@
 //! Models of locks that the holder may acquire again, and of locks that can be lost.
+//!
+//! [`ReentrantLock`] counts the acquisitions of the holder. A lease may have expired unnoticed, so the state
+//! has an upper bound (`depth`) and a lower bound (`certain`) for the releases that free the lock.
+//! [`FencingTokens`] ignores the holder and checks only that tokens increase.
 
 use crate::objects::lock::clients::{self, OwnedLock};
 use crate::objects::lock::holders;

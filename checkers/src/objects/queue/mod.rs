@@ -140,7 +140,7 @@ impl Object for Queue {
 
     fn meaning_with_ids(&self, op: &Op<'_>, ids: &IdInfo) -> Interpretation<Action> {
         match self.meaning(op) {
-            // It is unknown which value is the largest.
+            // A value with a name was no integer in the input file, so it cannot be compared with others.
             Interpretation::Action(Action::Put(value))
                 if self.order == Order::Largest && ids.has_name(value) =>
             {

@@ -44,7 +44,7 @@ struct Stay {
     value: Value,
 }
 
-/// The calls on one value.
+/// The calls on one value. The queue may hold several copies of it, if it was enqueued several times.
 #[derive(Default)]
 struct Copies<'h> {
     enqueues: Vec<Enqueue>,
@@ -142,8 +142,8 @@ impl<'h> QueueHistory<'h> {
         self.values.iter_mut().filter_map(|(value, copies)| copies.surplus(key, *value)).collect()
     }
 
-    /// Returns for each drain, by its invocation, the event before which it cannot have taken effect: the
-    /// last enqueue of a value that it returned began then.
+    /// Maps the invocation of each drain to the earliest event at which the drain can have taken effect: the
+    /// last invocation of the drain itself or of the only enqueue of a value that it returned.
     fn drains_from(&self) -> BTreeMap<usize, usize> {
         let mut drains = BTreeMap::new();
         for &(invoked, values) in &self.drained {
@@ -194,6 +194,7 @@ impl<'h> QueueHistory<'h> {
         let mut anomalies = Vec::new();
         for call in &self.empty {
             let end = call.completed;
+            // A drain of unknown outcome may have emptied the queue.
             if self.unknown_drains.first().is_some_and(|invoked| *invoked < end) {
                 continue;
             }
@@ -202,10 +203,13 @@ impl<'h> QueueHistory<'h> {
             let counts =
                 (start..end).map(|at| begun_by(&stays, at) - ends.partition_point(|until| *until <= at));
             let least = counts.min().unwrap_or(0);
+            // `least` values were inside at every instant of the call. Each dequeue of unknown outcome may
+            // have taken one of them.
             if least <= self.unknown_dequeues.partition_point(|invoked| *invoked < end) {
                 continue;
             }
 
+            // If a single value was inside during the whole call, name it.
             let mut events = vec![call.invoked, end];
             let explanation = match longest[..begun_by(&stays, start)].last() {
                 Some(&Stay { from, until, value }) if until > end => {

@@ -1,4 +1,8 @@
 //! The model of registers with reads, writes and compare-and-set.
+//!
+//! If every value is written only once, `unique` decides linearizability without a search. Otherwise
+//! `sources` and `written_once` test necessary conditions, which can only find violations, and a search
+//! decides the rest.
 
 pub mod fenced;
 pub(crate) mod sources;
@@ -49,6 +53,7 @@ impl Hash for Action {
             Action::Cas { expected: None, new: Value(written) } => (3, 0, written),
             Action::Cas { expected: Some(Value(saw)), new: Value(written) } => (4, saw, written),
         };
+        // `kind` takes the lowest 3 bits, `saw` the bits above, and a small `written` the upper half.
         state.write_u64(kind ^ ((saw as u64) << 3) ^ (written as u64).rotate_left(32));
     }
 }

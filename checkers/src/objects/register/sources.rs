@@ -12,7 +12,7 @@ use history::Value;
 pub(crate) struct Source {
     /// The number of operations that wrote the value.
     pub writers: u32,
-    /// The first invocation of one that wrote it.
+    /// The earliest invocation of an operation that wrote the value.
     begun: u32,
     /// The time from the first return of an operation that wrote or read the value to the last invocation of
     /// one. If the value was written once, the register held it in between.
@@ -23,7 +23,9 @@ pub(crate) struct Source {
 pub(crate) struct Sources {
     /// The initial value.
     start: Option<Value>,
+    /// The operations on the initial value, which counts as written once before the history began.
     initial: Source,
+    /// The operations on each other value.
     others: ValueMap<Source>,
 }
 
@@ -66,7 +68,7 @@ impl Sources {
         Sources { start, initial, others }
     }
 
-    /// Returns `None` if the value was never written.
+    /// Returns the operations on the value `saw`, or `None` if it was never written.
     fn find(&mut self, saw: Option<Value>) -> Option<&mut Source> {
         let source = if saw == self.start { &mut self.initial } else { self.others.find(saw?)? };
         if source.writers > 0 { Some(source) } else { None }

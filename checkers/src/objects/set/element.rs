@@ -1,5 +1,9 @@
 //! Decides linearizability of a single element that is never removed, in O(n): from some instant on it is in
 //! the set.
+//!
+//! That instant is after the first invocation of an addition, and after the invocation of every read that
+//! missed the element. It is before the return of every *witness*: a successful addition, or a read that
+//! found the element. The history is linearizable exactly if such an instant exists.
 
 use crate::objects::set::Action;
 use crate::{Item, NEVER, Violation};

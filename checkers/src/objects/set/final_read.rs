@@ -21,11 +21,16 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FinalSet;
 
+/// Numbers of elements, summed over all sets.
 #[derive(Default)]
 struct Counts {
+    /// Elements with an acknowledged addition.
     added: usize,
+    /// Elements that are in the last read, although no addition of them was acknowledged.
     recovered: usize,
+    /// Elements that were acknowledged only after the last read began.
     late: usize,
+    /// Missing elements that [`MayBeLost`] allowed to be lost.
     excused: usize,
 }
 
@@ -48,11 +53,13 @@ impl Checker for FinalSet {
     }
 }
 
-/// Returns whether an element may be lost. It gets the events of the call and of the acknowledgement, and a
-/// function that returns the call of the last read that has still seen the effect of this addition.
+/// Returns whether an element may be lost. The arguments are the event indexes of the invocation and of the
+/// acknowledgement of its addition, and a function that returns the invocation of the last read that still
+/// contained the element.
 type MayBeLost<'m> = &'m dyn Fn(usize, usize, &dyn Fn() -> Option<usize>) -> bool;
 
 impl FinalSet {
+    /// Checks a history, and accepts the loss of the elements for which `may_be_lost` returns true.
     pub(super) fn check_with(self, history: &History, may_be_lost: MayBeLost<'_>) -> Report {
         let mut anomalies = Vec::new();
         let mut unknown_reasons = Vec::new();
@@ -114,6 +121,7 @@ fn check(
     let set_reads = set_reads(ops);
     anomalies.extend(impossible(key, &additions, &set_reads));
 
+    // Select the reads to check: the last of all, and the last of each other node after the time to recover.
     let last = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
     let last_node = node_of(ops, last);
     let mut of_others: BTreeMap<NodeId, &SetRead<'_>> = BTreeMap::new();
@@ -129,6 +137,7 @@ fn check(
     let (_, in_last) = &checked[0];
     counts.recovered +=
         in_last.iter().filter(|value| additions.get(value).is_some_and(|of| of.acked.is_none())).count();
+    // Each of these reads must contain every element that was acknowledged before the read began.
     for (value, of) in &additions {
         let Some((acked, called)) = of.acked else { continue };
         counts.added += 1;

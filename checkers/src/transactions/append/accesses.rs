@@ -1,4 +1,9 @@
 //! The versions of lists that committed transactions read and wrote, for the rules of visibility.
+//!
+//! A version is what one transaction appended to one list. The versions of all lists are numbered together,
+//! and `writers` has the transaction that wrote each. Those of the list `key` are `base[key]..base[key + 1]`:
+//! first the versions that some read returned, in their order in the list, and from `unordered[key]` on the
+//! versions that no read returned, which have no known order.
 
 use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
@@ -15,6 +20,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
     let mut unordered = Vec::new();
     // The version of each list at each length.
     let mut version_at = vec![INITIAL; versions.slots()];
+    // Number the versions of each list. Adjacent appends of one transaction share a version.
     for key in 0..table.keys() as u32 {
         let mut last = NONE;
         let mut slot = versions.slot(key, 0);
@@ -32,6 +38,8 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
         base.push(writers.len() as u32);
     }
 
+    // Translate the micro-operations of committed transactions to accesses of these versions. The accesses of
+    // the transaction `txn` begin at `all[starts[txn]]`.
     let mut all = Vec::with_capacity(table.all_mops().len());
     let mut starts = vec![0];
     for txn in 0..table.len() as u32 {

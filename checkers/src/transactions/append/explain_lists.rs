@@ -1,4 +1,9 @@
 //! Explanations of anomalies of lists.
+//!
+//! The checker records a dependency only as two transactions and a kind (`ww`, `wr` or `rw`). This module
+//! finds the reads and appends that caused it, and describes them in a sentence, which it returns with the
+//! number of the list. Transactions, lists (`key`) and appends are given by their numbers in
+//! [`RecordedLists`]. An append is *unseen* if no read returned its element.
 
 use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
@@ -25,6 +30,7 @@ impl<'h> ListExplainer<'h> {
         self.recorded.values[append as usize]
     }
 
+    /// Returns the elements that a read returned, or `None` if they are unknown or were not kept.
     fn seen(&self, mop: MicroOp) -> Option<&'h [Value]> {
         match ListReadResult::of(mop.arg) {
             ListReadResult::Length(length) => {
@@ -56,8 +62,8 @@ impl<'h> ListExplainer<'h> {
         })
     }
 
-    /// Returns the append by which `to` follows the first `length` elements of a list, and whether it was
-    /// ever read.
+    /// Returns the append of the transaction `to` that comes after the first `length` elements of the list
+    /// `key`, and whether any read returned that append.
     fn follows(&self, key: u32, length: u32, to: u32) -> Option<(u32, bool)> {
         match self.versions.next(self.recorded, key, length) {
             Some(next) if self.recorded.txn_of_append[next as usize] == to => Some((next, true)),
@@ -157,8 +163,8 @@ let why = if seen {
         format!(", for {process} read {} at event {at}", self.seen(*mop).map(list).unwrap_or_default())
     }
 
-    /// Explains `from` before `to` by appends to one list that were never read: it holds if the append of
-    /// `from` came first.
+    /// Explains a conditional `ww` dependency: `from` and `to` made unseen appends to the same list. The
+    /// dependency holds if the append of `from` came first.
     fn either(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
         self.unseen_appends(from.number).find_map(|mop| {
             let next = self.unseen_appends(to.number).find(|other| other.key() == mop.key())?;
@@ -195,9 +201,11 @@ let why = if seen {
         let table = &self.recorded.table;
         let key = self.recorded.table.key(anomaly.key);
         let [mut first, mut second] = anomaly.txns;
+        // An anomaly in the longest read of a list names no reader, so find one that returned the element.
         if first == NONE {
             first = self.reader(anomaly.key, anomaly.at + 1);
         }
+        // For two incompatible reads, find the first index at which they differ, and the second reader.
         let mut differs = 0;
         if anomaly.what == Phenomenon::IncompatibleOrder {
             let divergent = &self.recorded.lists.divergent_reads()[anomaly.at as usize].list;
@@ -260,8 +268,8 @@ let why = if seen {
         direct_anomaly(self, key, anomaly.what, &what, [first, second])
     }
 
-    /// Returns whether no read returned the append before the element that a `cyclic-versions` anomaly is
-    /// about.
+    /// For a `cyclic-versions` anomaly, returns whether the writer's previous append to the same list is
+    /// unseen. The element then follows a gap, instead of being out of order.
     fn follows_gap(&self, anomaly: &DirectAnomaly) -> bool {
         let append = self.versions.writers(anomaly.key)[anomaly.at as usize];
         let mut mops = self.recorded.table.mops(anomaly.txns[1]).iter();

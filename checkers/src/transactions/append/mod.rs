@@ -61,7 +61,7 @@ use scan::Scan;
 use versions::{AmbiguousList, ListVersions};
 
 /// The bytes that the check takes for a transaction or a micro-operation.
-const BYTES: usize = 70;
+const BYTES_PER_ENTRY: usize = 70;
 
 /// Checks transactions of reads and appends of lists against a consistency model.
 ///
@@ -116,7 +116,7 @@ impl TxnChecker for ListAppend {
         if let Some((event, why)) = &recorded.unsupported {
             return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
         }
-        let needed = BYTES * (recorded.table.len() + recorded.table.all_mops().len());
+        let needed = BYTES_PER_ENTRY * (recorded.table.len() + recorded.table.all_mops().len());
         if needed > budget.bytes {
             let txns = recorded.table.len();
             let needed = needed >> 20;
@@ -125,6 +125,8 @@ impl TxnChecker for ListAppend {
             return Report::unknown(self.name(), why);
         }
 
+        // Infer the order of versions and the dependency graph, and classify its cycles. Direct anomalies,
+        // which need no cycle, are collected on the way.
         let mut direct = DirectAnomalies::default();
         let versions = ListVersions::of(recorded, &mut direct);
         let mut scan = Scan::new(recorded, &versions);
@@ -149,6 +151,8 @@ impl TxnChecker for ListAppend {
         let analysed =
             Analysed { explainer: &explainer, analysis: &analysis, vertices, edges: &edges, has_internal };
 
+        // Report the forbidden anomalies. If there are none but reads contain elements of failed
+        // transactions, check again without these elements. Otherwise try to prove the expected level.
         let mut report = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(expect));
             let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(expect));
@@ -177,6 +181,7 @@ impl TxnChecker for ListAppend {
             }
         };
 
+        // After a violation, look for a weaker level that the history does satisfy.
         if report_builder.is_violated() && versions.ambiguous.is_empty() {
             report = weaker_level::add_to(report, level, &report_builder.found, budget, |weaker, budget| {
                 weaker.implies(Isolation::SnapshotIsolation)
@@ -201,7 +206,8 @@ struct Analysed<'a> {
     /// The number of vertices of the dependency graph, and its edges.
     vertices: u32,
     edges: &'a [Edge],
-    /// Whether some transaction disagrees with itself.
+    /// Whether there is an `internal` anomaly: a read that contradicts earlier reads or appends of its
+    /// transaction.
     has_internal: bool,
 }
 
@@ -214,8 +220,8 @@ impl Analysed<'_> {
         if let Some(unknown_reason) = unknown_reason(recorded, versions) {
             return Err(Failure::Undecided(unknown_reason));
         }
-        // The levels that do not require even this are defined by cycles that no order of the unread appends
-        // adds.
+        // A level that does not require transactions to read their own writes is defined only by cycles that
+        // no order of the unread appends can add. So nothing is left to check.
         if is_proved || !level.requires_own_writes() {
             return Ok(());
         }

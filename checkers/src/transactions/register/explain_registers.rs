@@ -1,4 +1,10 @@
 //! Explanations of anomalies of registers.
+//!
+//! The checker records a dependency only as two transactions and a kind (`ww`, `wr` or `rw`). This module
+//! finds the reads and writes that caused it, and describes them in a sentence, which it returns with the
+//! number of the register. Transactions, registers (`key`) and versions are given by their numbers in
+//! [`RecordedRegisters`]. In a cycle of commits, the vertex after the last transaction is *the beginning*: it
+//! stands for the initial state.
 
 use super::recorded::RecordedRegisters;
 use super::versions::RegisterVersions;
@@ -42,10 +48,12 @@ impl RegisterExplainer<'_> {
         phrase::value(value)
     }
 
+    /// Returns the reads of a transaction that have a known result.
     fn reads(&self, txn: u32) -> impl Iterator<Item = MicroOp> + '_ {
         self.recorded.table.mops(txn).iter().copied().filter(|mop| !mop.is_write() && mop.arg != UNREAD)
     }
 
+    /// Returns the last version that a transaction wrote to the register `key`.
     fn written(&self, txn: u32, key: u32) -> Option<u32> {
         let mut writes = self.recorded.table.mops(txn).iter().rev();
         writes.find(|mop| mop.is_write() && mop.key() == key).map(|mop| mop.arg)
@@ -114,6 +122,7 @@ impl RegisterExplainer<'_> {
     pub fn hinted(&self, mut anomalies: Vec<Anomaly>) -> Vec<Anomaly> {
         let table = &self.recorded.table;
         let ok = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
+        // For each register, find the event at which the first successful write of it completed.
         let mut first = vec![NEVER; table.keys()];
         for txn in ok.clone() {
             for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
@@ -122,6 +131,7 @@ impl RegisterExplainer<'_> {
             }
         }
 
+        // Collect the earlier reads that no write explains, by the invocation of their transaction.
         let mut unexplained: BTreeMap<usize, Vec<(Key, Value)>> = BTreeMap::new();
         for txn in ok {
             for read in self.reads(txn).filter(|read| table.invoked(txn) < first[read.key() as usize]) {
@@ -205,6 +215,7 @@ impl RegisterExplainer<'_> {
             steps.push(CommitStep { from, to, kind, forced, path });
         }
 
+        // Collect every transaction that the explanation mentions, and then describe each edge of the cycle.
         let mut txns: Vec<u32> = Vec::new();
         for step in &steps {
             txns.push(step.from);
@@ -278,6 +289,8 @@ impl RegisterExplainer<'_> {
     /// the previous one, or is later in its session.
     fn causal_path(&self, from: u32, reader: u32) -> Vec<u32> {
         let table = &self.recorded.table;
+        // Search breadth-first, backwards from the reader. `next` leads from each visited transaction towards
+        // the reader.
         let mut next = vec![NONE; table.len()];
         let mut queue = std::collections::VecDeque::from([reader]);
         while let Some(at) = queue.pop_front().filter(|at| *at != from) {

@@ -21,20 +21,22 @@ use std::collections::BTreeMap;
 /// The most transactions that an explanation lists.
 const LISTED: usize = 16;
 
-/// The most transactions that are reduced to a few. Of more, hardly any can be left out: an earlier write
-/// that may take effect at any time explains every read of its value.
+/// A violation is reduced to a few transactions only if at most this many had begun. In longer histories
+/// hardly any can be left out: an earlier write that may take effect at any time explains every read of its
+/// value.
 const MOST_REDUCED: usize = 100;
 
 /// Stands for the initial value among the numbers of versions.
 const INITIAL: u32 = u32::MAX;
 
-/// This many registers as one object.
+/// The model of a group of registers as one object. The field is the number of registers. The state is the
+/// current version of each register, and an action is a whole transaction.
 struct Registers(usize);
 
 /// A write, or a read with a known result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Access {
-    /// The place of the register in the state.
+    /// The index of the register in the state.
     register: usize,
     version: u32,
     is_write: bool,
@@ -127,15 +129,17 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
         }
     }
 
+    // Create one object for each group, and give each register its index in the state of that object.
     let groups = groups.into_labeling();
     let mut objects = BTreeMap::new();
-    let mut places = Vec::new();
+    let mut index_in_state = Vec::new();
     for group in &groups {
         let (Registers(count), _) = objects.entry(*group).or_insert((Registers(0), Vec::new()));
-        places.push(*count);
+        index_in_state.push(*count);
         *count += 1;
     }
 
+    // Add each transaction to the object that has its registers.
     for txn in txns {
         let Some(first) = known_mops(table, txn).next() else { continue };
         let Some((_, items)) = objects.get_mut(&groups[first.key() as usize]) else { continue };
@@ -143,7 +147,11 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
         for mop in known_mops(table, txn) {
             let value = recorded.value_of(mop.arg);
             let version = if value == initial { INITIAL } else { mop.arg };
-            accesses.push(Access { register: places[mop.key() as usize], version, is_write: mop.is_write() });
+            accesses.push(Access {
+                register: index_in_state[mop.key() as usize],
+                version,
+                is_write: mop.is_write(),
+            });
         }
         let returned = if table.outcome_of(txn) == TxnOutcome::Ok { table.completed(txn) } else { NEVER };
         items.push(Item { action: accesses, invoked: table.invoked(txn), returned });
@@ -151,7 +159,8 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
     objects.into_values().collect()
 }
 
-/// Lists the transactions that rule out every order: the last ones, and that at which every order fails.
+/// Creates the anomaly. It lists the last transactions that rule out every order, and the transaction at
+/// whose completion every order fails.
 fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, evidence: &NoOrder) -> Anomaly {
     let table = &explainer.recorded.table;
     let NoOrder { stuck, core, .. } = evidence;
