@@ -7,16 +7,17 @@ use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-/// The header of such a file.
+/// The file header of a little-endian 64-bit ELF file.
 pub(crate) type Header = FileHeader64<LittleEndian>;
 
-/// The type of the segment that names the program which loads shared libraries.
+/// `PT_INTERP`: the type of the segment that names the dynamic loader.
 pub const INTERPRETER: usize = 3;
-/// The type of segments with notes.
+/// `PT_NOTE`: the type of segments with notes.
 pub const NOTES: usize = 4;
 
 /// Returns whether a file is a little-endian 64-bit program or library.
 pub fn is_64_bit(file: &[u8]) -> bool {
+    // The magic number is followed by `ELFCLASS64` (2) and `ELFDATA2LSB` (1).
     file.starts_with(b"\x7fELF\x02\x01")
 }
 

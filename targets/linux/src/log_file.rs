@@ -1,5 +1,7 @@
-//! Limits the size of a log. Its program appends to the file itself, so that no line is lost if it or this
-//! process is killed.
+//! Limits the size of a log file by cutting out its middle.
+//!
+//! The logging program appends to the file directly, without a pipe through this process. So no line is lost
+//! if either process is killed.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};

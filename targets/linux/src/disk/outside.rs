@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 
 /// The name under which messages show the directory of a definition.
 pub const DEFINITION_LABEL: &str = "{{ home }}";
-/// The name under which they show the directory of a node.
+/// The name under which messages show the directory of a node.
 pub const NODE_LABEL: &str = "{{ dir }}";
 
-/// How a node gets its files onto its disk.
+/// The advice in messages on how to move the files of a node onto its disk.
 const REMEDY: &str =
     "give the process a path in {{ data }}, or set directory = \"{{ data }}\" in its [[process]]";
 
 /// The directories in which no server keeps its data.
 const SYSTEM_DIRECTORIES: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/var/log", "/var/run"];
-/// How the names of the caches of Python, of Java's counters, and of any program begin.
+/// The name prefixes of Python's bytecode cache, of Java's performance counters, and of general caches.
 const CACHES: [&str; 3] = ["__pycache__", "hsperfdata_", ".cache"];
 /// The endings of files with process ids, with locks, and with the counters of coverage tools.
 const ENDINGS: [&str; 4] = ["pid", "lock", "gcda", "profraw"];
@@ -39,7 +39,7 @@ pub struct OutsideFile {
     pub is_read_again: bool,
 }
 
-/// What a power cut had of a node to act on.
+/// What a power cut found on the disk of a node. A cut that finds no files tests nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reach {
     /// The node had files on its disk.
@@ -103,8 +103,8 @@ pub fn may_hold_data(path: &Path) -> bool {
     !names.any(|name| CACHES.iter().any(|cache| name.starts_with(cache)))
 }
 
-/// Returns a path with the label of the first of these directories that contains it in place of that
-/// directory.
+/// Replaces the leading directory of a path by its label, such as `{{ dir }}`. The first directory in
+/// `labels` that contains the path is used.
 pub fn labelled(path: &Path, labels: &[(&Path, &str)]) -> PathBuf {
     for (directory, label) in labels {
         if let Ok(below) = path.strip_prefix(directory) {

@@ -62,6 +62,7 @@ pub fn sync_handler(directory: &Path) -> Option<Box<dyn Handler>> {
     Some(Box::new(WholeSyncs { disk: directory.to_owned() }))
 }
 
+/// The seccomp handler that forwards the sync(2) and syncfs(2) calls of a node to its lossy disk.
 struct WholeSyncs {
     disk: PathBuf,
 }
@@ -69,7 +70,7 @@ struct WholeSyncs {
 impl WholeSyncs {
     /// Runs `work` with the disk on another thread, because a sync can be slow and other calls must not wait
     /// for it.
-    fn beside(&self, work: impl Fn(&Path) + Clone + Send + 'static) {
+    fn in_background(&self, work: impl Fn(&Path) + Clone + Send + 'static) {
         let disk = self.disk.clone();
         let copy = work.clone();
         if thread::Builder::new().name("sync".to_owned()).spawn(move || copy(&disk)).is_err() {
@@ -96,7 +97,7 @@ impl Handler for WholeSyncs {
     }
 
     fn answer(&self, call: Call) {
-        self.beside(move |disk| {
+        self.in_background(move |disk| {
             let is_syncfs = call.number == libc::SYS_syncfs;
             let control = if is_syncfs { Control::SyncFs } else { Control::Sync };
             let synced = control.send(disk);
@@ -113,6 +114,6 @@ impl Handler for WholeSyncs {
 
     /// A caller of sync(2) does not notice that it was interrupted.
     fn missed(&self) {
-        self.beside(|disk| drop(Control::Sync.send(disk)));
+        self.in_background(|disk| drop(Control::Sync.send(disk)));
     }
 }

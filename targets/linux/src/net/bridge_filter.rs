@@ -55,7 +55,8 @@ pub struct BridgeFilter {
     table: Table,
 }
 
-/// `iface_index . iface_index`, as the program `nft` encodes it.
+/// `iface_index . iface_index`, as the program `nft` encodes it: 20 is the number of the type `iface_index`,
+/// and each part of a concatenation takes 6 bits.
 const KEY_TYPE: u32 = 20 << 6 | 20;
 /// `NF_BR_PRI_FILTER_BRIDGED` of `linux/netfilter_bridge.h`: before `br_netfilter` takes any frame.
 const BEFORE_BR_NETFILTER: i32 = -200;

@@ -1,4 +1,7 @@
-//! ARM64: the devices have physical addresses, which root can map into the memory of a program.
+//! Accesses two QEMU devices from inside an ARM64 guest: `pvpanic-pci`, which pauses the virtual machine, and
+//! `fw_cfg`, which provides files of the host.
+//!
+//! The registers of both devices have physical addresses, which root can map through `/dev/mem`.
 #![expect(unsafe_code, reason = "mmap(2), and instructions that access registers of devices")]
 
 use super::PAUSE_MARK;
@@ -59,9 +62,11 @@ impl Drop for Registers {
     }
 }
 
+/// Pauses the virtual machine by writing an event to `pvpanic-pci`. At that instruction, register `x9` holds
+/// `PAUSE_MARK`, and `x10` holds the time of the virtual counter in nanoseconds.
 pub fn pause() -> io::Result<()> {
     let device = Path::new(PAUSE);
-    // Otherwise it does not react to its address.
+    // A PCI device ignores accesses to its registers until it is enabled.
     fs::write(device.join("enable"), "1")?;
     let resources = fs::read_to_string(device.join("resource"))?;
     let address = resources.split(' ').next().and_then(|text| text.strip_prefix("0x"));

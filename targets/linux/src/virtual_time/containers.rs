@@ -1,4 +1,8 @@
-//! Machines that run a container image. The world shows them its files, and their first process enters these.
+//! Describes the simulated machines that run a container image.
+//!
+//! The world (the simulated cluster) makes the unpacked image and the user's files visible to such a machine.
+//! The machine's first process reads its [`Container`] from an environment variable, and enters that file
+//! system.
 
 use super::requests::Host;
 use serde::{Deserialize, Serialize};
@@ -16,16 +20,16 @@ pub const TEST_TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The path of a mount with what the volumes of a container begin with, by the names of their directories.
 pub const FIRST_VOLUMES: &str = "/.tribunal/volumes";
 
-/// The source of its mounts of overlayfs.
+/// The source name of a container's overlayfs mounts.
 pub const LAYER: &str = "tribunal-layer";
-/// The file in its directory that exists once its restart policy has started it again.
+/// The file in a container's directory that exists once the restart policy has started the container again.
 pub const RESTARTED: &str = "container.restarted";
 
-/// The file in its directory that exists if it is a job.
+/// The file in a container's directory that exists if the container is a job.
 pub const JOB: &str = "container.job";
-/// The file that exists once a node has turned out to be one.
+/// The file that exists once a node has turned out to be a job.
 pub const COMPLETED: &str = "container.completed";
-/// How the lines of `/etc/hosts` end whose order changes with each lookup.
+/// The suffix of the lines of `/etc/hosts` whose order changes with each lookup.
 pub const REPLICA: &str = " # replica";
 
 /// What a machine runs, with all that its image and its service say.
@@ -35,15 +39,18 @@ pub struct Container {
     /// they are.
     #[serde(skip)]
     pub sources: Vec<PathBuf>,
-    /// Whether it is no node. The world itself starts it, and no fault strikes it.
+    /// Whether the container is a bystander and not a node: the world itself starts it, and no fault targets
+    /// it.
     pub is_bystander: bool,
-    /// Whether it is a bystander whose requests meet the faults of clients, or one that the test waits for.
+    /// Whether the container is a bystander whose requests are subject to the faults of clients.
     pub is_client: bool,
+    /// Whether the container is a job, which the test waits for.
     pub is_job: bool,
-    /// Whether the suite runs in it, and whether nothing else does.
+    /// Whether the test suite runs in the container.
     pub runs_suite: bool,
+    /// Whether nothing but the test suite runs in the container.
     pub is_idle: bool,
-    /// The addresses that its service fixes.
+    /// The static IP addresses that the service declares.
     pub addresses: Vec<std::net::Ipv4Addr>,
     /// How many words of its command are the entry point.
     pub entry_point: usize,
@@ -77,7 +84,7 @@ pub struct Container {
     pub ports: Vec<u16>,
     /// The ports that its image declares, which it may never open.
     pub ports_of_image: Vec<u16>,
-    /// The command that must succeed then, with its time limit.
+    /// The command that must also succeed before the container is ready, with its time limit.
     pub health_check: Option<(Vec<String>, Duration)>,
     /// What its first start waits for: the name and the directory of each other container, its state, and
     /// whether that is required.
@@ -95,7 +102,7 @@ pub struct Execution {
     pub words: Vec<String>,
     /// Whether these follow the entry point, in place of its usual arguments.
     pub uses_entry_point: bool,
-    /// What differs from the entry point.
+    /// The variables that differ from those of the entry point.
     pub environment: Vec<(String, String)>,
     pub directory: Option<PathBuf>,
     pub user: Option<String>,
@@ -128,7 +135,7 @@ impl Container {
 /// The containers of a world.
 #[derive(Debug, Clone, Default)]
 pub struct Containers {
-    /// That of each machine.
+    /// The container of each machine.
     pub machines: BTreeMap<Host, Container>,
     /// The machine and the port to which a TCP port of the controller's loopback address leads.
     pub published: BTreeMap<u16, (Host, u16)>,

@@ -1,4 +1,4 @@
-//! Disks that can lose data, for sandboxes that are no machines of a world.
+//! Disks that can lose unsynced data, for single sandboxed programs that do not run in a simulated cluster.
 
 use super::calls::{Machine, Shared};
 use super::profile::Profile;

@@ -1,5 +1,7 @@
-//! What the machines of a world see of this one. Their own paths are the same in every run, because programs
-//! depend on them.
+//! The files and the environment that the machines of a world (one simulated cluster) see of the host.
+//!
+//! Tribunal's directories appear at the same paths in every run, because the behaviour of programs depends on
+//! paths, and a seed must repeat its run.
 
 use super::containers::Containers;
 use super::place_data::Watch;
@@ -12,7 +14,7 @@ pub const REVISION: u32 = 3;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";
-/// The directory with the hooks for interpreters, in that of the run.
+/// The directory with the hooks for interpreters, relative to the run directory.
 pub const HOOKS: &str = ".hooks";
 /// The home directory. Each machine has its own, which begins empty and outlasts power cuts.
 pub const HOME: &str = "/tmp/tribunal/home";
@@ -36,12 +38,12 @@ pub struct Layout {
     pub directory: Option<PathBuf>,
     /// Further directories that nodes change for all to see. Their paths have no links.
     pub shared: Vec<PathBuf>,
-    /// What programs probably use. It keeps its path even in `/tmp` or `/run`, and nodes can create files in
-    /// it.
+    /// The paths that programs probably use. Each stays visible even in `/tmp` or `/run`, and nodes can
+    /// create files below it.
     pub visible: Vec<PathBuf>,
     /// The environment of the controller.
     pub controller_environment: Vec<(OsString, OsString)>,
-    /// That of the other machines.
+    /// The environment of the other machines.
     pub environment: Vec<(OsString, OsString)>,
     /// The time of day at the beginning, in nanoseconds since 1970.
     pub epoch: u64,
@@ -63,7 +65,8 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Returns whether nodes can share a directory, which they cannot if each needs its own there.
+    /// Returns whether nodes can share a directory. They cannot if each node needs a private version of it,
+    /// or of something below it.
     pub fn can_share(directory: &Path) -> bool {
         !["/", "/run", "/tmp"].map(Path::new).contains(&directory)
             && !["/dev", "/proc", "/sys", "/tmp/tribunal"].iter().any(|own| directory.starts_with(own))

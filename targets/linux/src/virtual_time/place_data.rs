@@ -1,4 +1,8 @@
-//! What a world is to watch in the programs of its nodes, and what it reports of them.
+//! The data types with which a test watches places in the programs of its nodes.
+//!
+//! A place is a named point in the execution of a program, such as a function, or a system call with the
+//! functions that led to it. An ambush is a fault that waits until a thread reaches a place, and then hits. A
+//! survey lists the places that a run has reached. The own code of a program excludes its libraries.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,8 +15,8 @@ pub struct Watch {
     pub ambushes: Vec<Ambush>,
     /// Which places are noted when they are reached, if any.
     pub survey: Option<Depth>,
-    /// Before which of all writes, syncs and renames of the first starts its node is killed, from 1; 0 for
-    /// none.
+    /// The number of the write, sync or rename before which its node is killed. The calls of all nodes' first
+    /// starts are counted together, from 1. With 0, no node is killed.
     pub kill_at_first_start: u16,
 }
 
@@ -49,7 +53,7 @@ pub struct Ambush {
 /// A thread has reached the place of an ambush.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PlaceHit {
-    /// That ambush.
+    /// The ambush that has hit.
     pub ambush: Ambush,
     /// The machine of the thread.
     pub host: u16,
@@ -62,8 +66,8 @@ pub struct PlaceHit {
 /// The folder in the directory of a node in which processes write their assertions.
 pub const ASSERTIONS_FOLDER: &str = "assertions";
 
-/// For each file there, from the run directory: the offset of each write, and its nanoseconds since the main
-/// phase began.
+/// The times of the writes to the files in [`ASSERTIONS_FOLDER`]. It maps the path of each file, relative to
+/// the run directory, and the offset of each write to the nanoseconds since the main phase began.
 pub type AssertionTimes = BTreeMap<std::path::PathBuf, BTreeMap<u64, i64>>;
 
 /// The places that a run has reached.

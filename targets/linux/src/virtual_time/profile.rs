@@ -1,7 +1,8 @@
-//! All that differs between the kinds of sandboxes.
+//! The settings that differ between the kinds of sandboxes: a single program, a program with a simulated
+//! disk, and a machine in a world (a simulated cluster).
 
-/// The properties of the kernel that a sandbox has. Those after `processors` exist so that recorded runs of
-/// nodes for Maelstrom repeat.
+/// The properties of the kernel that a sandbox simulates. The fields after `processors` exist so that
+/// recorded runs of Maelstrom nodes still repeat.
 #[derive(Debug, Clone, Copy)]
 pub struct Profile {
     /// Whether TCP and UDP are those of a world. Otherwise they are the kernel's, with only a loopback
@@ -17,13 +18,13 @@ pub struct Profile {
     pub processors: u32,
     /// Whether short sleeps last longer than they must.
     pub has_timer_slack: bool,
-    /// Whether the first thread of a process looks for a signal before the others.
+    /// Whether the thread group leader checks for a signal before the other threads of its process.
     pub prefers_first_thread: bool,
     /// Whether the seed draws how long each sync takes. Otherwise only `fsync` and `fdatasync` take time, and
     /// always the same.
     pub draws_sync_times: bool,
-    /// Whether a signal and the end of a thread make only the threads ready that they concern. That changes
-    /// the random order.
+    /// Whether a signal or the exit of a thread wakes only the threads that it concerns. This changes the
+    /// random order of threads.
     pub aims_wakeups: bool,
     /// Whether long series of readings of the processor's counter are uneven.
     pub has_counter_jitter: bool,
@@ -34,7 +35,7 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// That of a single program, such as a node for Maelstrom.
+    /// The profile of a single program, such as a Maelstrom node.
     pub const PROGRAM: Profile = Profile {
         has_network: false,
         has_disks: false,
@@ -58,7 +59,7 @@ impl Profile {
         ..Profile::PROGRAM
     };
 
-    /// That of a machine in a world.
+    /// The profile of a machine in a world.
     pub const MACHINE: Profile = Profile {
         has_network: true,
         aims_wakeups: true,

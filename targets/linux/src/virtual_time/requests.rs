@@ -1,4 +1,8 @@
-//! What the controller of a test, which runs inside a world, requests from that world.
+//! The protocol between the controller of a test and its world, the simulated cluster.
+//!
+//! The controller runs inside the world, on a simulated machine of its own, so it cannot start nodes or
+//! inject faults directly. It sends a [`Request`] as JSON through an unused system call. The supervisor,
+//! which traces all programs, intercepts that call, executes the request, and writes the [`Answer`] back.
 
 use super::place_data::{Ambush, PlaceHit};
 use crate::clock::{ClockChange, ClockShifts};
@@ -24,7 +28,7 @@ pub const CONTROLLER: Host = 0;
 #[cfg(target_arch = "x86_64")]
 pub(super) const SYSTEM_CALL: libc::c_long = 184;
 
-/// The addresses are those of `--on netns`.
+/// The address of the controller. All addresses are the same as with `--on netns`.
 const CONTROLLER_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
 
 /// Returns the address of a machine.
@@ -113,16 +117,16 @@ pub enum Request {
         environment: Vec<(OsString, OsString)>,
         log: PathBuf,
     },
-    /// Waits until that program has ended: [`Answer::Exited`].
+    /// Waits until the program of a machine has ended: [`Answer::Exited`].
     Wait(Host),
     /// Sends a signal to all processes of a machine.
     Signal(Host, i32),
-    /// Returns whether it is paused: [`Answer::Paused`].
+    /// Returns whether a machine is paused: [`Answer::Paused`].
     IsPaused(Host),
-    /// Switches it on or off. Without power, its program stands still until it is killed, and its network is
-    /// silent.
+    /// Switches a machine on (`true`) or off. Without power, its program stands still until it is killed, and
+    /// its network is silent.
     SetPower(Host, bool),
-    /// Changes its time of day: [`Answer::Clocks`].
+    /// Changes the time of day of a machine: [`Answer::Clocks`].
     ChangeClock(Host, ClockChange),
     /// Replaces the faults of links.
     SetFaults(Vec<((Host, Host), LinkFaults)>),
@@ -146,7 +150,7 @@ pub enum Request {
     Mount(Host, PathBuf),
     /// Makes everything on that disk durable, and follows this model from now on.
     SetDiskModel(Host, DiskModel),
-    /// Loses the unsynced data of its disk or, with a seed, a part of it: [`Answer::Cut`].
+    /// Loses the unsynced data of a machine's disk or, with a seed, a part of that data: [`Answer::Cut`].
     CutPower(Host, Option<u64>),
     /// Replaces the faults of its disk, if some are given, and returns the counters from before:
     /// [`Answer::Disk`].
@@ -155,7 +159,7 @@ pub enum Request {
     Await(Vec<CrashPoint>),
     /// Returns the crash points that were reached since the last such request: [`Answer::Reached`].
     TakeReached,
-    /// Begins or ends the time in which the ambushes of the layout wait.
+    /// Begins (`true`) or ends the main phase, during which the ambushes of the layout wait.
     MainPhase(bool),
     /// Waits for these places, in place of those of the last such request.
     AwaitPlaces(Vec<Ambush>),
@@ -175,8 +179,9 @@ pub enum Request {
     Services,
     /// Makes all later random choices with another seed.
     Reseed(u64),
-    /// The only request of a node: gives it what a setup makes, for which it has waited so long. The answer
-    /// may also be [`Answer::SetUpAfter`] or [`Answer::NotSetUp`].
+    /// Requests the files that a setup would create. This is the only request that a node sends. The duration
+    /// is how long the node has waited for them. The answer may also be [`Answer::SetUpAfter`] or
+    /// [`Answer::NotSetUp`].
     SetUp(Setup, Duration),
 }
 
@@ -195,8 +200,8 @@ pub enum Answer {
     Clocks(ClockShifts, ClockShifts),
     /// The counts of each link.
     Traffic(Vec<FrameCounts>),
-    /// The time since the world began, in nanoseconds, and some packets. There are more unless these are
-    /// none.
+    /// The time since the world began, in nanoseconds, and a batch of packets. An empty batch means that no
+    /// more packets are left.
     Packets(u64, Vec<TracedPacket>),
     /// How long ago it was, if ever.
     Ago(Option<Duration>),

@@ -1,4 +1,8 @@
-//! Starts sandboxes.
+//! Starts sandboxes: programs that run under ptrace in virtual time.
+//!
+//! Each program is launched with a seccomp filter, which selects the system calls that the supervisor
+//! handles, and in new namespaces. If namespaces are forbidden, a single program is launched without them,
+//! and its run may not repeat exactly. A machine of a simulated cluster (a world) cannot start without them.
 
 use super::calls::{Machine, Shared};
 use super::profile::Profile;
@@ -16,7 +20,7 @@ use std::sync::OnceLock;
 #[derive(Debug)]
 pub struct Supervisor {
     tracer: Rc<Tracer>,
-    /// Why sandboxes have no namespaces.
+    /// The reason why sandboxes get no namespaces; `None` as long as they get them.
     not_isolated: Option<String>,
     /// The times of files, for the sandboxes that belong to no world and have no disk.
     shared: Option<Rc<RefCell<Shared>>>,
@@ -80,16 +84,19 @@ impl Supervisor {
         machine: Machine,
         rng: &Rng,
     ) -> Result<Sandbox, String> {
+        // Killed processes are reaped in batches.
         if self.tracer.killed.borrow().len() > 16 {
             self.tracer.reap();
         }
         let (streams, ends) = Streams::new().map_err(|error| format!("pipe: {error}"))?;
         let mut ends_of_child = ends.each_ref().map(std::os::fd::AsRawFd::as_raw_fd);
         if interior.is_some_and(|interior| interior.joins_output) {
+            // Standard error goes into the pipe of standard output.
             ends_of_child[2] = ends_of_child[1];
         }
 
         let filter = table::filter(&machine.profile);
+        // The launch is repeated without namespaces if they are refused.
         loop {
             let launching = LAUNCHES.read();
             let started =

@@ -1,4 +1,4 @@
-//! What system calls do to ordinary files.
+//! Describes the effect of a system call on ordinary files, in a form that the mirror of a disk can replay.
 
 use crate::disk::volume::Occupied;
 use std::ffi::OsString;
@@ -18,14 +18,14 @@ pub fn id_of(metadata: &Metadata) -> FileId {
     FileId { device: metadata.dev(), inode: metadata.ino() }
 }
 
-/// A name in an ordinary directory.
+/// A directory entry: a name in an ordinary directory, which may or may not exist yet.
 #[derive(Debug)]
 pub struct Place {
     pub directory: FileId,
     pub name: OsString,
-    /// A path by which this process finds it.
+    /// A path by which this process reaches the entry.
     pub path: PathBuf,
-    /// What had this name before the change.
+    /// The file that had this name before the change; `None` if the name was free.
     pub before: Option<Metadata>,
     /// Keeps `path` valid.
     pub _handle: File,

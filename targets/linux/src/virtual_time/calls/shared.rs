@@ -1,4 +1,8 @@
-//! What outlasts the programs on machines: the network, the disks, the crash points and the places.
+//! The state that all machines of a world (one simulated cluster) share, and that outlasts their programs.
+//!
+//! It consists of the network, the disks, the crash points, and the places: the points in the code of
+//! programs at which faults can be injected. This module also executes those requests of the test's
+//! controller that need only this state.
 
 use crate::disk::internal::{FileId, Mirror};
 use crate::virtual_time::network::Network;
@@ -13,7 +17,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// So many recorded packets fit into the room for an answer.
+/// The number of recorded packets in one answer, which must fit into the controller's buffer.
 const PACKETS_PER_ANSWER: usize = 5_000;
 
 /// What the machines of a world share.
@@ -25,15 +29,17 @@ pub struct Shared {
     pub places: Places,
     /// The files of the Unix sockets that programs of this world have made.
     pub own_sockets: std::collections::BTreeSet<FileId>,
-    /// Draws the order in which names give the addresses of replicas.
+    /// Draws the order in which a name lookup returns the addresses of replicas.
     pub names_rng: Rng,
     pub first_start: KillAtFirstStart,
 }
 
+/// The state of the fault that kills a node during its first start, before a chosen write, sync or rename.
 #[derive(Debug, Default)]
 pub struct KillAtFirstStart {
-    /// How many writes, syncs and renames of starting nodes remain until it; 0 if it is not due.
+    /// How many writes, syncs and renames of starting nodes remain until the kill; 0 if no kill is due.
     pub calls_left: u16,
+    /// The node that was killed, and the call that it was about to make.
     pub hit: Option<(Host, String)>,
 }
 

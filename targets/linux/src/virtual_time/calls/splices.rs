@@ -1,4 +1,8 @@
-//! The calls that move bytes from one descriptor to another. Either can make them wait.
+//! Handles the calls that move bytes from one descriptor to another: `sendfile`, `splice`, `copy_file_range`,
+//! `tee` and `vmsplice`.
+//!
+//! The kernel moves the bytes, but must never block. If the source is empty or the sink is full, the thread
+//! waits in the simulator instead, and the handler runs again later.
 
 use super::files::changes::{self, FileWrite};
 use super::transfer::{Transfer, without_blocking};
@@ -7,7 +11,8 @@ use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
 use libc::{POLLIN, POLLOUT, SPLICE_F_NONBLOCK};
 
-/// A blocking call sends all that was requested.
+/// Handles `sendfile`. A blocking call from a file to a socket continues until all requested bytes are sent
+/// or the file ends.
 pub fn sendfile(call: &mut Call<'_>, to: i32, from: i32, offset: u64, length: u64) -> Outcome {
     let source = Transfer::new(call, from, Vec::new())?;
     let sink = Transfer::new(call, to, Vec::new())?;
@@ -68,7 +73,8 @@ pub fn vmsplice(call: &mut Call<'_>, number: i32, _buffers: u64, _count: u64, fl
     pipe.wait(call, events, 0)
 }
 
-/// Returns what becomes of a call before any byte is moved; `None` if it goes on.
+/// Runs the checks that precede a transfer. Returns the step that ends or suspends the call, or `None` if
+/// bytes can be moved.
 fn prepare(call: &mut Call<'_>, source: &Transfer, sink: &Transfer) -> Result<Option<Step>, i32> {
     // The bytes would not come from the seed. Programs fall back to `read`, as they had to with Linux 5.10.
     require(source.descriptor.kind != Kind::Random, libc::EINVAL)?;
@@ -86,7 +92,8 @@ fn prepare(call: &mut Call<'_>, source: &Transfer, sink: &Transfer) -> Result<Op
     Ok(step)
 }
 
-/// Moves what is there and fits. `offset` is the address of the offset in the file that is written, or null.
+/// Moves as many bytes as the source has and the sink takes. `offset` is the address of the offset in the
+/// file that is written, or null.
 fn move_once(call: &mut Call<'_>, source: &Transfer, sink: &Transfer, offset: u64, length: u64) -> Outcome {
     if let Some(step) = prepare(call, source, sink)? {
         return Ok(step);

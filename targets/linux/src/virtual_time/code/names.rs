@@ -1,18 +1,23 @@
-//! Turns symbols into names that people can type: without arguments, types and hashes, and without what the
-//! notation of faults uses.
+//! Turns the symbols of C, C++, Rust and Go into function names that users can type in a fault.
+//!
+//! A name is demangled, and has no parameters, generic arguments or hashes. It also has no characters that
+//! the notation of faults reserves. For example, `<Log as Store>::append` becomes `Log::append`.
 
 use cpp_demangle::{DemangleOptions, Symbol};
 
+/// Removes all characters except letters, digits and `_.:-~`.
 fn plain(name: &str) -> String {
     name.chars().filter(|letter| letter.is_alphanumeric() || "_.:-~".contains(*letter)).collect()
 }
 
-/// Returns whether the last part of a name stands in its symbol, too.
+/// Returns whether `part`, the last component of a name, is sure to appear verbatim in the mangled symbol.
+/// Destructors, operators and closures, for example, are encoded differently.
 pub fn is_literal(part: &str) -> bool {
     !part.starts_with(['~', '_'])
         && !["operator", "closure", "lambda", "shim", "vtable"].iter().any(|prefix| part.starts_with(prefix))
 }
 
+/// Names a program or library by its file: `/usr/lib/libssl.so.3` is `libssl`.
 pub fn of_file(path: &str) -> String {
     let name = path.rsplit('/').next().unwrap_or_default();
     plain(name.split(".so").next().unwrap_or_default())
@@ -25,7 +30,7 @@ pub fn package(symbol: &str) -> &str {
     &head[..head[last..].find('.').map_or(head.len(), |dot| last + dot)]
 }
 
-/// `example.org/raft/v3.(*Log).Append` is `raft.Log.Append`.
+/// Names a Go function: `example.org/raft/v3.(*Log).Append` is `raft.Log.Append`.
 pub fn of_go(symbol: &str) -> String {
     let path = package(symbol);
     let short = path.rsplit('/').find(|part| !is_version(part)).unwrap_or(path);
@@ -60,6 +65,7 @@ pub fn of_symbol(symbol: &str) -> String {
     name.split("::").filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::")
 }
 
+/// Removes all brackets and the text between them. `opening` and `closing` list the bracket characters.
 fn without_brackets(name: &str, opening: &str, closing: &str) -> String {
     let mut depth = 0u32;
     let mut outside = String::new();

@@ -1,5 +1,9 @@
 //! What a Compose file changes in the network: published ports, fixed addresses, and containers that are
 //! clients.
+//!
+//! Inside the network, each machine has the address that `address_of` gives it. A fixed address, which a
+//! service declares, is an alias that is translated where programs pass or receive addresses. For faults, all
+//! client containers count as the controller's machine, on which the other clients run.
 
 use super::Network;
 use crate::virtual_time::containers::Containers;
@@ -14,7 +18,8 @@ impl Network {
             self.fixed.extend(container.addresses.iter().map(|address| (*address, *host)));
             if container.is_client {
                 self.clients.insert(*host);
-                // Faults tell the connections of all clients apart only by their ports.
+                // Faults distinguish the connections of all clients only by their ports, so each client
+                // starts at another port from 36,000 to 59,999. The prime stride spreads these ports.
                 self.next_ports.insert(*host, 36_000 + (self.clients.len() * 7_919 % 24_000) as u16);
             }
         }
@@ -39,12 +44,12 @@ impl Network {
         }
     }
 
-    /// Returns whether a node has reported to be ready.
+    /// Returns whether a node has reported to be ready, which it does by opening its control port.
     pub fn is_ready(&self, host: Host) -> bool {
         self.at_port(host, self.control_port).next().is_some()
     }
 
-    /// Returns the machine that stands for this one in faults.
+    /// Returns the machine that stands for `host` in faults: the controller for a client, otherwise `host`.
     pub(super) fn end(&self, host: Host) -> Host {
         if self.clients.contains(&host) { CONTROLLER } else { host }
     }

@@ -1,4 +1,9 @@
-//! What programs do with sockets. Each operation fails with the error number that Linux returns.
+//! The operations on simulated TCP and UDP sockets: `listen`, `connect`, `shutdown`, setting options, and
+//! sending datagrams.
+//!
+//! Most operations change the `Role` of a socket, which is its state. None of them blocks: `connect` returns
+//! `EINPROGRESS`, and the handler of the system call does the waiting. Each operation fails with the error
+//! number that Linux returns.
 
 use super::ports::route;
 use super::socket::{Datagram, Stream};
@@ -27,6 +32,7 @@ impl Network {
     }
 
     pub fn listen(&mut self, id: SocketId, backlog: i32) -> Result<(), i32> {
+        // As in Linux, a negative backlog counts as a huge one.
         let wanted = (backlog as u32 as usize).min(LONGEST_BACKLOG);
         match &mut self.existing(id)?.role {
             Role::Fresh => {}
@@ -81,6 +87,7 @@ impl Network {
             Role::Stream(_) | Role::Ended(_) | Role::Listening { .. } => return Err(libc::EISCONN),
         }
 
+        // Choose the addresses. Two TCP connections cannot have the same pair of addresses.
         let (from, to) = self.addresses(id, to)?;
         let now = self.now;
         let socket = &self.sockets[&id];
@@ -108,8 +115,8 @@ impl Network {
         Err(libc::EINPROGRESS)
     }
 
-    /// Takes its peer or its queue from a socket, and those parts of its address that the program has not
-    /// chosen.
+    /// Resets a socket to its unconnected state. It loses its peer or its accept queue, and those parts of
+    /// its local address that the program has not chosen with `bind`.
     pub fn disconnect(&mut self, id: SocketId) {
         self.abort(id, libc::ECONNRESET);
         if self.get(id).is_some_and(|socket| matches!(socket.role, Role::Listening { .. })) {
@@ -143,6 +150,7 @@ impl Network {
         Ok(())
     }
 
+    /// Shuts down reading, writing or both, for an open TCP connection or a UDP socket.
     fn end_directions(&mut self, id: SocketId, reading: bool, writing: bool) -> Result<(), i32> {
         if writing && let Some(connection) = self.take_all_input(id) {
             connection.end();

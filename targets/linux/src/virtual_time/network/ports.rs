@@ -1,5 +1,8 @@
-//! The addresses of sockets: which ones a socket may take, which it gets by itself, and when it gives them
-//! up.
+//! Manages the local addresses and ports of simulated sockets, by the rules of Linux.
+//!
+//! A socket gets its port from `bind`, or gets an ephemeral port when it first needs one. Ephemeral ports are
+//! handed out in sequence on each machine, so that runs repeat. `Network::by_port` records which sockets hold
+//! each port. Several sockets can hold the same port, for example with `SO_REUSEPORT`.
 
 use super::{Network, Socket, SocketId};
 use crate::virtual_time::requests::{CONTROLLER, Host, address_of, host_of};
@@ -18,7 +21,7 @@ pub fn route(host: Host, address: IpAddr) -> Result<Host, i32> {
     }
 }
 
-/// Returns the address that stands for all of a machine, with no port.
+/// Returns the wildcard address, `0.0.0.0` or `::`, with the port 0.
 pub fn any_address(is_ipv6: bool) -> SocketAddr {
     SocketAddr::new(if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }, 0)
 }
@@ -119,7 +122,8 @@ impl Network {
         Ok(self.existing(id)?.local)
     }
 
-    /// Returns the addresses that a packet of a socket to `to` has.
+    /// Returns the source and the destination of a packet that a socket sends to `to`. The socket gets an
+    /// ephemeral port if it has none.
     pub(super) fn addresses(
         &mut self,
         id: SocketId,
@@ -127,24 +131,32 @@ impl Network {
     ) -> Result<(SocketAddr, SocketAddr), i32> {
         let socket = self.existing(id)?;
         let host = socket.host;
-        let own = Some(socket.local.ip()).filter(|ip| !ip.is_unspecified());
-        match (to.ip(), own) {
-            (IpAddr::V4(Ipv4Addr::UNSPECIFIED), Some(own @ IpAddr::V4(_))) => to.set_ip(own),
-            (ip, _) if ip.is_unspecified() => to.set_ip(loopback(own.unwrap_or(ip))),
+        let bound_ip = Some(socket.local.ip()).filter(|ip| !ip.is_unspecified());
+        // A wildcard destination means this machine.
+        match (to.ip(), bound_ip) {
+            (IpAddr::V4(Ipv4Addr::UNSPECIFIED), Some(bound_ip @ IpAddr::V4(_))) => to.set_ip(bound_ip),
+            (ip, _) if ip.is_unspecified() => to.set_ip(loopback(bound_ip.unwrap_or(ip))),
             _ => {}
         }
 
         let socket = &self.sockets[&id];
+        // A TCP connection of the controller to a published port on its loopback address goes to the
+        // container.
         let may_be_published =
             host == CONTROLLER && to.is_ipv4() && to.ip().is_loopback() && !socket.is_datagram();
         if may_be_published && let Some((server, port)) = self.published.get(&to.port()) {
             to = (address_of(*server), *port).into();
         }
 
-        let own = own.filter(|own| own.is_ipv4() || to.is_ipv6());
+        // Choose the source address: the bound one if it fits, otherwise the one that leads to the
+        // destination.
+        let bound_ip = bound_ip.filter(|bound_ip| bound_ip.is_ipv4() || to.is_ipv6());
         let is_local = route(host, to.ip())? == host;
-        let from =
-            own.unwrap_or(if to.ip().is_loopback() { loopback(to.ip()) } else { address_of(host).into() });
+        let from = bound_ip.unwrap_or(if to.ip().is_loopback() {
+            loopback(to.ip())
+        } else {
+            address_of(host).into()
+        });
         match (from, to.ip()) {
             (_, IpAddr::V4(_)) if socket.is_only_ipv6() => Err(libc::ENETUNREACH),
             (IpAddr::V4(_), IpAddr::V6(_)) => Err(libc::EAFNOSUPPORT),

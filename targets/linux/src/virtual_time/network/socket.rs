@@ -1,4 +1,8 @@
-//! A TCP or UDP socket of a program, with its options.
+//! The state of a simulated TCP or UDP socket, with its options.
+//!
+//! The [`Role`] of a socket says whether it is unused, listens, has a connection, or is a UDP socket. The
+//! program holds a real descriptor, the [`Channel`], through which it exchanges bytes with the simulated
+//! socket. Options are stored as the bytes that were set, and have the defaults of Linux.
 
 use super::ports::{any_address, route};
 use super::tcp::{BUFFER, Connection, Keepalive, SECOND, SEGMENT, Settings};
@@ -17,7 +21,7 @@ pub struct Socket {
     pub host: Host,
     pub is_ipv6: bool,
     pub role: Role,
-    /// Its addresses. One of IPv4 is never in its mapped form.
+    /// The local address. Here and in `peer`, an IPv4 address is never in its IPv4-mapped IPv6 form.
     pub local: SocketAddr,
     pub peer: Option<SocketAddr>,
     /// The argument of `bind`. If that leaves the address or the port open, the socket gets one for each
@@ -31,7 +35,7 @@ pub struct Socket {
     pub options: BTreeMap<(i32, i32), Vec<u8>>,
     /// `None` before it is accepted, and after it is closed.
     pub channel: Option<Channel>,
-    /// When its timer is next looked at.
+    /// The true time at which the socket's timers are next checked; `NEVER` if no check is scheduled.
     pub timer: u64,
 }
 
@@ -177,6 +181,7 @@ impl Socket {
         })
     }
 
+    /// Returns whether a boolean option of the level `SOL_SOCKET` is on.
     pub fn has(&self, name: i32) -> bool {
         self.option(SOL_SOCKET, name) != 0
     }
@@ -206,6 +211,7 @@ impl Socket {
         };
 
         let receive_buffer = self.buffer_size(libc::SO_RCVBUF);
+        // The option is in milliseconds, and the setting in nanoseconds.
         let user_timeout = self.tcp_option(libc::TCP_USER_TIMEOUT) * 1_000_000;
         Settings {
             send_buffer: self.buffer_size(libc::SO_SNDBUF),
@@ -218,6 +224,7 @@ impl Socket {
 
     /// Returns whether `close` resets its connection: `SO_LINGER` with no time.
     pub fn resets_on_close(&self) -> bool {
+        // The bytes 4 to 8 of `struct linger` are `l_linger`, the time.
         let linger = self.options.get(&(SOL_SOCKET, libc::SO_LINGER));
         self.has(libc::SO_LINGER) && linger.is_some_and(|linger| linger.get(4..8) == Some(&[0; 4]))
     }

@@ -13,7 +13,7 @@ const MAX_PACKETS: usize = 200_000;
 /// The largest number of services of which the traffic is counted. Programs may listen at ever new ports.
 const MAX_SERVICES: usize = 2_000;
 
-/// The number of shares into which the requests of a period are parted.
+/// The number of groups of equal size into which the requests of a period are divided.
 const SHARES: usize = 16;
 
 /// Returns the node on a machine; `None` for the controller.
@@ -23,6 +23,9 @@ fn node_of(host: Host) -> Option<NodeId> {
 
 impl Network {
     /// Answers [`Request::Requests`](crate::virtual_time::requests::Request::Requests).
+    ///
+    /// Divides the requests of the last `period` into `SHARES` groups of equal size, and returns the time of
+    /// the middle request of each group, counted from the beginning of the period.
     pub fn moments_of_requests(&self, period: Duration) -> Vec<Duration> {
         let begin = self.now.saturating_sub(period.as_nanos() as u64);
         let times: Vec<_> = self.requests.iter().filter_map(|time| time.checked_sub(begin)).collect();
@@ -65,7 +68,8 @@ impl Network {
 }
 
 impl Packet {
-    /// Returns what it does and the port of its service, unless it is only an acknowledgement.
+    /// Returns the kind of the packet, such as `connect` or `data`, and the port of its service. Returns
+    /// `None` for acknowledgements, probes and reports of unreachable ports.
     fn kind(&self) -> Option<(&'static str, u16)> {
         let (is_for_caller, segment) = match &self.body {
             Body::Segment { is_for_caller, segment, .. } => (is_for_caller, segment),

@@ -1,4 +1,9 @@
 //! Names a system call by the functions that have led to it.
+//!
+//! The stack of the calling thread is unwound, and the innermost functions of the program's own code (not of
+//! its libraries) are kept. The name is the kind of access, a colon, and these functions from the outermost
+//! to the innermost, separated by slashes. If there are no such functions, the name is derived from the
+//! subject of the call: its file or its receiver. An image is a loaded program or library.
 
 use super::{Places, Program, templates};
 use crate::virtual_time::code::{Frame, Origin};
@@ -7,8 +12,9 @@ use crate::virtual_time::trace::system_call::SystemCall;
 use crate::virtual_time::trace::tracee::Tracee;
 use history::internal::Access;
 
-/// So many of the program's own functions name a call, and they are looked for among so many frames.
+/// The largest number of functions in the name of a call.
 const NAMED_FRAMES: usize = 3;
+/// The largest number of frames that are unwound to find these functions.
 const MAX_FRAMES: usize = 24;
 const PAGE: u64 = 4096;
 
@@ -30,6 +36,7 @@ struct StackReader {
 
 impl StackReader {
     fn word(&mut self, address: u64) -> Option<u64> {
+        // An address below `begin` wraps around, so one comparison checks both ends of the buffer.
         if address.wrapping_sub(self.begin) >= self.bytes.len() as u64 {
             self.bytes = self.tracee.bytes(address, (PAGE - address % PAGE) as usize)?;
             self.begin = address;
@@ -90,7 +97,7 @@ impl Places {
         let mut callers = Vec::new();
         for _ in 0..MAX_FRAMES {
             let Some(frame) = next else { break };
-            // A frame has the address behind its call.
+            // A frame holds a return address. One byte earlier lies within the call instruction.
             let Some((number, address)) = program.locate(frame.instruction.wrapping_sub(1)) else { break };
             let image = &self.images[number].image;
             next = image.caller(address, frame, |address| reader.word(address));

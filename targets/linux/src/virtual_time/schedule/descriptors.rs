@@ -1,7 +1,8 @@
-//! Copies of the descriptors that programs use, so that the supervisor finds out only once what each is.
+//! A cache of the supervisor's duplicates of the file descriptors that programs use.
 //!
-//! A copy keeps its file open. So it is dropped before the program closes its own, executes another program,
-//! or ends.
+//! The supervisor duplicates a descriptor on its first use, and determines its kind only once. A duplicate
+//! keeps its file open. So it must be dropped before the program closes the original, executes another
+//! program, or exits. When the cache is full, it is emptied.
 
 use super::thread::Process;
 use crate::disk::internal::{FileId, id_of};
@@ -50,7 +51,7 @@ pub struct Watched {
 
 #[derive(Debug)]
 pub struct Descriptors {
-    /// The copies by their numbers and processes.
+    /// The duplicates, by descriptor number and thread group leader.
     known: BTreeMap<(u32, Tracee), Rc<Descriptor>>,
     capacity: usize,
 }
@@ -121,8 +122,8 @@ impl Descriptors {
                 has_peer |= matches!(copy.kind, Kind::Pipe | Kind::Socket);
             }
         }
-        // The other end must notice the close at once, although another thread may just have copied all our
-        // descriptors.
+        // The other end of a pipe or socket must notice the close at once. But another thread may just have
+        // forked, and its child holds copies of all our descriptors. Taking the lock waits for such launches.
         if has_peer {
             drop(LAUNCHES.write());
         }

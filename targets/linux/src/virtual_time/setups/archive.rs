@@ -1,4 +1,8 @@
-//! Files and directories in memory, by the paths that they have on a node.
+//! An in-memory archive of the files that the setup of a node has created, so that they can be restored
+//! without running the setup again.
+//!
+//! Entries have the absolute paths that the node sees. `root` is the directory by which this process reaches
+//! the node's root. Files are stored in chunks, and chunks that hold only zeros are left out.
 
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, Permissions};
@@ -10,8 +14,9 @@ use std::time::SystemTime;
 
 /// The unit in which zeros are left out. Most of a new database consists of them.
 const CHUNK: usize = 16 << 10;
-/// The longest file, and the most data without these zeros.
+/// The largest size of one file.
 const LONGEST_FILE: u64 = 4 << 30;
+/// The largest size of all stored chunks together.
 const MOST_DATA: usize = 512 << 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -35,7 +40,7 @@ pub struct Entry {
 enum Kind {
     Directory,
     Link(PathBuf),
-    /// Each chunk has its offset in the file, and its place in the data.
+    /// A regular file. Each chunk is its offset in the file, and its range in `Archive::data`.
     File {
         length: u64,
         chunks: Vec<(u64, Range<usize>)>,
@@ -49,7 +54,8 @@ pub fn below(root: &Path, path: &Path) -> PathBuf {
 }
 
 impl Entry {
-    /// Returns whether a machine has a file of the same kind in its place, and for a link the same one.
+    /// Returns whether the machine has a file of the same kind at this path. A link must have the same
+    /// target.
     pub fn is_still_in(&self, root: &Path) -> bool {
         let path = below(root, &self.path);
         path.symlink_metadata().is_ok_and(|found| match &self.kind {
@@ -135,7 +141,7 @@ impl Archive {
             }
         }
 
-        // A directory may be read-only.
+        // Directories get their modes last, children first, because a mode may make a directory read-only.
         let directories = self.entries.iter().rev().filter(|entry| matches!(entry.kind, Kind::Directory));
         for directory in directories {
             fs::set_permissions(below(root, &directory.path), Permissions::from_mode(directory.mode))?;

@@ -2,6 +2,9 @@
 //!
 //! Logs and generated configurations are written there too. Data differs from them in two ways: a node
 //! writes it while it is ready, and reads it again after a restart.
+//!
+//! No power cut or disk fault tests such data, so the run warns of the files that look like it. A program is
+//! one start of the node, up to its exit.
 
 use crate::clock::read_host;
 use crate::disk::internal::{Change, FileId, Place, id_of};
@@ -59,7 +62,7 @@ pub struct OutsideFiles {
     written: BTreeMap<PathBuf, Written>,
     /// The files that Tribunal has written. Some servers rewrite their configuration.
     given: BTreeSet<PathBuf>,
-    /// The files whose further writes change nothing here.
+    /// The files for which a write has been recorded, so that further writes can be skipped.
     known: BTreeSet<FileId>,
     /// The files that earlier programs wrote while they were ready, and that the present one has not read.
     unread: BTreeSet<FileId>,
@@ -70,6 +73,7 @@ fn path_of(place: &Place) -> Option<PathBuf> {
     Some(place.path.parent()?.read_link().ok()?.join(&place.name))
 }
 
+/// Returns the mount points of the volumes that lie outside the directory of the service.
 fn shared_volumes(service: &Container) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for (path, (mount, _)) in &service.mounts {
@@ -113,6 +117,8 @@ impl OutsideFiles {
         self.shared_volumes.is_some()
     }
 
+    /// Returns whether writes to this path are recorded: it is out of reach of power cuts, Tribunal has not
+    /// written it, and it may hold data.
     fn follows(&self, path: &Path) -> bool {
         let is_outside = match &self.shared_volumes {
             Some(volumes) => volumes.iter().any(|volume| path.starts_with(volume)),
@@ -181,7 +187,7 @@ impl OutsideFiles {
                 self.note_write(id_of(file), || path.clone(), writer);
             }
             Change::Write { .. } | Change::Resize { .. } | Change::Allocate { .. } | Change::Link { .. } => {}
-            // The new file may have the number of a deleted one.
+            // The new file may reuse the inode number of a deleted file.
             Change::Create(_) => self.known.clear(),
             Change::Remove(place) => {
                 // Its data may live on in another file.
@@ -242,8 +248,8 @@ impl OutsideFiles {
         if self.is_service() || self.written.is_empty() {
             return Vec::new();
         }
-        let own = self.directory.strip_prefix(RUN).unwrap_or(&self.directory);
-        let uses_its_disk = holds_files(&layout.run.join(own).join(DATA));
+        let relative = self.directory.strip_prefix(RUN).unwrap_or(&self.directory);
+        let uses_its_disk = holds_files(&layout.run.join(relative).join(DATA));
 
         let mut suspects = Vec::new();
         for (path, written) in &self.written {

@@ -1,7 +1,11 @@
-//! What a node of a world sees of the files of this machine: all of them, but below a layer of its own.
+//! Plans the root file system of a node in a simulated cluster.
 //!
-//! The root of a node is built once, in namespaces that outlast its programs. Each program gets a copy of
-//! these mounts.
+//! A node sees the files of the host through a private overlay, its layer, which takes its changes. Only its
+//! own directory, the directory above that, the project and the shared directories are really written.
+//! `/tmp`, `/run` and `/dev/shm` are volatile: a power cut replaces them with new tmpfs mounts.
+//!
+//! The root is built once, in namespaces that outlast the node's programs, and each program gets a copy of
+//! these mounts. The functions here mount nothing themselves: they return [`Steps`] that are executed later.
 
 use super::layer::Layer;
 use super::mounts::Steps;
@@ -53,6 +57,7 @@ impl Installation {
     }
 }
 
+/// Returns where a path of the node is while its root is built.
 fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(ROOT).join(path.as_ref().strip_prefix("/").unwrap_or(path.as_ref()))
 }
@@ -65,7 +70,7 @@ pub fn entry() -> Steps {
     steps
 }
 
-/// Returns the steps that follow once its namespaces have their settings.
+/// Returns the steps that make the kernel's settings read-only. They run after the namespaces are configured.
 pub fn seal() -> Steps {
     let mut steps = Steps::default();
     for path in KERNEL_SETTINGS {
@@ -83,7 +88,7 @@ pub fn boot(
     directory: &Path,
     sources: &[PathBuf],
 ) -> io::Result<Steps> {
-    // These two are in the directory of the node, where a fault of names can change them.
+    // `hosts` and `resolv.conf` are kept in the directory of the node, where a DNS fault can change them.
     let [hosts, others @ ..] = view::identity(name, address);
     let mut replaced = Vec::new();
     for (file, contents) in [hosts, ("resolv.conf", String::new())] {
@@ -94,6 +99,7 @@ pub fn boot(
             replaced.push((own, usual));
         }
     }
+    // The node has run before and has had no power cut since, so its root is complete.
     if installation.ipc.is_some() {
         return Ok(Steps::default());
     }
@@ -158,7 +164,7 @@ struct Root<'r> {
 }
 
 impl Root<'_> {
-    /// Builds what a power cut leaves.
+    /// Builds the parts of the root that survive a power cut.
     fn install(&mut self) {
         let steps = &mut self.steps;
         for path in [ROOT, KEPT_HOME, VOLATILE_LAYER] {
@@ -253,7 +259,7 @@ impl Root<'_> {
         }
     }
 
-    /// Lets `source` appear at `path`, unless it still does.
+    /// Bind-mounts `source` at `path`, unless that mount remains from an earlier start.
     fn bind(&mut self, source: &Path, path: &Path) {
         if VOLATILE.iter().any(|volatile| path.starts_with(volatile)) {
             let above: Vec<_> = path.ancestors().skip(1).collect();

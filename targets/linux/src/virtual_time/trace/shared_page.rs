@@ -1,5 +1,8 @@
 //! A page of memory that the supervisor shares with a program, so that it needs no system call to read and
 //! write it.
+//!
+//! The supervisor injects system calls into the program, which create a memfd, map it and close it. Before
+//! the close, the supervisor duplicates the descriptor, and so can map the same page.
 #![expect(unsafe_code, reason = "mmap(2)")]
 
 use super::tracee::{Registers, Tracee, borrow};
@@ -22,8 +25,8 @@ fn call(tracee: Tracee, original: &Registers, number: i64, arguments: [u64; 5]) 
 }
 
 impl SharedPage {
-    /// Maps a new page here, and at `address` in the process with this handle. Its thread stands outside of
-    /// any system call, and `name` is the address of a text in its memory.
+    /// Maps a new page in the supervisor, and at `address` in `process`. The thread `tracee` must be stopped
+    /// outside any system call. `name` is the address of a string in its memory, which names the memfd.
     pub fn map(tracee: Tracee, process: &OwnedFd, address: u64, name: u64) -> io::Result<SharedPage> {
         let original = tracee.registers();
         let number = call(tracee, &original, libc::SYS_memfd_create, [name, 0, 0, 0, 0])?;

@@ -1,4 +1,8 @@
-//! The pipes to the standard streams of a sandbox. The supervisor never waits for them.
+//! The pipes to the standard streams of a sandbox, and thin wrappers around `poll`, `epoll`, `fcntl` and
+//! socket queries.
+//!
+//! The supervisor must never block. So its ends of the pipes are non-blocking, and input that does not fit
+//! into its pipe is buffered.
 #![expect(unsafe_code, reason = "poll(2), epoll(7), fcntl(2), ioctl(2)")]
 
 use crate::virtual_time::Output;
@@ -7,8 +11,7 @@ use std::collections::VecDeque;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
-/// The capacity of the pipes for output. A program that fills one has to wait for the next look of the
-/// supervisor.
+/// The capacity of the output pipes. A program that fills one blocks until the supervisor next reads it.
 const CAPACITY: usize = 256 << 10;
 
 #[derive(Debug)]
@@ -75,7 +78,7 @@ pub fn unread(socket: &impl AsRawFd) -> usize {
     count as usize
 }
 
-/// Reports the changes of many descriptors.
+/// An edge-triggered epoll instance, which reports the changes of many descriptors.
 #[derive(Debug)]
 pub struct Epoll(OwnedFd);
 
@@ -98,7 +101,7 @@ impl Epoll {
         self.control(libc::EPOLL_CTL_ADD, descriptor, id, libc::EPOLLIN)
     }
 
-    /// Also watches it for room, which each read of the other end then reports.
+    /// Also watches an added descriptor for room to write. Each read at the other end then causes an event.
     pub fn await_room(&self, descriptor: &impl AsRawFd, id: u64) {
         let _closed = self.control(libc::EPOLL_CTL_MOD, descriptor, id, libc::EPOLLIN | libc::EPOLLOUT);
     }

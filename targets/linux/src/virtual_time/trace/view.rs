@@ -1,5 +1,9 @@
-//! What a sandbox that is no node sees of the files of this machine: all of them, but with a `/tmp`, a
-//! `/dev/shm` and a `/proc` of its own.
+//! Plans the mounts of a sandbox that is not a node: a single program, or the controller of a test.
+//!
+//! Such a sandbox sees all files of the host, but has a private `/tmp`, `/dev/shm` and `/proc`. The new
+//! `/tmp` is a tmpfs that is first mounted at [`STAGE`] and filled there, because parts of the old `/tmp`
+//! must be bound into it. It is then moved to `/tmp`. The functions here only return the [`Steps`] to
+//! execute.
 
 use super::mounts::Steps;
 use crate::virtual_time::Program;
@@ -18,7 +22,7 @@ pub const OWN: &str = "/tmp/tribunal";
 /// The directories with the sockets of services that the C library asks for names. They would answer in real
 /// time.
 const SERVICES: [&str; 2] = ["/run/nscd", "/run/systemd"];
-/// How many directories above the project are imitated.
+/// How many directories above the project are imitated with links, so that paths such as `../lib` work.
 const ANCESTORS: usize = 3;
 
 /// Returns where a path in the new `/tmp` is while that is filled.
@@ -74,7 +78,8 @@ pub fn of_controller(program: &Program, layout: &Layout, name: &str, address: Ip
     })
 }
 
-/// `fill` adds the directory `own` to the new `/tmp`.
+/// Returns the steps that give a program its private directories. `fill` adds the directory `own` to the new
+/// `/tmp`.
 fn with_own_tmp(program: &Program, own: &str, fill: impl FnOnce(&mut Steps)) -> Steps {
     let mut steps = stage();
 
@@ -117,6 +122,7 @@ pub fn fixed_paths(steps: &mut Steps, layout: &Layout, staged: &dyn Fn(&Path) ->
         steps.directory(staged(imitation), 0o755);
     }
 
+    // Each imitated ancestor of the project gets a link to each entry of the real ancestor.
     for (imitation, real) in imitations.into_iter().zip(project.ancestors()).skip(1) {
         for entry in fs::read_dir(real).into_iter().flatten().flatten() {
             // What else is in `/tmp` comes and goes, and the machine cannot see it.

@@ -8,7 +8,7 @@ use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, UTIME_NOW, UTIME_OMIT};
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 
-/// The user or group with which `chown` keeps the present one.
+/// The id -1, with which `chown` keeps the present user or group.
 const UNCHANGED: u64 = u32::MAX as u64;
 
 /// Lets `execute` change an attribute of a file, and records the time of the change.
@@ -21,7 +21,7 @@ fn change(
     call.thread.streak = call.streak;
     execute(call)?;
 
-    // Only now, because overlayfs may have copied the file.
+    // The metadata is read only after the call, because overlayfs may have copied the file up.
     if let Some(Ok(file)) = file.map(|file| file.metadata()) {
         call.shared.files.appearances.set_time(id_of(&file), Stamp::Changed, call.file_time());
     }
@@ -33,17 +33,17 @@ pub fn by_path(call: &mut Call<'_>, path: u64) -> Outcome {
     at(call, AT_FDCWD, path, 0)
 }
 
-/// Handles one that does not follow a symbolic link, such as `lsetxattr`.
+/// Handles a call that takes a path and does not follow a symbolic link, such as `lsetxattr`.
 pub fn of_link(call: &mut Call<'_>, path: u64) -> Outcome {
     at(call, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW)
 }
 
-/// Handles one whose first argument is a descriptor, such as `fchmod`.
+/// Handles a call whose first argument is a descriptor, such as `fchmod`.
 pub fn by_descriptor(call: &mut Call<'_>, number: i32) -> Outcome {
     at(call, number, 0, 0)
 }
 
-/// Handles one that begins with a directory, a path and flags, such as `setxattrat`.
+/// Handles a call whose arguments begin with a directory, a path and flags, such as `setxattrat`.
 pub fn at(call: &mut Call<'_>, directory: i32, path: u64, flags: i32) -> Outcome {
     let file = call.handle_at(directory, path, flags);
     change(call, file, |call| call.execute())
@@ -95,13 +95,13 @@ pub fn fchownat(
     change_owner(call, file, &[directory as u64, path])
 }
 
-/// Executes a call whose user and group follow the arguments `naming`. The users of a container are
-/// simulated, so there the kernel keeps the owner.
-fn change_owner(call: &mut Call<'_>, file: Option<File>, naming: &[u64]) -> Outcome {
+/// Executes a call of the `chown` family. `file_arguments` name the file, and precede the user and the group.
+/// The users of a container are simulated, so there the real owner is left unchanged.
+fn change_owner(call: &mut Call<'_>, file: Option<File>, file_arguments: &[u64]) -> Outcome {
     if !call.machine.profile.has_users {
         return change(call, file, |call| call.execute());
     }
-    let arguments = [naming, &[UNCHANGED, UNCHANGED]].concat();
+    let arguments = [file_arguments, &[UNCHANGED, UNCHANGED]].concat();
     change(call, file, |call| call.execute_with(&arguments))
 }
 
@@ -129,6 +129,7 @@ pub fn utimensat(call: &mut Call<'_>, directory: i32, path: u64, times: u64, fla
     if times == 0 {
         return set_times(call, file, NewTime::Now, NewTime::Now);
     }
+    // `times` points to two `timespec`s. Only their nanoseconds can hold `UTIME_NOW` or `UTIME_OMIT`.
     let [_, access, _, modification] = call.words(times)?;
     set_times(call, file, meaning_of(access), meaning_of(modification))
 }
@@ -142,6 +143,8 @@ fn meaning_of(nanos: u64) -> NewTime {
     }
 }
 
+/// Executes a call that sets the times of a file, and records the virtual times that the file shows from now
+/// on.
 fn set_times(call: &mut Call<'_>, file: Option<File>, access: NewTime, modification: NewTime) -> Outcome {
     call.execute()?;
     if access == NewTime::Unchanged && modification == NewTime::Unchanged {

@@ -1,5 +1,9 @@
-//! The calls that map files: code, which gets breakpoints, and data, which a program can then change without
-//! a call.
+//! Handles `mmap` and `mprotect` for mapped files.
+//!
+//! Two kinds of mappings matter. A private executable mapping is code, which gets breakpoints. A shared
+//! mapping lets a program change a file without a system call, so the simulated disk must follow that file
+//! once the mapping is writable. Read-only shared mappings are recorded in `Machine::protected`, in case
+//! `mprotect` makes them writable later.
 
 use super::paths::path_of;
 use crate::disk::internal::FileId;
@@ -50,6 +54,7 @@ pub fn mmap(
 /// Handles a call that makes memory writable. A recorded mapping may belong to another process, or be gone.
 /// Following its file then only costs time.
 pub fn mprotect(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
+    // The keys are ordered by start address, so this is the smallest key at or after the end of the range.
     let first_behind = (address.saturating_add(length), FileId { device: 0, inode: 0 });
     let before_end = call.machine.protected.range(..first_behind);
     let overlapping: Vec<_> = before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key).collect();

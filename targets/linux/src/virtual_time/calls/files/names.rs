@@ -1,4 +1,7 @@
 //! The calls that change the names in directories, apart from those that open files.
+//!
+//! Each handler looks up the directory entries (`Place`) that the call names, describes the effect as a
+//! `Change`, and passes it to `Call::make`, so that the simulated disk learns of it.
 
 use crate::disk::internal::{Change, Occupied, Place};
 use crate::virtual_time::calls::{Call, Outcome, Step};
@@ -8,6 +11,7 @@ use history::internal::Access;
 use libc::AT_FDCWD;
 use std::path::Path;
 
+/// Returns the directory entry that a path names, if no file has that name yet.
 fn free_place(call: &mut Call<'_>, directory: i32, path: u64) -> Option<Place> {
     call.place_at(directory, path).filter(|place| place.before.is_none())
 }
@@ -29,6 +33,7 @@ pub fn mknod(call: &mut Call<'_>, path: u64, mode: u32) -> Outcome {
 pub fn mknodat(call: &mut Call<'_>, directory: i32, path: u64, mode: u32) -> Outcome {
     call.machine.has_named_pipes |= mode & libc::S_IFMT == libc::S_IFIFO;
     match mode & libc::S_IFMT {
+        // To mknod(2), the type 0 means a regular file.
         0 | libc::S_IFREG | libc::S_IFIFO => create(call, directory, path),
         _ => {
             let Some(place) = free_place(call, directory, path) else { return Ok(Step::Execute) };
@@ -60,6 +65,7 @@ pub fn linkat(
     new: u64,
     flags: i32,
 ) -> Outcome {
+    // Without `AT_SYMLINK_FOLLOW`, the new name refers to a symbolic link itself, not to its target.
     let unfollowed = if flags & libc::AT_SYMLINK_FOLLOW == 0 {
         call.place_at(old_directory, old).and_then(|place| place.before)
     } else {

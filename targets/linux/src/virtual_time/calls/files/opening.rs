@@ -19,7 +19,8 @@ pub fn creat(call: &mut Call<'_>, path: u64) -> Outcome {
 
 pub fn openat2(call: &mut Call<'_>, directory: i32, path: u64, how: u64) -> Outcome {
     let [flags, _mode, resolve] = call.words(how)?;
-    // What is in the cache differs between runs, and callers must be ready to try without this flag.
+    // The contents of the kernel's lookup cache differ between runs, so `RESOLVE_CACHED` always fails.
+    // Callers must be ready to retry without the flag.
     require(resolve & libc::RESOLVE_CACHED == 0, libc::EAGAIN)?;
     let Some(mut text) = call.tracee.path(path) else { return Ok(Step::Execute) };
     if resolve & libc::RESOLVE_IN_ROOT != 0 {
@@ -49,7 +50,7 @@ fn open_path(call: &mut Call<'_>, directory: i32, address: u64, path: PathBuf, f
         Some((file, handle)) if file.file_type().is_fifo() => {
             return named_pipes::open(call, &handle, directory, address, flags);
         }
-        // The mounted disk has no such files either, and programs do without them.
+        // The FUSE disk of live runs does not support `O_TMPFILE` either, and programs do without it.
         Some((directory, _)) if is_nameless && call.shared.files.disk_of(id_of(&directory)).is_some() => {
             return Err(libc::EOPNOTSUPP);
         }
@@ -64,7 +65,7 @@ fn open_path(call: &mut Call<'_>, directory: i32, address: u64, path: PathBuf, f
     call.make(change)
 }
 
-/// Executes a call with `O_TMPFILE`, which leaves the times of the directory.
+/// Executes an open with `O_TMPFILE`, and records the new file. The times of its directory do not change.
 fn create_nameless(call: &mut Call<'_>) -> Outcome {
     let number = call.execute()?;
     if let Some(file) = call.file_at(number as i32, 0) {
@@ -74,7 +75,8 @@ fn create_nameless(call: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
-/// Returns where a file is created. That is the target of a link that leads to nothing.
+/// Returns the directory entry that `O_CREAT` creates for `path`. If the path is a dangling symbolic link,
+/// that entry is the target of the link.
 fn place_of_new(call: &mut Call<'_>, directory: i32, mut path: PathBuf) -> Option<Place> {
     for _ in 0..=MAX_LINKS {
         let place = call.place(directory, &path)?;

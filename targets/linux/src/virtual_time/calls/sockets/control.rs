@@ -1,4 +1,8 @@
 //! The control messages of datagrams (cmsg(3), ip(7), ipv6(7)).
+//!
+//! UDP is simulated, so the kernel never sees this ancillary data. This module builds the messages that
+//! `recvmsg` returns, and parses those that a program passes to `sendmsg`. Each message is a `cmsghdr` (8
+//! bytes of length, 4 of level, 4 of type) and its data, padded to a multiple of 8 bytes.
 
 use super::addresses;
 use crate::virtual_time::calls::{Call, require};
@@ -29,11 +33,12 @@ impl Requested<'_> {
     }
 }
 
-/// The size of `cmsghdr`, and the offset of `msg_controllen` in `msghdr`.
-const HEADER: usize = 16;
-const LENGTH: u64 = 40;
+/// The size of `cmsghdr`.
+const HEADER_SIZE: usize = 16;
+/// The offset of `msg_controllen` in `msghdr`.
+const CONTROLLEN_OFFSET: u64 = 40;
 /// The default of `optmem_max`.
-const LONGEST: u64 = 128 << 10;
+const MAX_CONTROL_BYTES: u64 = 128 << 10;
 /// The index of the loopback device, which has all addresses of a machine.
 const DEVICE: [u8; 4] = 1i32.to_ne_bytes();
 
@@ -88,11 +93,11 @@ pub fn write(
     let mut flags = 0;
     let room = if address == 0 { 0 } else { room as usize };
     for Message { level, kind, data } in messages {
-        let length = (HEADER + data.len()).min(room - bytes.len());
-        if length < HEADER + data.len() {
+        let length = (HEADER_SIZE + data.len()).min(room - bytes.len());
+        if length < HEADER_SIZE + data.len() {
             flags = libc::MSG_CTRUNC;
         }
-        if let Some(fitting) = length.checked_sub(HEADER) {
+        if let Some(fitting) = length.checked_sub(HEADER_SIZE) {
             bytes.extend(
                 [&length.to_ne_bytes()[..], &level.to_ne_bytes(), &kind.to_ne_bytes(), &data[..fitting]]
                     .concat(),
@@ -104,12 +109,12 @@ pub fn write(
     if !bytes.is_empty() {
         call.write(address, &bytes)?;
     }
-    call.write_words(header + LENGTH, [bytes.len() as u64]).map(|()| flags)
+    call.write_words(header + CONTROLLEN_OFFSET, [bytes.len() as u64]).map(|()| flags)
 }
 
 /// Returns what the messages in a buffer choose for a datagram that is sent.
 pub fn read(call: &Call<'_>, [address, length]: [u64; 2]) -> Result<Envelope, i32> {
-    require(length <= LONGEST, libc::ENOBUFS)?;
+    require(length <= MAX_CONTROL_BYTES, libc::ENOBUFS)?;
     let bytes = if length == 0 {
         Vec::new()
     } else {
@@ -118,9 +123,9 @@ pub fn read(call: &Call<'_>, [address, length]: [u64; 2]) -> Result<Envelope, i3
 
     let mut envelope = Envelope::default();
     let mut rest = &bytes[..];
-    while rest.len() >= HEADER {
+    while rest.len() >= HEADER_SIZE {
         let length = usize::from_ne_bytes(field(rest, 0)?);
-        let data = rest.get(HEADER..length).ok_or(EINVAL)?;
+        let data = rest.get(HEADER_SIZE..length).ok_or(EINVAL)?;
         match (i32::from_ne_bytes(field(rest, 8)?), i32::from_ne_bytes(field(rest, 12)?)) {
             (IPPROTO_IP, libc::IP_PKTINFO) => envelope.from = Some(field::<4>(data, 4)?.into()),
             (IPPROTO_IP, libc::IP_TTL) => envelope.hop_limit = byte(data, 1)?,
@@ -144,7 +149,8 @@ fn field<const N: usize>(bytes: &[u8], offset: usize) -> Result<[u8; N], i32> {
     bytes.get(offset..).and_then(<[u8]>::first_chunk).copied().ok_or(EINVAL)
 }
 
-/// Reads an integer from `least` to 255. With -1, the option of the socket decides.
+/// Reads an `int` that must lie between `least` and 255. Returns `None` for -1, which means that the option
+/// of the socket applies.
 fn byte(data: &[u8], least: i32) -> Result<Option<u8>, i32> {
     let value = i32::from_ne_bytes(data.try_into().map_err(|_| EINVAL)?);
     require((least..=255).contains(&value), EINVAL).map(|()| u8::try_from(value).ok())

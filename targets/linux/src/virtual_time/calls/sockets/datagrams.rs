@@ -1,5 +1,7 @@
-//! Sends and receives datagrams. The channel of their socket has only a token for each, which makes it
-//! readable.
+//! Sends and receives UDP datagrams.
+//!
+//! The datagrams stay in a queue of the simulated socket. The real descriptor that the program holds (the
+//! channel) carries only one token for each datagram, so that `poll` and `epoll` report it as readable.
 
 use super::addresses;
 use super::control::{self, Message};
@@ -9,7 +11,7 @@ use crate::virtual_time::network::{Envelope, Role, SocketId};
 use crate::virtual_time::trace::channel::take_token;
 
 /// The offset of `msg_flags` in `msghdr`.
-const FLAGS: u64 = 48;
+const MSG_FLAGS_OFFSET: u64 = 48;
 
 pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     call.fail_with_error(id, transfer)?;
@@ -28,6 +30,7 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
         take_token(&transfer.descriptor.file);
     }
 
+    // Timestamps use the machine's wall clock, so the age of the datagram is subtracted from that clock.
     let arrived = call.scheduler.time_of_day().saturating_sub(now - datagram.arrived);
     let messages = control::requested(socket, &datagram, arrived);
     let is_ipv6 = socket.is_ipv6;
@@ -40,7 +43,8 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
     Ok(Step::Return(if transfer.has(libc::MSG_TRUNC) { whole } else { length } as i64))
 }
 
-/// Writes what a call that receives returns beside its bytes.
+/// Writes the other results of a receiving call into the program's memory: the address of the sender and, for
+/// `recvmsg`, the control messages and `msg_flags`.
 pub fn describe(
     call: &Call<'_>,
     transfer: &Transfer,
@@ -51,7 +55,7 @@ pub fn describe(
     addresses::write(call.tracee, sender, transfer.name[0], transfer.name[1])?;
     let Some(header) = transfer.message else { return Ok(()) };
     let flags = flags | control::write(call, header, transfer.control, messages)?;
-    call.write(header + FLAGS, &flags.to_ne_bytes())
+    call.write(header + MSG_FLAGS_OFFSET, &flags.to_ne_bytes())
 }
 
 pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {

@@ -1,5 +1,11 @@
-//! The calls that create sockets and connections. TCP and UDP are those of the world, and all others the
-//! kernel's.
+//! Handles the calls that create sockets and connections.
+//!
+//! TCP and UDP sockets belong to the simulated network. All other sockets, such as Unix sockets, belong to
+//! the kernel: their calls are executed, but must not block in the kernel.
+//!
+//! For a simulated socket, the program holds a real descriptor, the channel, on which `poll` and `epoll` work
+//! as usual. A token in the channel makes it readable when there are no stream bytes to read, for example
+//! when a connection waits to be accepted. In this file, `end` is the program's descriptor.
 
 mod addresses;
 pub mod batches;
@@ -21,7 +27,7 @@ use libc::{POLLIN, POLLOUT};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-/// The flags of `socket`.
+/// The flags that `socket` accepts in its type argument.
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
 impl Call<'_> {
@@ -55,7 +61,7 @@ impl Call<'_> {
             return 0;
         };
 
-        // The descriptor must no longer show it.
+        // The program's descriptor must stop reporting the error, too.
         if socket.is_datagram() {
             take_token(&end.descriptor.file);
         } else {
@@ -64,29 +70,34 @@ impl Call<'_> {
         std::mem::take(&mut socket.error)
     }
 
+    /// Fails with the pending error of a socket, if there is one, and clears it.
     fn fail_with_error(&mut self, id: SocketId, end: &Transfer) -> Result<(), i32> {
         let error = self.take_error(id, end);
         require(error == 0, error)
     }
 
+    /// Records a way in which the simulator has behaved differently from Linux.
     pub(in crate::virtual_time) fn note_difference(&mut self, sentence: &str) {
         self.machine.differences.insert(sentence.to_owned());
     }
 
     /// Reads an address for a socket.
     fn address_for(&mut self, id: SocketId, address: u64, length: u64) -> Result<SocketAddr, i32> {
-        self.fitting(id, addresses::read(self.tracee, address, length)?.ok_or(libc::EAFNOSUPPORT)?)
+        self.checked_address(id, addresses::read(self.tracee, address, length)?.ok_or(libc::EAFNOSUPPORT)?)
     }
 
-    /// Returns an address, as one of IPv4 if it is mapped from IPv4. Fails if the socket takes no address of
-    /// that family.
-    fn fitting(&mut self, id: SocketId, address: SocketAddr) -> Result<SocketAddr, i32> {
+    /// Converts an address from a program to the form that the network uses: an IPv4-mapped address becomes
+    /// IPv4, and a fixed address of a container becomes that of its machine. Fails if the socket does not
+    /// accept the address family.
+    fn checked_address(&mut self, id: SocketId, address: SocketAddr) -> Result<SocketAddr, i32> {
         let socket = self.shared.network.existing(id)?;
         require(socket.is_ipv6 || address.is_ipv4(), libc::EAFNOSUPPORT)?;
         require(socket.is_ipv6 == address.is_ipv6() || socket.is_datagram(), libc::EINVAL)?;
         Ok(SocketAddr::new(self.shared.network.behind_fixed(address.ip().to_canonical()), address.port()))
     }
 
+    /// Connects a socket to its new channel, and returns the channel's descriptor `number` to the program.
+    /// The options that the kernel implements are copied to the channel.
     fn attach(&mut self, id: SocketId, (channel, number): (Channel, i32)) -> Outcome {
         let set = &self.shared.network.existing(id)?.options;
         for name in options::OF_KERNEL {
@@ -142,22 +153,26 @@ pub fn connect(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> O
         return if is_full { end.wait_for_room(call) } else { Ok(Step::Execute) };
     };
 
+    // A `connect` without an IP address dissolves the association, as with `AF_UNSPEC` in connect(2).
     let Some(address) = addresses::read(call.tracee, address, length)? else {
         call.shared.network.disconnect(id);
         call.shared.network.deliver_locally(id);
         return Ok(Step::Return(0));
     };
+    // The connection attempt has failed while this call waited.
     if call.waited.is_some() && matches!(call.shared.network.existing(id)?.role, Role::Fresh) {
         return call.fail_with_error(id, &end).and(Err(libc::ECONNABORTED));
     }
 
-    let address = call.fitting(id, address)?;
+    let address = call.checked_address(id, address)?;
     let pending = match call.shared.network.connect(id, address) {
         Err(libc::EALREADY) if call.waited.is_some() => libc::EINPROGRESS,
         Err(pending @ (libc::EINPROGRESS | libc::EALREADY)) => pending,
         result => return result.map(|()| Step::Return(0)),
     };
 
+    // A blocking call waits for the handshake. Where it may not wait, it returns `pending` instead of
+    // `EAGAIN`.
     let outcome =
         end.wait(call, POLLOUT, 0).map_err(|error| if error == libc::EAGAIN { pending } else { error });
     if let Some(stream) = call.shared.network.socket(id).and_then(|socket| socket.stream()) {
@@ -200,7 +215,7 @@ pub fn accept4(call: &mut Call<'_>, number: i32, address: u64, length: u64, flag
     {
         queue.pop_front();
         take_token(&end.descriptor.file);
-        // The buffer has no room for the tokens of a long queue.
+        // The channel cannot hold a token for each connection of a long queue, so it is refilled here.
         if !queue.is_empty()
             && !streams::has_unread(&end.descriptor.file)
             && let Some(channel) = &listener.channel

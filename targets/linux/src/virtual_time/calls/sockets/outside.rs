@@ -1,5 +1,7 @@
-//! Keeps programs from the Unix sockets of this machine, such as that of Docker. Their files are visible, and
-//! no namespace confines them.
+//! Keeps simulated programs from connecting to the Unix sockets of the host, such as that of Docker.
+//!
+//! The files of these sockets are visible, and no namespace confines them. So `bind` records each socket file
+//! that the test creates, and any other socket file is refused unless the user has allowed it.
 
 use super::{Call, Outcome, Step};
 use crate::disk::internal::id_of;
@@ -29,6 +31,8 @@ impl Call<'_> {
         Some(PathBuf::from(OsStr::from_bytes(path)))
     }
 
+    /// Returns the path and the metadata of the socket file that a `sockaddr_un` names. `name` is the address
+    /// and the length of that structure.
     fn socket_file(&mut self, name: [u64; 2]) -> Option<(PathBuf, Metadata)> {
         let path = self.socket_path(name)?;
         let file = self.find(libc::AT_FDCWD, &path)?.metadata().ok()?;
