@@ -1,4 +1,8 @@
-//! Kubernetes manifests as systems: the definition that stands for them.
+//! Generates a system definition from Kubernetes manifests, or from the pods that run in a namespace.
+//!
+//! A definition is the TOML file that describes a system under test. In this file, a workload is a
+//! StatefulSet or a Deployment, not a generator of operations. Each workload becomes a role of the
+//! definition: a named group of nodes, with one node for each pod.
 
 use super::KubernetesOptions;
 use super::toml_text::{key, quoted, relative_to};
@@ -7,14 +11,15 @@ use live::kubernetes::{Manifests, Workload, running_workloads};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-/// Returns whether a file of YAML has objects of Kubernetes. A Compose file has no such key.
+/// Returns whether a YAML file contains Kubernetes objects. They have the key `apiVersion`, which a Compose
+/// file lacks.
 pub fn is_file(file: &Path) -> bool {
     history::formats::read_text(file)
         .is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
 }
 
-/// Returns whether a path is a directory with manifests, or one in JSON. A chart counts too, so that its
-/// error says how to render it.
+/// Returns whether a path is a directory of manifests, or a single manifest in JSON. A Helm chart counts too,
+/// so that the user gets the error that explains how to render it.
 pub fn are_at(path: &Path) -> bool {
     if !path.is_dir() {
         return is_json_manifest(path);
@@ -34,7 +39,7 @@ fn is_json_manifest(file: &Path) -> bool {
 pub struct Outline {
     name: String,
     files: Vec<PathBuf>,
-    /// At least one.
+    /// The StatefulSets and Deployments. There is at least one.
     pub workloads: Vec<Workload>,
 }
 
@@ -84,7 +89,8 @@ impl Outline {
 
         let mut text = format!("name = {}\nmanifests = [{files}]\n", quoted(&name));
         text += "cluster.start_seconds = 120\n";
-        // Faults of links would meet no traffic there, and so make each verdict unknown.
+        // The pods of the only workload have no peers. Network faults would affect no traffic, and so make
+        // every verdict unknown.
         if let [Workload { has_peers: false, replicas: 2.., .. }] = self.workloads[..] {
             text += "# Add \"partition\" and \"packets\" if the pods connect to each other.\nguarantees.faults = [\"kill\", \"pause\"]\n";
         }

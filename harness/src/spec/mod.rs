@@ -1,4 +1,11 @@
 //! What to test, where, and under which faults: a value that can be changed, compared and serialised.
+//!
+//! [`TestSpec`] is that value. The submodules derive the parts of a run from it, and validate them. They use
+//! these terms: a *definition* is the TOML file that describes a system under test, and a *protocol* is a
+//! built-in reference system, which has no definition. The *target* is where the nodes run (`--on`). A *plan*
+//! lists faults with their times. In a *swarm*, the seed chooses the options that the user left open. A
+//! *place* is a point in the execution of a node at which a fault can be injected, and a *strike* is a single
+//! fault at a place. A *hold* pauses one thread.
 
 pub(crate) mod api;
 pub(crate) mod command;
@@ -80,7 +87,7 @@ pub struct TestSpec {
     pub set: Vec<Setting>,
     /// Changes of the section `[client]` of its definition.
     pub client_option: Vec<Setting>,
-    /// The known bug to enable in the system.
+    /// The planted bug to enable in the system.
     pub bug: Option<String>,
     /// Where the nodes run.
     pub on: Target,
@@ -142,7 +149,7 @@ pub struct TestSpec {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_start: Option<FirstStart>,
-    /// The faults that wait for places and come once, beside the others.
+    /// The single faults that are injected when a node reaches a place (`--strike`), in addition to `faults`.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
@@ -154,7 +161,8 @@ pub struct TestSpec {
     pub(crate) services: Vec<String>,
     #[serde(default, skip_serializing_if = "suite::SuiteOptions::is_usual")]
     pub(crate) suite: suite::SuiteOptions,
-    /// Which places the run notes for a search. That changes no history.
+    /// Which places the run records, so that a search can aim faults at them. Recording does not change the
+    /// history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) survey: Option<Depth>,
     /// Whether single threads of the nodes are delayed at random moments.
@@ -186,7 +194,7 @@ pub struct TestSpec {
 pub(crate) struct ChosenDefaults {
     pub rate: bool,
     pub time_limit: bool,
-    /// Those of a scenario's other options that are not `None`.
+    /// Whether the other options that a scenario can set count as chosen, as far as they are not `None`.
     pub others: bool,
 }
 
@@ -296,7 +304,7 @@ impl TestSpec {
             || self.lease.is_some()
     }
 
-    /// Returns whether its suites may fail during faults.
+    /// Returns whether test suites may fail during faults (`--expect recovery`).
     pub(crate) fn expects_recovery(&self) -> bool {
         self.expect.as_deref().is_some_and(|level| history::typed::name(level) == suite::RECOVERY)
     }
@@ -323,7 +331,8 @@ impl TestSpec {
     /// Returns how many processors the seed draws for each node; `None` without a seed, or if the target
     /// cannot choose them.
     pub(crate) fn drawn_processors(&self) -> Option<u32> {
-        // Runtimes start threads for each processor, so more of them cost time.
+        // Runtimes start threads for each CPU, which slows the run down. So small counts are drawn more
+        // often.
         const COUNTS: [u32; 8] = [1, 1, 1, 2, 2, 2, 2, 4];
         let seed = self.seed?;
         if self.on.properties().disks != Disks::Traced {

@@ -1,4 +1,8 @@
 //! Programs that speak Maelstrom's protocol as systems: their settings, targets and workloads.
+//!
+//! Such a program is a node for Maelstrom, the workbench of Jepsen: it exchanges JSON messages on its
+//! standard input and output. It runs in the simulator if this machine supports that, and otherwise as local
+//! processes.
 
 use super::{Target, TestSpec, refuse};
 use crate::backends::Form;
@@ -8,7 +12,7 @@ use linux::virtual_time::Supervisor;
 use systems::internal::{Description, SystemSpec};
 use workloads::WorkloadInfo;
 
-/// Returns the definition of a system if it is such a program.
+/// Returns the definition of a system if the system is a Maelstrom program.
 pub fn definition(system: &SystemSpec) -> Option<&Description> {
     match system {
         SystemSpec::Defined(definition) if definition.speaks_maelstrom() => Some(definition),
@@ -16,21 +20,21 @@ pub fn definition(system: &SystemSpec) -> Option<&Description> {
     }
 }
 
-/// Returns whether the system with this name is such a program.
+/// Returns whether the system with this name is a Maelstrom program.
 pub fn is_program(system: &str) -> bool {
     systems::names_file(system)
         && systems::internal::find(system).is_ok_and(|system| definition(&system).is_some())
 }
 
-/// Returns whether the system with this name can run in the simulator here: a protocol of the reference node,
-/// or such a program.
+/// Returns whether the system with this name can run in the simulator on this machine, as a built-in protocol
+/// or as a Maelstrom program.
 pub fn is_simulated(system: &str) -> bool {
     protocols::catalog::lookup(system).is_some()
         || (is_program(system) && Supervisor::check_support().is_ok())
 }
 
-/// Chooses the target for such a program: the simulator if it works here. The text is the reason for local
-/// processes.
+/// Chooses the target for a Maelstrom program: the simulator if it works on this machine, or else local
+/// processes. In the second case, also returns why the simulator does not work.
 pub fn default_target() -> (Target, Option<String>) {
     match Supervisor::check_support() {
         Ok(()) => (Target::sim(), None),
@@ -41,7 +45,7 @@ pub fn default_target() -> (Target, Option<String>) {
 /// Returns the workload of a test.
 ///
 /// # Errors
-/// If the protocol has none of its name.
+/// If Maelstrom has no workload with the requested name.
 pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
     match &spec.workload {
         Some(name) => workloads::maelstrom::lookup(name),
@@ -49,7 +53,7 @@ pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
     }
 }
 
-/// Refuses a test that such a program cannot have.
+/// Refuses a test that a Maelstrom program cannot run.
 ///
 /// # Errors
 /// If the test has a command, an option, a limit or a target that does not apply to the program.

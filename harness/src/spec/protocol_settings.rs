@@ -11,6 +11,9 @@ use systems::internal::SystemSpec;
 /// The names of all settings.
 const NAMES: [&str; 5] = ["election_timeout", "pre_vote", "check_quorum", "stragglers", "late_duplicates"];
 
+/// The number of heartbeat intervals in one election timeout.
+const HEARTBEATS_PER_ELECTION: u64 = 6;
+
 /// The settings of a protocol; docs/guides/simulator.md explains them.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProtocolSettings {
@@ -60,11 +63,12 @@ impl ProtocolSettings {
             "check_quorum" | "checkquorum" => self.elections.check_quorum = parse_switch(value)?,
             "election_timeout" => {
                 let ms = nemesis::duration(value)?.as_millis() as u64;
+                // Below 6 ms, the heartbeat interval would be rounded down to zero.
                 if !(6..=10_000).contains(&ms) {
                     return Err(format!("use 6ms to 10s, not {value}"));
                 }
-                self.timing =
-                    Timing { election: Duration::from_millis(ms), heartbeat: Duration::from_millis(ms / 6) };
+                let heartbeat = Duration::from_millis(ms / HEARTBEATS_PER_ELECTION);
+                self.timing = Timing { election: Duration::from_millis(ms), heartbeat };
             }
             "stragglers" => self.conditions.stragglers = parse_permille(value)?,
             "late_duplicates" => self.conditions.late_duplicates = parse_permille(value)?,

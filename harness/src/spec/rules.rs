@@ -1,4 +1,12 @@
-//! The sections `[workloads]` and `[[check]]` of a definition: operations and rules of the user.
+//! Parses and validates the custom workloads and checks of a system definition: its sections `[workloads]`
+//! and `[[check]]`.
+//!
+//! A [`Check`] is a rule that the user has named, such as "no seat is sold twice", with one [`Method`] of
+//! checking it. Some checks are *implied*: no definition has them, but the test adds them, such as the check
+//! that the command after `--` succeeds. [`Rules::checks_of`] returns all checks of one test.
+//!
+//! Commands are templates. To find out whether a command uses a variable, this module renders the command
+//! with two different values of the variable and compares the results.
 
 use super::suite::{InService, SuiteOptions};
 use super::{TestSpec, suggest};
@@ -18,15 +26,15 @@ pub use systems::internal::When;
 const WITHIN: Duration = Duration::from_secs(30);
 /// The default of `timeout` for commands that look at the running system.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for test suites, and for commands that read the whole history.
+/// The default of `timeout` for test suites, and for commands that read the whole history.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
-/// The names of Tribunal's own reports in every run.
-const TAKEN: [&str; 5] = ["own-faults", "coverage", "availability", "deaths", "operations"];
+/// The names of the built-in reports, which a custom check must not have.
+const RESERVED_NAMES: [&str; 5] = ["own-faults", "coverage", "availability", "deaths", "operations"];
 
 /// The name of the check that the command of a test becomes.
 pub const OF_COMMAND: &str = "the command succeeds";
 
-/// The place of the checks that no definition has.
+/// The value of [`Check::place`] for implied checks.
 const IMPLIED: &str = "the command line";
 
 /// The workloads and checks of a definition.
@@ -42,7 +50,7 @@ pub struct Rules {
 #[derive(Debug, Clone)]
 pub struct Check {
     pub name: String,
-    /// Where it is written, for messages.
+    /// Where the check is defined, for messages: a line of the definition, or the command line.
     pub place: String,
     /// The workload to which it applies; `None` for all.
     pub workload: Option<String>,
@@ -57,7 +65,9 @@ pub struct Check {
     pub environment: Vec<(String, String)>,
     /// How it is run if it is a suite.
     pub suite: SuiteOptions,
+    /// Whether the suite may fail during faults (`--expect recovery`).
     pub expects_recovery: bool,
+    /// Set if the suite is started with `docker compose exec` or `docker compose run`.
     pub in_service: Option<InService>,
     /// The time limit of the main phase.
     pub time_limit: Duration,
@@ -67,14 +77,16 @@ pub struct Check {
     pub has_optional_faults: bool,
 }
 
+/// How a rule is checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Method {
     /// The command must print this.
     Output(When, String),
-    /// The command must succeed, again and again. One from the command line runs in the current directory.
+    /// The command must succeed every time that it is repeated. `is_typed` is true for a command from the
+    /// command line, which runs in the current directory.
     Suite { is_typed: bool },
-    /// The command is a model of these operations, or of all but those to ignore. Those with different values
-    /// of one argument are independent.
+    /// The command is a model of the listed `operations`, or of all operations except those in `ignore`.
+    /// Operations that differ in the argument `partition_by` are independent of each other.
     Model { operations: Vec<String>, ignore: Vec<String>, partition_by: Option<String> },
     /// No line of a log may match this pattern.
     Log(String),
@@ -82,7 +94,7 @@ pub enum Method {
     Progress(String, Vec<NodeId>),
     /// After all repairs, the command must print the same for each member of this role, or of the cluster.
     Replicas(Option<Vec<NodeId>>),
-    /// No assertion of a process may fail. Unless the definition has requested this, there need be none.
+    /// No assertion in a process may fail. Unless `is_requested` is set, a run without any assertion passes.
     Assertions { is_requested: bool },
     /// The test commands in the containers must succeed. The seed chooses among them.
     TestCommands { seed: u64 },
@@ -98,6 +110,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
 
     let nodes = nodes_of(section.role.as_deref(), definition)?;
 
+    // Collect every method that the section names. It must name exactly one.
     let mut methods = Vec::new();
     if let Some(words) = &section.replicas {
         let members = if section.role.is_some() { Some(nodes.clone()) } else { None };
@@ -136,6 +149,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         );
     };
 
+    // Refuse keys that do not apply to this method.
     let has_output_keys = section.when.is_some() || output.is_some();
     let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
     let is_of_nodes = matches!(method, Method::Progress(..) | Method::Replicas(_));
@@ -186,7 +200,8 @@ fn uses_history(command: &[String], definition: &Description) -> bool {
         != variables.render_check(command, Some(Path::new("b/history")))
 }
 
-/// Reads the duration of a key, which may be a text or a number of seconds.
+/// Reads the value of a TOML key as a duration, which may be a string or a number of seconds. Returns `usual`
+/// if the key is missing.
 pub(super) fn duration(key: &str, value: Option<&toml::Value>, usual: Duration) -> Result<Duration, String> {
     let Some(value) = value else { return Ok(usual) };
     let text = match value.as_str() {
@@ -236,7 +251,7 @@ impl Check {
         Ok(check)
     }
 
-    /// Returns whether it needs the running system.
+    /// Returns whether the check needs the running system.
     pub fn is_live(&self) -> bool {
         matches!(
             self.method,
@@ -255,13 +270,13 @@ impl Check {
         self.method == Method::Assertions { is_requested: true } && self.place == IMPLIED
     }
 
-    /// Returns whether it gives the system work.
+    /// Returns whether the check generates load on the system.
     pub fn is_load(&self) -> bool {
         matches!(self.method, Method::Suite { .. } | Method::TestCommands { .. } | Method::Scenario)
     }
 
     fn validate(&self, definition: &Description) -> Result<(), String> {
-        if self.name.is_empty() || self.name.contains(char::is_control) || TAKEN.contains(&self.name.as_str())
+        if self.name.is_empty() || self.name.contains(char::is_control) || RESERVED_NAMES.contains(&self.name.as_str())
         {
             return Err("name the rule in one line, such as \"no seat is sold twice\"".to_owned());
         }
@@ -310,7 +325,8 @@ pub fn client_variables(
     all.find(|variables| application.serves_clients(NodeId(variables.node.id)))
 }
 
-/// Returns the variables of a cluster that does not run. `last` varies its addresses.
+/// Returns template variables for a cluster that is not running. Every node gets the dummy address
+/// `0.0.0.<last>`.
 pub fn placeholders(definition: &Description, last: u8) -> Variables {
     let address = Ipv4Addr::new(0, 0, 0, last).into();
     let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(|node| (node, address)).collect();

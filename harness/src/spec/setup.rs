@@ -1,4 +1,8 @@
-//! Derives the parts of a test from its arguments, and refuses values that make no sense.
+//! Derives the parts of a test from its [`TestSpec`], and refuses values that make no sense.
+//!
+//! The parts are the system under test, the workload with its consistency model, and the numbers of nodes and
+//! clients. The code calls a consistency model a *level*. A system is either a built-in protocol or is
+//! described by a definition, a TOML file that also lists the guarantees that the system documents.
 
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
@@ -24,7 +28,7 @@ const LATEST_ANSWER: Duration = Duration::from_secs(600);
 pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
     Settings {
         rate: args.rate_limit(),
-        // The run ends the main phase.
+        // The harness ends the main phase, so the generator must not run out before that.
         time_limit: args.time_limit.saturating_add(RESERVE),
         ops: None,
         keys: args.keys,
@@ -264,8 +268,8 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
         return Ok(Some(nodes));
     }
 
-    // Swarms draw three nodes or more. A system with fewer may not replicate at all, and its copies would
-    // seem to lose data.
+    // With `--swarm`, the seed chooses three nodes or more. A definition with fewer nodes keeps its number:
+    // the system may not replicate at all, and additional nodes would then seem to lose data.
     let of_definition = match system {
         SystemSpec::Defined(definition) if !args.swarm || definition.nodes < 3 => Some(definition.nodes),
         _ => None,
@@ -277,7 +281,7 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
 /// `--nodes`.
 ///
 /// # Errors
-/// If that is another number.
+/// If `given` differs from the number of nodes of the roles.
 pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<u16>, HarnessError> {
     let roles = &system.application().roles;
     let Some((role, _)) = roles.iter().last() else { return Ok(None) };
@@ -296,7 +300,7 @@ pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<
 /// room for, if membership changes are requested. `nodes` is the initial number of nodes.
 ///
 /// # Errors
-/// If the target has no room for these.
+/// If the target has no room for that many nodes.
 pub fn spares(
     args: &TestSpec,
     system: &SystemSpec,

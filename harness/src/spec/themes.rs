@@ -1,8 +1,9 @@
 //! The themes of a swarm: seeds whose cluster, timing and faults are chosen to fit each other.
 //!
-//! A swarm draws each choice by itself. A race that needs a small cluster, late messages, a stalled clock and
-//! the absence of other faults then gets one seed in a thousand. So every third seed of a simulated protocol
-//! has a theme, and draws only what that leaves open.
+//! In a swarm (`--swarm`), the seed draws each option of a test independently. A race that needs a small
+//! cluster, late messages, a stalled clock and the absence of other faults then gets one seed in a thousand.
+//! So every third seed of a simulated protocol has a theme, which fixes these options together. The seed
+//! draws only the options that its theme leaves open.
 
 use super::{Faults, TestSpec};
 use history::CallKind;
@@ -22,9 +23,10 @@ pub struct Theme {
     pub stragglers: u16,
     /// The workloads to draw from. Without any, the seed has the workload whose turn it is.
     pub workloads: &'static [&'static str],
-    /// The protocol must tolerate the first of these. The others are left out if it does not.
+    /// The faults, as `--nemesis` accepts them. The theme applies only if the protocol tolerates the first
+    /// fault. Each of the others is left out if the protocol does not tolerate it.
     faults: &'static [&'static str],
-    /// The word for their order.
+    /// The word of `--nemesis` that selects how the faults are scheduled, such as `rounds`.
     order: Option<&'static str>,
 }
 
@@ -32,8 +34,8 @@ const ISOLATED_LEADER: &str = "partition:isolate:primaries";
 const ISOLATED_MINORITY: &str = "partition:isolate:minority";
 const STALLED_LEADER: &str = "clock:drift=0.05:primaries";
 
-/// What most themes have. Lists keep the trace of a lost write, which the next write to a register would
-/// erase.
+/// The settings that most themes share. They use list workloads, because a list keeps the trace of a lost
+/// write, which the next write to a register would erase.
 const ROUNDS: Theme = Theme {
     nodes: 3,
     elections: &[20, 20, 30],
@@ -94,8 +96,8 @@ const RIVAL_CHANGES: Theme = Theme {
     ..ROUNDS
 };
 
-/// The themes of protocols with a leader, in turn. Ragged logs do harm in the fewest runs, so they get the
-/// most.
+/// The themes that the seeds of a protocol with a leader cycle through. `RAGGED_LOGS` exposes a bug in the
+/// fewest runs, so it gets the most seeds.
 const OF_LEADERS: [&Theme; 7] =
     [&RAGGED_LOGS, &SHORT_TERMS, &RIVAL_CHANGES, &RAGGED_LOGS, &STALE_LEADERS, &FEW_COPIES, &RAGGED_LOGS];
 
@@ -117,6 +119,7 @@ impl Theme {
             return None;
         }
 
+        // Only every third seed gets here, so a third of the seed counts the seeds with a theme.
         let turn = (seed / 3 % OF_LEADERS.len() as u64) as usize;
         let theme = if protocol.serves.contains(&CallKind::Ledger) && turn == 0 {
             &CALM
@@ -145,8 +148,8 @@ impl Theme {
     }
 }
 
-/// Returns whether a fault has all the words of one that a protocol tolerates, as `kill:restart:one` has
-/// those of `kill:one`.
+/// Returns whether a protocol tolerates a fault. It does if the fault contains all words of an entry of
+/// `protocol.tolerates`: `kill:restart:one` matches the entry `kill:one`.
 fn tolerates(protocol: &ProtocolInfo, fault: &str) -> bool {
     let words: Vec<_> = fault.split([':', '@']).collect();
     protocol.tolerates.iter().any(|tolerated| tolerated.split(':').all(|word| words.contains(&word)))

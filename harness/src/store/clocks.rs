@@ -34,6 +34,7 @@ pub struct ClockRecord {
 pub struct ClockWriter {
     run: PathBuf,
     file: Option<LineWriter<File>>,
+    /// The time of the last reading of each node.
     last: BTreeMap<NodeId, Time>,
 }
 

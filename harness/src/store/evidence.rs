@@ -16,7 +16,7 @@ pub const FILE: &str = "evidence.jsonl";
 /// A line of the file.
 #[derive(Serialize)]
 struct Line<'a> {
-    /// The index of the event that has the result.
+    /// The index of the history event with the result of the fault or repair.
     index: u64,
     kind: &'a str,
     repair: bool,

@@ -45,7 +45,8 @@ pub fn is_refusal(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<Refusal>())
 }
 
-/// Returns the path from `root` to `name` that has no links.
+/// Resolves the symbolic links in `name`, and returns the result relative to `root`. Refuses a name that is
+/// absolute or contains `..`, and a link that leads out of `root`.
 fn resolve(root: &Path, name: &Path) -> io::Result<PathBuf> {
     let mut inside = PathBuf::new();
     for part in name.components().filter(|part| *part != Component::CurDir) {
@@ -66,8 +67,8 @@ fn resolve(root: &Path, name: &Path) -> io::Result<PathBuf> {
     Ok(inside)
 }
 
-/// Opens a regular file at a path without links. It follows none, so one that appears after [`resolve`]
-/// causes an error.
+/// Opens the regular file at `inside`, a result of [`resolve`]. No symbolic link is followed, so a link that
+/// was created in the meantime causes an error.
 fn open_resolved(root: &Path, inside: &Path, access: OFlag) -> io::Result<File> {
     // Merely opening a device can have an effect.
     if root.join(inside).symlink_metadata().is_ok_and(|found| !found.is_file()) {
@@ -80,6 +81,7 @@ fn open_resolved(root: &Path, inside: &Path, access: OFlag) -> io::Result<File> 
         directory = fcntl::openat(&directory, part, as_directory | OFlag::O_NOFOLLOW, Mode::empty())?;
     }
 
+    // `O_NONBLOCK` and `O_NOCTTY` matter if the file has just been replaced by a named pipe or a terminal.
     let flags = access | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;
     let name = inside.file_name().ok_or_else(|| irregular(root, inside))?;
     let file = File::from(fcntl::openat(&directory, name, flags, Mode::from_bits_truncate(0o666))?);
@@ -95,7 +97,8 @@ pub fn metadata(root: &Path, name: impl AsRef<Path>) -> io::Result<Metadata> {
     root.join(resolve(root, name.as_ref())?).symlink_metadata()
 }
 
-/// Returns whether `path`, which begins anywhere, is at or below `root`.
+/// Returns whether `path` is at or below `root`. Unlike the names in this module, `path` is not relative to
+/// `root`.
 pub fn contains(root: &Path, path: &Path) -> bool {
     root.canonicalize().is_ok_and(|root| path.canonicalize().is_ok_and(|path| path.starts_with(root)))
 }
@@ -169,7 +172,8 @@ pub fn lines(file: File) -> impl Iterator<Item = io::Result<Vec<u8>>> {
     })
 }
 
-/// Returns what was read of a file that Tribunal can do without. If it was refused, a warning says so, once.
+/// Turns the result of reading an optional file into an `Option`. If the file was refused or does not fit
+/// into memory, logs a warning, once for each message.
 pub fn optional<T>(result: io::Result<T>) -> Option<T> {
     static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 

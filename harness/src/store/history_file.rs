@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 /// The history files of a directory, in order of preference: first those of Tribunal, then those of Jepsen.
 const HISTORIES: [&str; 5] = [HISTORY_FILE, "history.edn", "history.json", "history.txt", "jepsen.log"];
-/// The file name extensions of supported compression formats.
-const PACKED: [&str; 3] = ["", ".gz", ".zst"];
+/// The file name suffixes of a history: none, or the extension of a supported compression format.
+const SUFFIXES: [&str; 3] = ["", ".gz", ".zst"];
 
 /// A history file to check, with the run directory that it belongs to, if any. It can be read several times.
 #[derive(Debug)]
@@ -26,14 +26,14 @@ pub struct HistoryFile {
     origin: Origin,
 }
 
-/// How Tribunal came to a history file.
+/// Where a history file comes from, which decides whether symbolic links are followed.
 #[derive(Debug)]
 enum Origin {
     /// The user has named the file itself, which may be a link.
     Named,
-    /// It was found in a directory, which it must not leave.
+    /// The file was found in a directory. If it is a link, it must not lead out of that directory.
     Found,
-    /// It is the copy of a pipe, and exists as long as it is open.
+    /// The file is a temporary copy of a pipe, and exists as long as this handle is open.
     Copy { _open: File },
 }
 
@@ -56,7 +56,7 @@ impl HistoryFile {
     pub fn at(file: PathBuf) -> HistoryFile {
         // A test.json describes only the history.jsonl beside it.
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let is_of_tribunal = PACKED.iter().any(|packed| name == format!("{HISTORY_FILE}{packed}"));
+        let is_of_tribunal = SUFFIXES.iter().any(|suffix| name == format!("{HISTORY_FILE}{suffix}"));
         let run = match file.parent() {
             Some(directory) if is_of_tribunal => Some(RunDirectory { path: directory.to_owned() }),
             _ => None,
@@ -89,7 +89,7 @@ impl HistoryFile {
 
     /// Finds the history in a run directory of Tribunal or Jepsen, or in the latest run of a store.
     fn within(directory: &Path) -> Result<HistoryFile, HarnessError> {
-        for name in HISTORIES.iter().flat_map(|name| PACKED.map(|packed| format!("{name}{packed}"))) {
+        for name in HISTORIES.iter().flat_map(|name| SUFFIXES.map(|suffix| format!("{name}{suffix}"))) {
             if look_up(directory, &name)?.is_none_or(|found| found.is_dir()) {
                 continue;
             }

@@ -58,10 +58,10 @@ pub struct Observer {
     leaders: Vec<(Time, Vec<NodeId>)>,
     terms: Vec<(Time, NodeId, u64)>,
     last_terms: BTreeMap<NodeId, u64>,
-    /// Whether time passes as on other clocks.
+    /// Whether the cluster runs in real time, not in simulated time.
     real: bool,
     epoch_ns: Option<i64>,
-    /// What the nodes had used at the begin and at the end of the main phase.
+    /// The resource usage of the nodes: one sample from the start of the main phase, and one from its end.
     usage: Vec<ResourceUsage>,
 }
 
@@ -147,8 +147,8 @@ impl Observer {
     /// Returns by how much a counter has grown in the main phase.
     fn used_in_main_phase(&self, counter: fn(&ResourceUsage) -> Option<u64>) -> Option<u64> {
         let [begin, end] = &self.usage[..] else { return None };
-        // Bytes are reported from the first one on. A protocol without a leader may have sent none before the
-        // main phase.
+        // The byte counter is `None` until the first byte is sent. A protocol without a leader may have sent
+        // nothing before the main phase.
         counter(end)?.checked_sub(counter(begin).unwrap_or(0))
     }
 }

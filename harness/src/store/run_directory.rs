@@ -1,4 +1,9 @@
 //! The run directory, which holds the files of a run.
+//!
+//! A run is stored in `STORE/NAME/START`, such as `store/raft-register/20260314T092653.589`. The store and
+//! the directory `NAME` each have a symbolic link `latest` to their newest run. A run begins with three
+//! files: `test.json` (the configuration, see [`TestFile`]), `plan.json` (the planned faults) and
+//! `history.jsonl`. The run directory is locked while its test is in progress.
 
 use super::files;
 use crate::spec::faults::PLAN_FILE;
@@ -24,7 +29,7 @@ pub const CHECKS_FILE: &str = "checks.json";
 /// The name of the history in the run directory.
 pub(crate) const HISTORY_FILE: &str = "history.jsonl";
 
-/// The start of a run in the name of its directory, with 0 for each digit.
+/// The pattern of the start time in the name of a run directory, with 0 for each digit.
 const START_SHAPE: &str = "00000000T000000.000";
 
 /// What a run takes from the roles, workloads and checks of its definition.
@@ -40,13 +45,14 @@ pub(crate) struct ApplicationFacts {
     pub faults: Vec<String>,
     /// The names of the operations, unless the workload is one of Tribunal.
     pub operations: Option<Vec<String>>,
-    /// Whether the system is its own model.
+    /// Whether the workload is one of `workloads::api`, for which the system itself serves as the model.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub own_model: bool,
 }
 
 impl ApplicationFacts {
-    /// Returns the checkers of the workload with this name, unless it is one of Tribunal.
+    /// Returns the custom workload with this name, for checking a history; `None` if the run used a built-in
+    /// workload.
     pub fn checked_workload(&self, name: &str) -> Option<workloads::Workload> {
         let operations = self.operations.clone()?;
         Some(if self.own_model {
@@ -61,8 +67,8 @@ impl ApplicationFacts {
     }
 }
 
-/// What [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] say, for the kinds of faults
-/// that they cannot name.
+/// The counterparts of [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] for the kinds
+/// of faults that have no variant in `history::FaultKind`. These kinds are stored by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct NamedFaults {
@@ -76,7 +82,7 @@ impl NamedFaults {
         *self == NamedFaults::default()
     }
 
-    /// Splits reasons into those of basic kinds and those of others.
+    /// Splits a map of reasons in two: the kinds that have a `FaultKind`, and the other kinds by name.
     pub fn split(
         reasons: &BTreeMap<Kind, String>,
     ) -> (BTreeMap<history::FaultKind, String>, BTreeMap<String, String>) {
@@ -85,6 +91,7 @@ impl NamedFaults {
         (basic.collect(), named.map(|(kind, why)| (kind.to_string(), why.clone())).collect())
     }
 
+    /// Reverses [`NamedFaults::split`].
     fn join(
         basic: &BTreeMap<history::FaultKind, String>,
         named: &BTreeMap<String, String>,
@@ -106,7 +113,7 @@ pub struct TestFile {
     #[serde(default)]
     #[serde(rename = "again")]
     pub reproduce: Vec<String>,
-    /// The same as a value, for [`TestFile::spec`].
+    /// The [`TestSpec`] that repeats the run, as JSON. [`TestFile::spec`] decodes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) spec: Option<serde_json::Value>,
     /// Where the nodes were, if the name of the target does not say that.
@@ -243,9 +250,9 @@ impl TestFile {
         NamedFaults::join(&self.left_out, &self.named_faults.left_out)
     }
 
-    /// Returns the test that repeats the run, with only the paths of its files. `None` for runs of older
-    /// versions, for those with parts of a program in Rust, and if someone has changed
-    /// [`TestFile::reproduce`], which then counts.
+    /// Returns the test that repeats the run, with only the paths of its files. Returns `None` for runs of
+    /// older versions, and for runs that used parts of a Rust program. Also returns `None` if
+    /// [`TestFile::reproduce`] was edited, because the edited arguments take precedence.
     pub fn spec(&self) -> Option<TestSpec> {
         let spec = TestSpec::deserialize(self.spec.as_ref()?).ok()?;
         if command::words(&spec) == self.reproduce { Some(spec) } else { None }
@@ -461,8 +468,8 @@ pub fn create_numbered(parent: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns whether `at` is a link as Tribunal makes them: to a run beside or below it that is named after its
-/// start.
+/// Returns whether `at` is a `latest` link that Tribunal created: a relative link of at most two components,
+/// to a run directory that is named after its start time.
 pub(super) fn is_link_to_run(at: &Path) -> bool {
     let Ok(to) = fs::read_link(at) else { return false };
     let is_below =

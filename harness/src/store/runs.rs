@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// A run without a verdict may still be going on until this long after its last event.
+/// How long after its last event a run without a verdict counts as possibly still in progress.
 const UNFINISHED: Duration = Duration::from_secs(24 * 3600);
 
 /// A recorded run, as `tribunal runs` and `tribunal serve` list it.

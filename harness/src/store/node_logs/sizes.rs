@@ -1,4 +1,7 @@
 //! Records how the logs of the nodes grow, which gives a time to lines that have none.
+//!
+//! During a run, [`SizeWriter`] samples the size of each log. Afterwards, [`LogSizes`] dates a line of the
+//! log by the first sample in which the log was long enough to contain it.
 
 use crate::store::files;
 use history::{NodeId, Time};
@@ -10,7 +13,7 @@ use std::path::{Path, PathBuf};
 /// The name of the file beside a log. Each line has a time in nanoseconds, and the size of the log in bytes.
 const FILE: &str = "log.sizes";
 
-/// Returns the directory of a node, from that of its run.
+/// Returns the directory of a node, relative to the run directory.
 pub fn folder(node: NodeId) -> PathBuf {
     format!("nodes/n{}", node.0).into()
 }
