@@ -142,6 +142,7 @@ impl Format {
             return Some(Format::Dbcop);
         }
 
+        // The first line that is neither blank nor a comment decides among the remaining formats.
         let second = line.get(1).copied().unwrap_or_default();
         match line[0] {
             b'{' if log::find(&line[..line.len().min(60)], b"\"tribunal_history\"").is_some() => {
@@ -234,6 +235,7 @@ pub fn scan_parallel(
     Reader::new(format, *options).scan_parallel(source, visit).map(|read| read.scanned)
 }
 
+/// Streams a file with the reader for its format.
 fn read(
     format: Format,
     mut source: impl PieceSource,

@@ -112,7 +112,8 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// This is not generic, so that it is optimised with this crate, whatever the caller is.
+/// Appends an event to `text` as a line, and adds the line to the hash. This function is not generic, so that
+/// it is compiled with the optimisation level of this crate, not of the caller.
 fn append_line(entry: &TimedEvent, text: &mut Vec<u8>, hasher: &mut Xxh3) -> io::Result<()> {
     let begin = text.len();
     serde_json::to_writer(&mut *text, entry)?;
@@ -366,6 +367,7 @@ fn read_header(source: &mut impl BufRead) -> Result<usize, ReadError> {
     }
 }
 
+/// Checks that a line is the header of a supported version of the format.
 fn header(line: &[u8]) -> Result<(), ReadError> {
     // Some editors put a byte order mark before the first line.
     let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);

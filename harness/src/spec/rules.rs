@@ -276,7 +276,9 @@ impl Check {
     }
 
     fn validate(&self, definition: &Description) -> Result<(), String> {
-        if self.name.is_empty() || self.name.contains(char::is_control) || RESERVED_NAMES.contains(&self.name.as_str())
+        if self.name.is_empty()
+            || self.name.contains(char::is_control)
+            || RESERVED_NAMES.contains(&self.name.as_str())
         {
             return Err("name the rule in one line, such as \"no seat is sold twice\"".to_owned());
         }

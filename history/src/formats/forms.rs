@@ -2,6 +2,8 @@
 //!
 //! In Jepsen a key or a value may be any Clojure value. Values that are not integers are named by their form,
 //! with maps and sets in sorted order and numbers in one notation.
+//!
+//! A `Tape` holds a parsed record, and a `usize` addresses one of its values by position.
 
 use super::names::NameKind;
 use super::syntax::lexer::{Node, Syntax, Tape};
@@ -77,11 +79,13 @@ fn fraction(word: &str) -> Option<f64> {
 /// Above this, adjacent integers have the same floating-point value.
 const EXACT: f64 = (1u64 << 53) as f64;
 
+/// Returns a float as an integer, if it has no fraction and is small enough to be exact.
 fn whole(number: f64) -> Option<i64> {
     if number.fract() == 0.0 && number.abs() < EXACT { Some(number as i64) } else { None }
 }
 
-/// Returns the canonical name of a word; for a large integer without optional characters.
+/// Returns the canonical name of a word. A number loses its leading `+`, and a big integer loses the suffix
+/// `N` of Clojure. Ratios (`1/2`) and big decimals (`1.5M`) are valid numbers, too.
 fn plain(word: &str) -> Result<&str, String> {
     let number = word.strip_prefix('+').unwrap_or(word);
     let digits = number.strip_prefix('-').unwrap_or(number);
@@ -109,6 +113,7 @@ fn written(tape: &Tape, at: usize, syntax: Syntax) -> Result<String, String> {
     Ok(text)
 }
 
+/// Appends the canonical text of the form at position `at` to `into`.
 fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<(), String> {
     match tape.node(at) {
         Node::Items { set, .. } => {

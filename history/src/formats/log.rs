@@ -42,7 +42,7 @@ pub(super) fn each(
         copies: CopyDetector::default(),
         known: WrittenValues::default(),
         open: None,
-        any: false,
+        has_operations: false,
     };
     if let Some(initial) = options.initial {
         log.known.initial(initial);
@@ -61,7 +61,7 @@ pub(super) fn each(
     if let Some(open) = log.open.take() {
         torn = Some(Torn { line: open.line, bytes: open.text.len() });
     }
-    if !log.any && torn.is_none() {
+    if !log.has_operations && torn.is_none() {
         let found = "no line is an operation that Jepsen logged: use store/NAME/TIME/history.edn of the test";
         return Err(ReadError::Alien { found: found.to_owned() });
     }
@@ -77,6 +77,7 @@ struct Line {
     last: bool,
 }
 
+/// The content of a line, or of a part of a line between carriage returns.
 enum Entry {
     Operation(Operation),
     /// Any other text.
@@ -143,12 +144,17 @@ struct PartialOperation {
     text: Vec<u8>,
 }
 
+/// Turns the entries of a log into records. It drops repeated copies of operations, and joins values that
+/// span several lines.
 struct LogReader<'v> {
     receive: &'v mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
     copies: CopyDetector,
+    /// The values written so far, which show whether the last line may be cut off.
     known: WrittenValues,
+    /// The operation that continues on the next line, if any.
     open: Option<PartialOperation>,
-    any: bool,
+    /// Whether any operation was passed to `receive`.
+    has_operations: bool,
 }
 
 impl LogReader<'_> {
@@ -183,6 +189,7 @@ impl LogReader<'_> {
         }
     }
 
+    /// Passes an operation to `receive` if its value is complete, or else keeps it until the value ends.
     fn operation(
         &mut self,
         number: usize,
@@ -201,7 +208,7 @@ impl LogReader<'_> {
             }
             Completeness::Shortened => return Err(cut_off(number)),
         }
-        self.any = true;
+        self.has_operations = true;
         (self.receive)(number, &tape)?;
         Ok(EntryResult::Whole)
     }
@@ -218,7 +225,7 @@ impl LogReader<'_> {
         let mut tape = Tape::default();
         match LoggedOperation::of(&open.text).record(&mut tape).map_err(ReadError::garbled_at(open.line))? {
             Completeness::Whole => {
-                self.any = true;
+                self.has_operations = true;
                 self.known.note(&LoggedOperation::of(&open.text));
                 (self.receive)(open.line, &tape)
             }

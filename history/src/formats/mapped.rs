@@ -3,6 +3,10 @@
 //! The records are kept in a [`Sheet`]. [`fields`] decides which field has which role, [`meaning`] what each
 //! record says, and [`timeline`] pairs and orders the records. The result are [`records`] of Jepsen, which
 //! are converted like any others. [`unread`] accounts for the fields that remain.
+//!
+//! A *role* is what a field says about an operation, such as its process, key or result. A mapping consists
+//! of *entries* such as `process=ClientId`. Entries that the user did not give are guessed, and reported in a
+//! warning. A [`Suspicion`] is an alternative mapping that the file hints at.
 
 mod dates;
 mod envelopes;
@@ -47,7 +51,9 @@ struct Notes {
     warnings: Vec<String>,
     /// The guesses that may cause an anomaly.
     guesses: Vec<String>,
+    /// Another order of events that the file allows.
     other: Option<OtherReading>,
+    /// Whether the file begins in the middle of a history.
     is_excerpt: bool,
     /// The other mappings that single fields or cells hint at.
     suspicions: Vec<Suspicion>,
@@ -56,8 +62,8 @@ struct Notes {
 }
 
 impl Notes {
-    /// Notes that the file may need these entries besides those of `mapping`. `denials` are the entries that
-    /// rule it out.
+    /// Records a suspicion: the file may need `entries` in addition to `mapping`. `denials` are the entries
+    /// by which the user can rule the suspicion out.
     fn suspect(&mut self, mapping: &Mapping, entries: &[String], denials: &[String], is_likely: bool) {
         let mut mapping = mapping.clone();
         if mapping.add(&entries.join(",")).is_ok() {
@@ -127,6 +133,7 @@ pub(super) fn convert(
     let sheet = &sheet;
     sheet.etcd.report(&mut notes);
 
+    // Interpret the sheet: the roles of the fields, the meaning of each record, and the order of operations.
     let mut fields = Fields::choose(sheet, mapping, &mut notes)?;
     let (entries, skipped) = meaning::entries(&fields, mapping, &mut notes)?;
     fields.choose_details(&entries, mapping, &mut notes);
@@ -135,6 +142,7 @@ pub(super) fn convert(
     let leases = Leases::of(&fields, &timeline, mapping, &mut notes)?;
     let versions = versions::check(&values, &timeline, mapping, &mut notes);
 
+    // Look for other plausible interpretations, and for unread fields that may matter.
     let is_jepsen = notes.entries.is_empty() && timeline.operations.iter().all(Operation::has_call);
     if !is_jepsen && mapping.unwraps.is_none() && !sheet.has_initial {
         values.note_other_notation(&timeline.operations, &mut notes);
@@ -147,6 +155,7 @@ pub(super) fn convert(
 
     Records::new(&entries, &timeline, &values, &leases, mapping).pass_to(&mut converter, mapping)?;
 
+    // The warnings about the mapping come before the warnings of the converter.
     let mut warnings = Vec::new();
     if !notes.entries.is_empty() {
         warnings.push(format!("guessed: {}", mapping::option(&notes.entries)));

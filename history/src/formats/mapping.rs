@@ -11,9 +11,11 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mapping {
-    /// The fields of each role. In each record, the first of them that it has counts.
+    /// The fields of each role. If a record has several of them, the first in this list is used.
     pub(super) fields: BTreeMap<Role, Vec<String>>,
+    /// The fields that are not read.
     pub(super) ignored: Vec<String>,
+    /// The meaning of each record type in the file, such as invocation or success.
     pub(super) kinds: BTreeMap<String, Kind>,
     /// The function of Jepsen for each name in the file; `None` to leave its operations out.
     pub(super) functions: BTreeMap<String, Option<&'static str>>,

@@ -3,7 +3,8 @@
 //! The index of an event in the history differs from its position in the file: records of the nemesis are
 //! left out, and one record may yield two events. So each event has a label: the `:index` of its record, or
 //! the record's line, or its number. Which of the three applies is known only at the end of the file, so all
-//! are recorded, as runs.
+//! are recorded. To save memory, they are run-length encoded: a *run* is a range of events with consecutive
+//! labels.
 
 use crate::Malformed;
 use crate::jsonl::ReadError;
@@ -85,7 +86,9 @@ pub(super) fn in_record(record: u64, mut error: ReadError) -> ReadError {
 /// Collects the labels of a file while it is read.
 #[derive(Debug, Default)]
 pub(super) struct Numbering {
+    /// The number of records so far.
     records: u64,
+    /// The possible labels of the current record.
     place: Option<RecordLabels>,
     /// Set to `None` once the labels turn out not to ascend.
     by_index: Option<Runs>,
@@ -177,10 +180,12 @@ struct Runs {
 /// A run of events from `from` on: their labels ascend by one after every `each` events.
 #[derive(Debug, Clone, Copy)]
 struct Run {
+    /// The position of the first event of the run.
     from: usize,
     label: u64,
     /// The number of events per label; zero while all events of the run have the same label.
     each: u32,
+    /// Whether the reader added these events, so that the file has no record of them.
     added: bool,
 }
 

@@ -1,5 +1,10 @@
 //! Reads files of records in two steps: a reader of syntax finds the records, and a mapping gives them
 //! meaning.
+//!
+//! A record is one map of EDN or JSON, one logged operation, or one row of a table. Without a [`Mapping`],
+//! records must have the shape that Jepsen gives them, and are converted as they are read. With a mapping,
+//! and for every table, all records are first kept in memory, so that the meaning of their fields can be
+//! guessed from the whole file.
 
 use super::jepsen::RecordConverter;
 use super::syntax::lexer::{Syntax, Tape};

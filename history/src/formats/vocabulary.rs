@@ -1,6 +1,10 @@
 //! The usual names of fields, outcomes and functions: what a [`Mapping`](super::Mapping) is guessed from.
 //!
 //! The lists cover Jepsen, Porcupine and OpenTelemetry, and common words. Case and punctuation do not matter.
+//!
+//! A list of words is one string with spaces between the words. A *path* names a nested field, such as
+//! `Input.Key`. A *plain* name is in lower case and has no punctuation, so that `client_id` and `ClientId`
+//! both match `clientid`.
 
 /// What a field says about an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,12 +135,14 @@ pub(super) fn plain(name: &str) -> String {
     plain
 }
 
+/// Returns the index of `word` in a list of words that are separated by spaces.
 fn position(words: &str, word: &str) -> Option<usize> {
     words.split(' ').position(|other| other == word)
 }
 
 /// Splits a text before a unit of time at its end. Returns the first part and the unit in nanoseconds.
 pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
+    // This is a fast path: every unit name below ends in one of these letters.
     if !text.ends_with(['s', 'o', 'c']) {
         return None;
     }
@@ -189,7 +195,8 @@ pub(super) fn rank(path: &str, role: Role) -> Option<usize> {
         _ if in_result => return None,
         _ => role,
     };
-    // Among fields of one name, the least nested one is best.
+    // The position of the name ranks first, and the nesting depth breaks ties: the least nested field is
+    // best. The factor 8 leaves room for paths of up to eight names.
     Some(position_of_path(&parts, sought)? * 8 + parts.len() - 1)
 }
 
@@ -199,7 +206,7 @@ fn position_of_path(parts: &[String], role: Role) -> Option<usize> {
     let last_two = parts[parts.len().saturating_sub(2)..].concat();
     let mut names = vec![last_two.as_str(), last];
     if matches!(role, Role::Start | Role::End | Role::Duration | Role::Time | Role::Lease) {
-        // `start_ms` and `t_start`.
+        // Names of times may have a unit or a prefix, as in `start_ms` and `t_start`.
         let bare = split_unit(last).map_or(last.as_str(), |(bare, _)| bare);
         names.push(bare);
         names.extend(["t", "ts", "time"].iter().filter_map(|prefix| bare.strip_prefix(prefix)));
@@ -210,7 +217,7 @@ fn position_of_path(parts: &[String], role: Role) -> Option<usize> {
     names.into_iter().find_map(|name| position(role.usual_names(), name))
 }
 
-/// Returns the name of a flag without a prefix such as that of `was_applied`.
+/// Removes the prefix `is`, `was` or `cas` from the plain name of a flag: `wasapplied` becomes `applied`.
 fn bare_flag(name: &str) -> &str {
     ["is", "was", "cas"].iter().find_map(|prefix| name.strip_prefix(prefix)).unwrap_or(name)
 }
@@ -305,7 +312,7 @@ pub(super) fn qualifies_call(path: &str) -> bool {
     is_named(names, path) || has_word("consistency isolation", path)
 }
 
-/// Whether this value of such a field leaves the usual promise as it is.
+/// Whether this value of a field such as `consistency` or `ttl` leaves the usual guarantee of a call intact.
 pub(super) fn is_strict(word: &str) -> bool {
     let words = "false no f 0 none linearizable strong strict strictserializable serializable serial quorum majority all \
                  exclusive default normal";

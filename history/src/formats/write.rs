@@ -12,7 +12,9 @@ use std::io::{self, Write};
 /// in `jepsen.independent`.
 pub struct Edn<W: Write> {
     sink: W,
+    /// The open call of each process. Its completion repeats the function and the arguments.
     open: BTreeMap<ProcessId, Call>,
+    /// The timestamps of open calls, which are written with their completions.
     stamps: BTreeMap<ProcessId, Stamp>,
     index: u64,
     line: String,
@@ -77,11 +79,13 @@ impl<W: Write> Edn<W> {
     }
 }
 
+/// Returns the fields `:start-ts` and `:commit-ts`, each after a comma.
 fn stamped(stamp: Stamp) -> String {
     let start = stamp.start.map(|start| format!(", :start-ts {start}")).unwrap_or_default();
     format!("{start}, :commit-ts {}", stamp.commit)
 }
 
+/// Returns the `:f` of a call.
 fn function(call: &Call) -> String {
     let kind = match CallName::of(call) {
         CallName::Own(name) => return keyword(&name),
@@ -99,6 +103,7 @@ fn function(call: &Call) -> String {
     }
 }
 
+/// Returns the `:value` of an invocation. For a lock with a lease, the field `:lease-ms` follows.
 fn argument(call: &Call) -> String {
     if let Some(custom) = call.as_own() {
         return of_json(&custom.arguments);
@@ -149,6 +154,7 @@ fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
     format!("[{parts}], :rebalance-log [{{:keys [{}]}}]", joined(&rebalanced, |key| key.0))
 }
 
+/// Returns the `:value` of a successful completion, which further fields may follow.
 fn result_value(call: &Call, reply: &Reply) -> String {
     if let CallView::Assign { .. } = call.view() {
         let seek = match Resume::of(reply) {
@@ -197,6 +203,7 @@ fn result_value(call: &Call, reply: &Reply) -> String {
     format!("[{} {value}]", call.key().unwrap_or(crate::Key(0)).0)
 }
 
+/// Returns a micro-operation of a transaction, such as `[:r 1 5]`, with its result if there is one.
 fn mop(mop: &Mop, result: Option<&MopResult>) -> String {
     match (mop, result) {
         (Mop::Write { key, value }, _) => format!("[:w {} {value}]", key.0),
@@ -227,7 +234,7 @@ fn mop(mop: &Mop, result: Option<&MopResult>) -> String {
     }
 }
 
-/// Returns the arguments or the result of an operation of the user.
+/// Converts the JSON arguments or result of a custom operation to EDN.
 fn of_json(json: &Json) -> String {
     match json {
         Json::Null => "nil".to_owned(),

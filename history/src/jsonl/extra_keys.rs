@@ -21,6 +21,8 @@ pub(super) fn parse(line: &[u8]) -> Option<TimedEvent> {
 /// Refuses a line in which an optional field is left out and an undefined key stands in its place, such as
 /// `expect` for `expected`. Skipping that key would change what the operation means.
 pub(super) fn check_optional_field(line: &[u8], event: &Event) -> Result<(), String> {
+    // For each event with an optional field that is `None`: the JSON pointer to the object, the name of the
+    // optional field, and the other fields that the object may have.
     let (pointer, field, others): (_, _, &[&str]) = match event {
         Event::Invoke { call: Call::Cas { expected: None, .. }, .. } => {
             ("/event/invoke/call/cas", "expected", &["key", "new"])

@@ -9,7 +9,7 @@ use crate::{
     UnknownReason, Value,
 };
 
-/// The number of decimal digits that always fit into 64 bits.
+/// The number of decimal digits that always fit into an `i64`.
 const DIGITS: usize = 18;
 
 /// Parses lines. Values are collected in buffers that are reused, so that the vectors in the events have no
@@ -52,6 +52,7 @@ impl FastParser {
             }
             _ => return None,
         };
+        // The braces close the call or outcome, the fields of the event, the event, and the whole line.
         rest.token(b"}}}}\n")?;
         Some((TimedEvent { time, event }, rest.0))
     }
@@ -136,7 +137,8 @@ fn take_exact<T>(items: &mut Vec<T>) -> Vec<T> {
     taken
 }
 
-/// The rest of a text.
+/// A cursor over the unparsed rest of a text. Each method consumes what it parses, and returns `None` if the
+/// text has another form.
 struct Rest<'l>(&'l [u8]);
 
 impl<'l> Rest<'l> {
@@ -173,6 +175,7 @@ impl<'l> Rest<'l> {
         }
     }
 
+    /// Parses an unsigned integer of at most `DIGITS` digits.
     fn natural(&mut self) -> Option<u64> {
         let mut number = 0;
         let mut digits = 0;

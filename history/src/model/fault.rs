@@ -42,7 +42,7 @@ pub struct LinkFault {
     pub only: Option<MessageKind>,
 }
 
-/// Zero is not serialized, as in records that are older than the field.
+/// Lets Serde omit a rate of zero, so that the output equals that of versions without the field.
 fn is_zero(number: &u16) -> bool {
     *number == 0
 }

@@ -3,6 +3,10 @@
 //! A stream is read with the meaning that its first records suggest. If later ones contradict it, or fields
 //! with other names seem to matter, the file needs a [`Mapping`](crate::formats::Mapping) that is guessed
 //! from all of it.
+//!
+//! Such a sign is called a *doubt*. A *role* is what a field says about an operation, such as its key or its
+//! result. For example, an unknown field `bucket` may be a part of the key, and `swapped: false` in a
+//! successful `cas` may mean that the call had no effect. [`Doubts::finish`] turns the doubts into warnings.
 
 use super::dialect::Survey;
 use super::record::{Record, RecordType};
@@ -49,7 +53,7 @@ pub(crate) struct Doubts {
 struct SeenField {
     name: Box<[u8]>,
     /// Whether it was in an invocation or a success. Fields of other records matter less.
-    counts: bool,
+    in_call_or_success: bool,
 }
 
 impl Doubts {
@@ -79,8 +83,8 @@ impl Doubts {
         }
     }
 
-    /// Examines the value of a client's record where it is no data: that of a call on a lock, or a map around
-    /// the data.
+    /// Examines the `:value` of a record where it may be more than data: the value of a call on a lock, or a
+    /// map around the data of a read or a transfer.
     pub fn value(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         self.has_leases |= record.lease.is_some();
         let (Some(f), Some(value)) = (record.f.and_then(|f| tape.word(f)), record.value) else { return };
@@ -123,6 +127,8 @@ impl Doubts {
         let f = str::from_utf8(f).unwrap_or_default();
         let is_answer = kind == RecordType::Ok && vocabulary::is_conditional(f);
         let counts = matches!(kind, RecordType::Invoke | RecordType::Ok);
+        // A conditional call may have had no effect although its type is `:ok`. Signs of that are a number
+        // that is not positive, an HTTP error status, `false`, or a word such as "conflict".
         let may_deny = is_answer
             && match node {
                 Node::Int(code) => code <= 0 || (400..600).contains(&code),
@@ -135,13 +141,16 @@ impl Doubts {
             return;
         }
         // A value that may deny a success is examined each time, any other once for each field.
-        if !may_deny && self.seen.iter().any(|seen| *seen.name == *name && (seen.counts || !counts)) {
+        if !may_deny
+            && self.seen.iter().any(|seen| *seen.name == *name && (seen.in_call_or_success || !counts))
+        {
             return;
         }
         if self.seen.len() < MAX_NAMES && !may_deny {
-            self.seen.push(SeenField { name: name.into(), counts });
+            self.seen.push(SeenField { name: name.into(), in_call_or_success: counts });
         }
 
+        // Examine the fields of a nested map, down to paths of four names.
         let path = String::from_utf8_lossy(name);
         if let Node::Map { .. } = node
             && counts

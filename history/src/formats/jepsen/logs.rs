@@ -1,5 +1,8 @@
 //! Reads what the completions of Jepsen's `kafka` workload say besides their outcome: the results of
 //! transactions that did not succeed, rebalances, and where a consumer continues.
+//!
+//! In this file, a *log* is a Kafka partition, which the history identifies by a key. A `Tape` holds a parsed
+//! record, and a `usize` addresses one of its values by position.
 
 use super::RecordConverter;
 use super::calls::ParseResult;

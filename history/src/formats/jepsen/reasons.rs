@@ -1,4 +1,8 @@
 //! Extracts why a call failed from its record.
+//!
+//! Jepsen has no fixed shape for errors. The reason is the first keyword or string in `:error`, which may be
+//! nested in vectors and maps. A record without an error may have a keyword such as `:timed-out` in its
+//! `:value` instead.
 
 use super::calls::CallParser;
 use super::record::Record;

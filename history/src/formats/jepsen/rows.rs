@@ -49,31 +49,31 @@ pub(crate) struct Rows {
     read: Option<Read>,
 }
 
-/// Whether the value at this place of the tape is a row with a timestamp.
-pub(crate) fn is_row(tape: &Tape, place: usize) -> bool {
-    matches!(tape.node(place), Node::Map { .. })
-        && field(tape, place, b"val").is_some()
-        && field(tape, place, b"sts").is_some()
+/// Whether the value at position `at` of the tape is a row with a timestamp.
+pub(crate) fn is_row(tape: &Tape, at: usize) -> bool {
+    matches!(tape.node(at), Node::Map { .. })
+        && field(tape, at, b"val").is_some()
+        && field(tape, at, b"sts").is_some()
 }
 
-fn field(tape: &Tape, place: usize, name: &[u8]) -> Option<usize> {
-    tape.pairs(place).find(|(field, _)| tape.word(*field) == Some(name)).map(|(_, value)| value)
+fn field(tape: &Tape, at: usize, name: &[u8]) -> Option<usize> {
+    tape.pairs(at).find(|(field, _)| tape.word(*field) == Some(name)).map(|(_, value)| value)
 }
 
-fn number(tape: &Tape, place: usize, name: &[u8]) -> Option<i64> {
-    forms::integer(tape, field(tape, place, name)?)
+fn number(tape: &Tape, at: usize, name: &[u8]) -> Option<i64> {
+    forms::integer(tape, field(tape, at, name)?)
 }
 
-fn row(tape: &Tape, place: usize) -> Result<Row, String> {
-    let stamp = field(tape, place, b"sts").and_then(|stamp| match tape.node(stamp) {
+fn row(tape: &Tape, at: usize) -> Result<Row, String> {
+    let stamp = field(tape, at, b"sts").and_then(|stamp| match tape.node(stamp) {
         Node::Int(stamp) => u128::try_from(stamp).ok(),
         // Timestamps have up to 96 bits.
         _ => tape.text(stamp).ok()?.trim_end_matches('N').parse().ok(),
     });
-    let (Some(value), Some(stamp)) = (number(tape, place, b"val"), stamp) else {
+    let (Some(value), Some(stamp)) = (number(tape, at, b"val"), stamp) else {
         return Err("a row needs an integer :val, and a :sts that is an integer from 0 on".to_owned());
     };
-    Ok(Row { name: RowName { client: number(tape, place, b"proc"), value }, stamp })
+    Ok(Row { name: RowName { client: number(tape, at, b"proc"), value }, stamp })
 }
 
 impl RecordConverter<'_> {
@@ -95,7 +95,7 @@ impl RecordConverter<'_> {
         match tape.node(value) {
             Node::Map { .. } => self.rows.returned.push(row(tape, value)?.name),
             Node::Items { .. } => {
-                let rows = tape.inside(value).map(|place| row(tape, place)).collect::<Result<_, _>>()?;
+                let rows = tape.inside(value).map(|at| row(tape, at)).collect::<Result<_, _>>()?;
                 self.rows.read = Some(Read { required: before, rows });
             }
             _ => {}
@@ -106,6 +106,8 @@ impl RecordConverter<'_> {
     /// Adds the operations that the rows show, at the end of the file.
     pub(crate) fn add_rows(&mut self) -> Result<(), ReadError> {
         let Rows { mut returned, read, .. } = std::mem::take(&mut self.rows);
+        // Collect the rows that certainly existed at the last read: the rows that it returned, and the rows
+        // that were added before it began. Without a read, all added rows count.
         let mut names = BTreeSet::new();
         if let Some(read) = &read {
             returned.truncate(read.required);
@@ -113,6 +115,7 @@ impl RecordConverter<'_> {
         }
         names.extend(returned);
 
+        // Record one addition for each row, ordered by client and value.
         let mut reads: BTreeMap<Key, Vec<(u64, Value)>> = BTreeMap::new();
         for name in names {
             let (key, value) = self.row_name(name)?;
@@ -123,10 +126,10 @@ impl RecordConverter<'_> {
         let Some(Read { rows, .. }) = read else { return Ok(()) };
         // The rank of a timestamp serves as the revision of its row.
         let stamps: BTreeSet<u128> = rows.iter().map(|row| row.stamp).collect();
-        let places: BTreeMap<u128, u64> = stamps.into_iter().zip(1..).collect();
+        let ranks: BTreeMap<u128, u64> = stamps.into_iter().zip(1..).collect();
         for Row { name, stamp } in rows {
             let (key, value) = self.row_name(name)?;
-            reads.entry(key).or_default().push((places[&stamp], value));
+            reads.entry(key).or_default().push((ranks[&stamp], value));
         }
         for (key, rows) in reads {
             self.add_operation(0, ADDER, Call::Watch { key, after: 0 }, Reply::Changes(rows))?;

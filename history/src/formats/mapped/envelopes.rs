@@ -1,4 +1,7 @@
 //! Finds records inside a wrapper, such as `{"operations": […]}` or an export of OpenTelemetry.
+//!
+//! Wrappers may be nested: OpenTelemetry has `resourceSpans`, `scopeSpans` and `spans` inside each other. A
+//! `Tape` holds a parsed record, and a `usize` addresses one of its values by position.
 
 use super::super::vocabulary::plain;
 use crate::formats::syntax::lexer::{Node, Tape};
@@ -28,6 +31,7 @@ pub(super) fn records(tape: &Tape) -> Vec<usize> {
     records
 }
 
+/// Adds the map at position `map` to `records`. If the map is a wrapper, adds the records inside it instead.
 fn unwrap(tape: &Tape, map: usize, records: &mut Vec<usize>) {
     // A span has events of its own, and a transaction may have operations.
     let is_record =

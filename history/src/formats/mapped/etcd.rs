@@ -10,7 +10,7 @@ use super::envelopes::field;
 use crate::formats::syntax::lexer::{Node, Tape};
 use std::collections::BTreeSet;
 
-/// What the file has shown so far.
+/// Converts the requests of etcd in a file, and remembers which clients made them.
 #[derive(Debug, Default)]
 pub(super) struct Etcd {
     clients: BTreeSet<Vec<u8>>,
@@ -21,10 +21,12 @@ struct Request<'t> {
     tape: &'t Tape,
     start: Vec<u8>,
     end: Vec<u8>,
+    /// Whether the outcome of the request is unknown.
     is_unknown: bool,
     operations: Vec<Vec<u8>>,
 }
 
+/// Returns the position of the nested field with a path such as `Put.Key`, starting from the map at `at`.
 fn path(tape: &Tape, at: usize, path: &str) -> Option<usize> {
     path.split('.').try_fold(at, |at, name| field(tape, at, name))
 }
@@ -59,6 +61,7 @@ impl Etcd {
     pub fn operations(&mut self, tape: &Tape, at: usize) -> Option<Vec<Vec<u8>>> {
         let input = field(tape, at, "Input")?;
         let output = field(tape, at, "Output")?;
+        // A request of etcd is recognised by its field `LeaseGrant`, which may be null.
         tape.pairs(input).find(|(name, _)| tape.word(*name) == Some(b"LeaseGrant"))?;
 
         self.clients.insert(text(tape, field(tape, at, "ClientId")));
@@ -71,6 +74,7 @@ impl Etcd {
         if let Some(range) = field(tape, input, "Range") {
             request.range(range, field(tape, output, "Range"));
         }
+        // A transaction executes one of its two branches. If its outcome is unknown, either may have run.
         let results = items(tape, output, "Txn.Results");
         for (branch, is_failure) in [("Txn.OperationsOnSuccess", false), ("Txn.OperationsOnFailure", true)] {
             if is_unknown || is_failure == is_set(tape, output, "Txn.Failure") {
@@ -98,6 +102,7 @@ impl Etcd {
 }
 
 impl Request<'_> {
+    /// Adds the operations for one range, put or delete in a transaction.
     fn part(&mut self, part: usize, result: Option<usize>) {
         let tape = self.tape;
         let kind = path(tape, part, "Type").and_then(|kind| tape.word(kind));
@@ -118,6 +123,8 @@ impl Request<'_> {
         }
     }
 
+    /// Adds a read for each key that a range request returned, or a read of nil if the request named a single
+    /// key and did not find it.
     fn range(&mut self, range: usize, result: Option<usize>) {
         let tape = self.tape;
         let Some(result) = result else { return };
@@ -135,6 +142,7 @@ impl Request<'_> {
         }
     }
 
+    /// Adds one operation as the text of a flat record.
     fn add(&mut self, function: &str, key: Option<usize>, value: Option<usize>, is_unknown: bool) {
         let tape = self.tape;
         // A long value is recorded as its hash.

@@ -2,6 +2,10 @@
 //!
 //! Some programs never write that newline. So a cell is suspected only if it is the beginning of what other
 //! rows have.
+//!
+//! If the cell is certainly cut off, the row is repaired or left out. If that is only possible, the row
+//! stays, and the user gets a warning and the mapping entries `last-line=cut` and `last-line=whole` to
+//! decide.
 
 use super::super::Mapping;
 use super::super::vocabulary::{self, Role};
@@ -20,6 +24,7 @@ pub(super) fn examine(sheet: &mut Sheet, roles: &Columns, name: &str, mapping: &
     let Some(role) = Role::ALL.into_iter().find(|role| roles.of(&[*role]).contains(&column)) else { return };
     let text = last.cell(column).map_or("", word);
 
+    // Look for a comparable cell in another row that begins with the text of the last cell and is longer.
     let values = [Role::Value, Role::Result, Role::From, Role::To];
     let alike = if values.contains(&role) { roles.of(&values) } else { vec![column] };
     let cells = others.iter().rev().flat_map(|row| alike.iter().filter_map(move |column| row.cell(*column)));

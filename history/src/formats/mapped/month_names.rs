@@ -1,5 +1,9 @@
 //! Parses dates with the English name of a month, as mail, web servers, `date`, Java and JavaScript write
 //! them, and those of Go.
+//!
+//! There is no list of formats. Each word is classified by itself as a month, a weekday, a number, a time of
+//! day, an offset or a zone, and the parts are then assembled. For example, `Sat, 14 Mar 2026 09:26:53 +0100`
+//! becomes `2026-03-14 09:26:53+0100`.
 
 use crate::formats::syntax::times;
 
@@ -20,7 +24,9 @@ pub(super) struct Date<'t> {
 #[derive(Default)]
 struct Parts<'t> {
     month: Option<usize>,
+    /// The year, the day and possibly the month, in the order of the text.
     numbers: Vec<&'t str>,
+    /// The time of day, such as `09:26:53`.
     clock: Option<&'t str>,
     is_afternoon: Option<bool>,
     offset: Option<&'t str>,
@@ -55,6 +61,7 @@ pub(super) fn parse(text: &str) -> Option<Date<'_>> {
 }
 
 impl<'t> Parts<'t> {
+    /// Classifies one word; returns `None` if it cannot be a part of a date.
     fn add(&mut self, word: &'t str) -> Option<()> {
         let offset = word.trim_start_matches("GMT").trim_start_matches("UTC");
         match word {
@@ -75,6 +82,7 @@ impl<'t> Parts<'t> {
         Some(())
     }
 
+    /// Adds the numbers and the month in a word such as `14/Mar/2026` or `14th`. Weekdays are skipped.
     fn add_date(&mut self, word: &'t str) -> Option<()> {
         for part in word.split(['-', '/', '.', ',']).filter(|part| !part.is_empty()) {
             let number =

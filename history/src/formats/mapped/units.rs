@@ -1,11 +1,15 @@
 //! Rewrites times that have a unit in each cell, such as `250ms` or `1m30.5s`, as numbers of one unit.
+//!
+//! The common unit is the coarsest one in which a cell ends, but at most seconds. For example, `250ms` and
+//! `1.5s` become `0.250000000` and `1.500000000`. `times::parse` returns fixed-point numbers, in which `ONE`
+//! stands for 1. `ONE` is also the number of nanoseconds in a second.
 
 use super::super::vocabulary;
 use super::sheet::{Sheet, word};
 use crate::formats::syntax::times::{self, ONE};
 
-/// Returns the nanoseconds in a text, and its last unit in nanoseconds; `None` if it has no unit, or is
-/// something else.
+/// Parses a duration such as `1m30.5s`. Returns the duration and the size of its last unit, both in
+/// nanoseconds; `None` if the text has no unit or is no duration.
 fn amount(text: &str) -> Option<(i128, i128)> {
     let mut rest = text;
     let mut sum = 0_i128;
@@ -54,7 +58,7 @@ pub(super) fn rewrite(sheet: &mut Sheet, columns: &[usize]) {
 
     sheet.rewrite(columns, |cell| {
         let (time, _) = amount(word(cell))?;
-        // No locale has nine digits after a separator of thousands.
+        // With nine decimals, the point cannot be mistaken for a thousands separator.
         Some(format!("{}.{:09}", time / unit, time % unit * (ONE / unit)))
     });
     sheet.units.extend(columns.iter().map(|column| (*column, unit)));

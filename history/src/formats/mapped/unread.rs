@@ -1,4 +1,8 @@
 //! Accounts for the fields that were not read: names each, and says which of them could overturn a verdict.
+//!
+//! A field is unread if the mapping gives it no role, such as key or result. Most unread fields are only
+//! listed in a warning. A field that could explain an anomaly is reported as a guess instead: a TTL, a
+//! requested version, or a consistency level that is not strict.
 
 use super::super::Mapping;
 use super::super::mapping::{option, quoted};

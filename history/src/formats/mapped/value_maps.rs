@@ -33,7 +33,7 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
         return;
     }
 
-    // If a change writes a map, then maps are data.
+    // If any operation writes a map, then the maps in this file are data, and are not unwrapped.
     let has_calls = sheet.rows.iter().any(|row| is_call(row, roles));
     let are_data = sheet.rows.iter().any(|row| {
         row.cell(column).is_some_and(has_map)
@@ -58,6 +58,7 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
         } else {
             None
         };
+        // Replace the map of a register by the value inside it, and keep the key of a `[key map]` pair.
         match (inner, pair) {
             (Some((_, inner)), Some((key, _))) => {
                 sheet.set(at, "value".to_owned(), format!("[{} {}]", text(&tape, key), text(&tape, inner)))
@@ -67,6 +68,7 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
             (None, _) => continue,
         }
 
+        // The other fields of the map become columns such as `value.version`.
         for (name, value) in tape.pairs(map) {
             if Some((name, value)) == inner || tape.node(value) == Node::Nil {
                 continue;

@@ -30,8 +30,8 @@ pub(crate) fn scan(
 ) -> Result<Scanned, ReadError> {
     let mut sessions = Sessions::new(false, visit);
     let mut session = 0;
-    let mut begun = 0;
-    let mut parts = Vec::new();
+    let mut first_line = 0;
+    let mut mops = Vec::new();
     let known = Prefixes::default();
     let mut torn = None;
     lines::scan(
@@ -39,15 +39,17 @@ pub(crate) fn scan(
         |line| parse_and_note(line, &known),
         |line, content| {
             let Line::Mop { write, key, value, torn: length } = content else {
-                if !parts.is_empty() {
-                    sessions.transaction(begun, session, &parts, true)?;
-                    parts.clear();
+                if !mops.is_empty() {
+                    sessions.transaction(first_line, session, &mops, true)?;
+                    mops.clear();
                 }
                 if matches!(content, Line::EndOfSession) {
                     session += 1;
                 }
                 return Ok(());
             };
+            // A last line without a newline may be cut off if an earlier line had the same key and a longer
+            // value that begins with these digits. Such a read is dropped, and such a write is an error.
             if let Some(bytes) = length
                 && known.continues(word(key, value).as_bytes())
             {
@@ -59,21 +61,21 @@ pub(crate) fn scan(
                 torn = Some(Torn { line, bytes });
                 return Ok(());
             }
-            if parts.is_empty() {
-                begun = line;
+            if mops.is_empty() {
+                first_line = line;
             }
-            parts.push(RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?);
+            mops.push(RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?);
             Ok(())
         },
     )?;
-    if !parts.is_empty() {
-        sessions.transaction(begun, session, &parts, true)?;
+    if !mops.is_empty() {
+        sessions.transaction(first_line, session, &mops, true)?;
     }
     sessions.finish()?;
     Ok(Scanned { torn, ..Scanned::default() })
 }
 
-/// Returns a key and a value with a single space between them.
+/// Returns the text under which a key and its value are stored in the set of known prefixes.
 fn word(key: i64, value: i64) -> String {
     format!("{key} {value}")
 }
@@ -82,6 +84,7 @@ fn word(key: i64, value: i64) -> String {
 fn parse_and_note(line: &[u8], known: &Prefixes) -> Result<Option<Line>, String> {
     let parsed = parse(line)?;
     if let Some(Line::Mop { key, value, .. }) = parsed {
+        // The shortest prefix that matters consists of the key, the space and one character of the value.
         known.add(word(key, value).as_bytes(), key.to_string().len() + 2);
     }
     Ok(parsed)

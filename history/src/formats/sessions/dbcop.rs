@@ -74,6 +74,7 @@ pub(crate) fn scan(
     let mut head = Vec::new();
     let read = source.by_ref().take(HEAD).read_to_end(&mut head);
     read.map_err(|source| ReadError::Io { line: 0, source })?;
+    // Only the binary format contains zero bytes.
     let text = !head.contains(&0);
     let json = is_json(&head);
     let source = Cursor::new(head).chain(source);
@@ -88,7 +89,7 @@ pub(crate) fn scan(
         return Ok(Scanned { names, ..Scanned::default() });
     }
 
-    let mut file = BinaryReader { source, place: 0 };
+    let mut file = BinaryReader { source, offset: 0 };
     match file.history(&mut sessions) {
         Ok(()) => sessions.finish()?,
         // The missing transactions may have written values that others read, and no real-time order shows
@@ -96,7 +97,7 @@ pub(crate) fn scan(
         Err(Stop::Torn) => {
             let why = format!(
                 "it ends after {} bytes, in the middle of a session: copy the whole file again",
-                file.place
+                file.offset
             );
             return Err(ReadError::Garbled { line: 0, why });
         }
@@ -108,9 +109,10 @@ pub(crate) fn scan(
 struct BinaryReader<R> {
     source: R,
     /// The number of bytes that were read.
-    place: usize,
+    offset: usize,
 }
 
+/// Why reading the binary format ended early. `Torn` means that the file is truncated.
 enum Stop {
     Torn,
     Error(ReadError),
@@ -193,7 +195,7 @@ impl<R: Read> BinaryReader<R> {
     fn bytes(&mut self, bytes: &mut [u8]) -> Result<(), Stop> {
         match self.source.read_exact(bytes) {
             Ok(()) => {
-                self.place += bytes.len();
+                self.offset += bytes.len();
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Stop::Torn),
@@ -206,6 +208,6 @@ impl<R: Read> BinaryReader<R> {
     }
 
     fn garbled(&self, why: &str) -> Stop {
-        Stop::Error(ReadError::Garbled { line: 0, why: format!("at byte {}: {why}", self.place) })
+        Stop::Error(ReadError::Garbled { line: 0, why: format!("at byte {}: {why}", self.offset) })
     }
 }

@@ -32,7 +32,8 @@ struct OpenTransaction {
     mops: Vec<RegisterMop>,
 }
 
-/// The numbers of all started transactions, as bit sets of 64, because they are mostly consecutive.
+/// The numbers of all started transactions, as a sparse bit set, because they are mostly consecutive. The map
+/// has one 64-bit word for each block of 64 numbers.
 #[derive(Default)]
 struct Begun(FxHashMap<i64, u64>);
 
@@ -66,6 +67,7 @@ pub(crate) fn scan(
             now.mops.push(mop);
             return Ok(());
         }
+        // The line begins another transaction, which ends the open transaction of its session.
         let new = number < 0 || begun.add(number);
         let done = open.remove(&session);
         let largest = done.as_ref().map_or(-1, |done| done.largest);

@@ -62,12 +62,13 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, String> {
 /// unchanged.
 pub(crate) fn decode<'s>(mut source: impl BufRead + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
     let head = source.fill_buf()?;
+    // These are the byte order marks of UTF-32, little-endian and big-endian.
     if head.starts_with(&[0xff, 0xfe, 0, 0]) || head.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err(invalid("the text is UTF-32: save the file as UTF-8"));
     }
     if let Some(order) = utf16(head) {
         // The buffer always offers the room that the decoder needs.
-        return lines(buffer_head(BufReader::with_capacity(CHUNK, Utf16 { source, order, place: 0 }))?);
+        return lines(buffer_head(BufReader::with_capacity(CHUNK, Utf16 { source, order, offset: 0 }))?);
     }
     if head.starts_with(BYTE_ORDER_MARK) {
         source.consume(BYTE_ORDER_MARK.len());
@@ -102,8 +103,8 @@ fn utf16(head: &[u8]) -> Option<ByteOrder> {
 struct Utf16<S> {
     source: S,
     order: ByteOrder,
-    /// The number of decoded bytes.
-    place: u64,
+    /// The number of bytes that were read from the source.
+    offset: u64,
 }
 
 impl<S: BufRead> Utf16<S> {
@@ -117,7 +118,7 @@ impl<S: BufRead> Utf16<S> {
             io::ErrorKind::UnexpectedEof => invalid("the UTF-16 text ends inside a character"),
             _ => error,
         })?;
-        self.place += 2;
+        self.offset += 2;
         Ok(Some(match self.order {
             ByteOrder::Little => u16::from_le_bytes(bytes),
             ByteOrder::Big => u16::from_be_bytes(bytes),
@@ -132,7 +133,7 @@ impl<S: BufRead> Utf16<S> {
         let pair = [unit, self.unit()?.unwrap_or_default()];
         match char::decode_utf16(pair).next() {
             Some(Ok(character)) => Ok(Some(character)),
-            _ => Err(invalid(&format!("unpaired surrogate before byte {} of the UTF-16 text", self.place))),
+            _ => Err(invalid(&format!("unpaired surrogate before byte {} of the UTF-16 text", self.offset))),
         }
     }
 }
@@ -143,7 +144,8 @@ impl<S: BufRead> Read for Utf16<S> {
         let mut length = 0;
         while into.len() - length >= 4 {
             match self.character()? {
-                Some('\u{feff}') if self.place == 2 => {}
+                // Drop the byte order mark at the beginning.
+                Some('\u{feff}') if self.offset == 2 => {}
                 Some(character) => length += character.encode_utf8(&mut into[length..]).len(),
                 None => break,
             }

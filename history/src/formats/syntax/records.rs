@@ -1,9 +1,10 @@
 //! Finds the records of an EDN or JSON file: maps, one after the other or all in one vector or list.
 //!
-//! The file is parsed in pieces, which may begin and end anywhere. The parser of a piece cannot know whether
-//! a brace begins a record, a map inside one, or is part of a string. So it parses from every place that
-//! looks like the beginning of a record, and [`Records`] uses those results that begin where a record really
-//! does. It parses the others itself, such as the record that spans two pieces.
+//! The file is split into pieces, so that several threads can parse it. A piece may begin and end anywhere,
+//! so its parser cannot determine whether a brace begins a record, begins a nested map, or is part of a
+//! string. It therefore parses speculatively, from every offset that looks like the beginning of a record.
+//! [`Records`] then walks through the file in order, and uses a speculative result if it begins where a
+//! record really does. It parses the remaining records itself, such as a record that spans two pieces.
 
 use super::lexer::{LexError, Node, Place, Syntax, Tape};
 use crate::formats::ReadError;
@@ -26,6 +27,7 @@ pub(crate) fn each(
     )
 }
 
+/// Passes all records to `receive`. Returns the incomplete last record, if there is one.
 fn pass_on(
     mut records: Records<'_, '_>,
     mut receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
@@ -123,7 +125,7 @@ pub(crate) struct Records<'r, 'p> {
     syntax: Syntax,
     /// The current piece, after the rest of the one before it.
     piece: Piece,
-    /// The place in the text of the piece up to which it was read.
+    /// The offset of the next unread byte in the text of the piece.
     at: usize,
     /// The number of maps in the piece that begin before `at`.
     passed: usize,
@@ -134,6 +136,7 @@ pub(crate) struct Records<'r, 'p> {
     line: usize,
     /// The closing bracket of the vector around the records, if there is one.
     close: Option<u8>,
+    /// Whether the first record or the opening bracket around the records was read.
     begun: bool,
 }
 
@@ -263,7 +266,7 @@ impl<'r, 'p> Records<'r, 'p> {
         }
     }
 
-    /// Adds the next pieces to the rest of this one.
+    /// Reads more of the file: the current piece becomes its unread rest, followed by the next pieces.
     fn read_on(&mut self) -> Result<(), ReadError> {
         if let Some(source) = self.failed.take() {
             return Err(ReadError::Io { line: self.line, source });

@@ -70,8 +70,7 @@ fn has_records(lines: &[&str]) -> bool {
         .any(|line| line.trim_start_matches([' ', '\t', '[', '(']).starts_with('{') || line.contains("{:"))
 }
 
-/// Returns the place of the first line of logfmt and its number of pairs; `None` if these lines are no
-/// logfmt.
+/// Returns the index of the first logfmt line and its number of pairs; `None` if these lines are not logfmt.
 fn first_pairs(lines: &[&str]) -> Option<(usize, usize)> {
     let at = lines.iter().position(|line| !is_preamble(line))?;
     let (names, _) = pairs(lines[at])?;
@@ -129,7 +128,8 @@ fn add_record(
     rows.add(line, tape)
 }
 
-/// Passes each line of logfmt after the line `last` to `rows` as a record. `bytes` has the first of them.
+/// Passes each logfmt line to `rows` as a record. `bytes` holds the first such line, which was already read,
+/// and `last` is the number of the line before it.
 fn each_of_pairs(
     source: &mut impl BufRead,
     mut last: usize,
@@ -160,6 +160,7 @@ fn each_of_pairs(
 /// The characters that may separate cells.
 const SEPARATORS: [char; 5] = ['│', '|', ',', ';', '\t'];
 
+/// Returns the separator that occurs most often in a header line.
 fn separator(header: &str) -> char {
     SEPARATORS.into_iter().max_by_key(|separator| header.matches(*separator).count()).unwrap_or(',')
 }
@@ -219,7 +220,7 @@ fn each_row(
         if row.len() as u64 >= MAX_LINE_BYTES {
             return Err(garbled(line, TOO_LONG));
         }
-        // Only an odd number of quotes can end a quoted cell.
+        // A quoted cell may span several lines. Only a line with an odd number of quotes can end it.
         let is_open = continues && text.matches('"').count() % 2 == 0;
         if is_open {
             continue;
@@ -228,7 +229,7 @@ fn each_row(
 
         let is_ended = matches!(row.as_bytes(), [.., b'\n' | b'\r']);
         if is_decoration(&cells) || titles.contains(&row.trim().trim_start_matches('\u{feff}')) {
-            // It says nothing about an operation.
+            // Skip the row: it is a decoration, or a repeated title or header.
         } else if cells.len() < header.names.len() && !is_ended {
             return Ok(Layout { torn: Some(Torn { line, bytes: row.len() }), ..layout });
         } else if let Some(remark) = remark(&cells, header.names.len(), named) {
@@ -272,6 +273,7 @@ fn is_decoration(cells: &[impl AsRef<str>]) -> bool {
     cells.iter().all(|cell| is_rule(cell.as_ref()))
 }
 
+/// Whether a cell is empty or a part of a horizontal line, drawn with ASCII or box-drawing characters.
 fn is_rule(cell: &str) -> bool {
     cell.chars().all(|c| "-+:=".contains(c) || ('─'..='╿').contains(&c))
 }

@@ -3,6 +3,9 @@
 //!
 //! An event is `{"Read":{"variable":0,"version":1}}`, `["r",0,1]`, or in files converted from the format of
 //! 2019 `{"write":false,"variable":0,"value":1,"success":true}`.
+//!
+//! The file is streamed: `Level` visits the nested arrays, and only one transaction at a time is
+//! deserialised.
 
 use crate::formats::ReadError;
 use crate::formats::sessions::{RegisterMop, Sessions};
@@ -119,8 +122,9 @@ impl Reader<'_, '_> {
     }
 }
 
-/// The history, a session, or a transaction.
+/// A Serde visitor for one level of the nested arrays.
 struct Level<'l, 'r, 'v> {
+    /// The nesting depth: 0 for the history, 1 for a session, and 2 for a transaction.
     depth: u8,
     reader: &'l mut Reader<'r, 'v>,
 }
