@@ -128,6 +128,7 @@ impl ContainerProcess {
     /// If it was reaped, or the kernel refuses.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         let first = self.pid();
+        // Processes may fork meanwhile, so the tree is walked until a pass finds no new process.
         let mut signalled = BTreeSet::new();
         loop {
             let found: Vec<Pid> =
@@ -135,16 +136,16 @@ impl ContainerProcess {
             if found.is_empty() {
                 return Ok(());
             }
-            let again = !found.contains(&first);
+            let is_later_pass = !found.contains(&first);
             let handles: Vec<(Pid, ProcessHandle)> =
                 found.into_iter().filter_map(|member| Some((member, open_handle(member)?))).collect();
             // A process that is in the tree before and after its handle was opened is the one that the handle
             // refers to, unless it has ended.
             let members: BTreeSet<Pid> = tree(first).into_iter().collect();
-            // Until the first process is reaped, the tree below its PID is its own.
+            // Until the init process is reaped, its PID is not reused, so the tree was the right one.
             match self.open_handle.signal(0) {
                 // It got the signal in an earlier pass, and the rest of the container ends with it.
-                Err(why) if again && why.raw_os_error() == Some(Errno::ESRCH as i32) => return Ok(()),
+                Err(why) if is_later_pass && why.raw_os_error() == Some(Errno::ESRCH as i32) => return Ok(()),
                 alive => alive?,
             }
             for (member, open_handle) in handles.into_iter().filter(|(member, _)| members.contains(member)) {
@@ -180,7 +181,7 @@ fn is_in_cgroup_of(pid: u32, id: &str) -> bool {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| names_container(&groups, "", id))
 }
 
-/// Whether a process is in the container with this id.
+/// Whether a process is in the container with this id. `process` is a PID or `self`, as in `/proc`.
 fn is_in(process: &str, id: &str) -> Result<bool, NotVerified> {
     Ok(names_container(&read_proc(process, "cgroup")?, &read_proc(process, "mountinfo")?, id))
 }
@@ -243,9 +244,10 @@ fn is_id(text: &str) -> bool {
 /// elsewhere in such a line proves nothing, because processes of the host see the file systems of every
 /// container.
 fn mounts_file_of(line: &str, id: &str) -> bool {
+    // The fourth field is the path within the mounted file system, and the fifth is the mount point.
     let mut fields = line.split(' ').skip(3);
-    let (Some(root), Some(place)) = (fields.next(), fields.next()) else { return false };
-    FILES_OF_ENGINE.contains(&place) && root.split('/').any(|part| part == id)
+    let (Some(root), Some(mount_point)) = (fields.next(), fields.next()) else { return false };
+    FILES_OF_ENGINE.contains(&mount_point) && root.split('/').any(|part| part == id)
 }
 
 #[cfg(test)]

@@ -35,15 +35,15 @@ const ENTRY_TIME: Duration = Duration::from_millis(300);
 /// How long a server may take to accept the connection of [`SiteRequest::Connects`].
 const CONNECT_TIME: Duration = Duration::from_millis(800);
 
-/// The first process of a container, as its engine reports it. Nothing is done to it before the kernel has
-/// confirmed that.
+/// The init process of a container, as its engine reports it. The process is not touched before `/proc` has
+/// confirmed that it is in the container.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reported {
     pub container: String,
     pub pid: u32,
 }
 
-/// What is to be done.
+/// An operation that a [`Site`] executes. The answer is a JSON value.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum SiteRequest {
     /// Returns the [`network_identity`] of the site.
@@ -66,38 +66,31 @@ pub enum SiteRequest {
     Readdress(NodeId, BTreeSet<IpAddr>),
     /// Names the address from which clients connect, if they are not on this machine.
     Clients(IpAddr),
-    /// Makes the peers from which a node is cut off drop its replies until it is registered, or ends that.
+    /// With `true`, makes the peers from which a node is cut off drop its replies until the node is
+    /// registered. With `false`, ends the blocking.
     BlockReplies(NodeId, bool),
-    /// Makes a container the one of a node, and gives it the faults of its links. Returns its [`Process`];
-    /// null if it has ended.
+    /// Assigns a container to a node, and installs the link faults of the node in it. Returns the init
+    /// [`Process`]; null if that process has ended.
     Register(NodeId, Reported),
     /// Returns whether a process has not ended.
     IsAlive(Process),
 
     /// Returns each link that was ever changed, whether it is cut, and its other faults.
     Links,
-    /// Gives these links a cut, or none, and these other faults.
+    /// Sets whether these links are cut (the `bool`), and their other faults.
     SetLinks(Vec<Link>, bool, LinkFault),
     /// Returns the counts of these links.
     Counts(Vec<Link>),
+    /// Executes a request in the network namespaces of the nodes.
     InNamespaces(NamespaceRequest),
 
     /// Executes a request about the clocks or the resources of a node.
     Control(NodeId, agent::protocol::Request),
-    /// Sends a signal to all processes of a node, or only to the first.
-    Signal {
-        node: NodeId,
-        pid: i32,
-        signal: i32,
-        only_first: bool,
-    },
-    /// The same for the container with this id, unless it has ended.
-    SignalContainer {
-        container: String,
-        signal: i32,
-        only_first: bool,
-    },
-    /// Returns whether all threads of a node are stopped; null if it has ended.
+    /// Sends a signal to all processes of a node; with `only_first`, only to its init process.
+    Signal { node: NodeId, pid: i32, signal: i32, only_first: bool },
+    /// Like `Signal`, for the container with this id. Does nothing if the container has ended.
+    SignalContainer { container: String, signal: i32, only_first: bool },
+    /// Returns whether all threads of the node with this PID are stopped; null if it has ended.
     HasStopped(NodeId, i32),
     /// Returns the wall clock and the monotonic clock of a node's processes; null if none has read them since
     /// they were changed.
@@ -232,6 +225,7 @@ impl Site {
         self.network.get().ok_or("the nodes are not known yet; please report this bug")
     }
 
+    /// Sends a signal, and keeps track of paused processes so that [`Site::release`] can resume them.
     fn signal(&self, process: Arc<ContainerProcess>, signal: i32, only_first: bool) -> io::Result<()> {
         let signal = Signal::try_from(signal)?;
         let mut paused = self.paused();

@@ -1,4 +1,8 @@
-//! The way to the machine of an engine's containers: this process, or a helper container.
+//! Sends requests to the machine on which an engine's containers run.
+//!
+//! A [`Site`] executes the requests: it signals processes, cuts links and so on. If this process is root on
+//! the engine's machine, the site is part of this process. Otherwise the site runs in a privileged helper
+//! container. [`Access`] hides the difference from its callers.
 
 use super::container::Init;
 use super::container_info::ContainerInfo;
@@ -23,12 +27,15 @@ const NEEDS: &str = "The engine must allow a privileged container with the proce
 
 /// Executes requests where the containers run.
 pub enum Access {
+    /// This process executes the requests.
     Direct(Box<Site>),
+    /// A helper container executes the requests.
     Helper(HelperContainer),
 }
 
 impl Access {
-    /// Starts a helper with the program `tribunal`. `why` says what stands in the way of this process.
+    /// Starts a helper container with the program `tribunal`. `why` is the reason why this process cannot
+    /// inject the faults itself.
     ///
     /// # Errors
     /// If it does not start.
@@ -76,7 +83,7 @@ impl Access {
         self.ask(SiteRequest::Sockets(reported))
     }
 
-    /// Makes a container the one of a node, and returns its process; `None` if it is not running.
+    /// Assigns a container to a node, and returns its init process; `None` if it is not running.
     ///
     /// # Errors
     /// Those of [`Access::ask`].

@@ -1,4 +1,12 @@
-//! A running container as a child process.
+//! Presents a running container as a child process.
+//!
+//! A container is not a child of this process. The real child is the *engine's command*: `docker run`, or
+//! `docker logs --follow` for a container that was started separately. That command normally ends with the
+//! container, but it also ends if it loses its connection to the engine. So the container's init process is
+//! checked too, and `docker wait` takes over if the container still runs.
+//!
+//! The exit status comes from `docker run`, from `docker wait`, or from `docker inspect` if the engine keeps
+//! the container after its exit.
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
@@ -157,7 +165,7 @@ impl Container {
         let mut ended = None;
         while self.is_kept && !process::has_exited(command)? {
             if self.is_overdue(&mut ended) {
-                // It was not reaped, so its PID is its own.
+                // The command has not been reaped, so its PID was not reused.
                 let _ended = kill(command, Signal::SIGKILL);
             }
             sleep(POLL_INTERVAL);
@@ -237,15 +245,16 @@ impl Container {
     }
 }
 
-/// Returns the command that prints the output of a container, and ends with it. It begins at the time
-/// `since` 1970. `docker start --attach` would also forward signals: if Tribunal is stopped as a service, all
-/// its processes get one, and the container would end.
+/// Returns the command that prints the output of a container from the Unix time `since` on, and ends with the
+/// container. `docker start --attach` is not used because it forwards signals: if Tribunal is stopped as a
+/// service, all its processes get a signal, and the container would end.
 pub fn output_command(engine: &Engine, name: &str, since: Duration) -> NodeCommand {
     let since = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
     let args = ["logs", "--follow", "--since", &since, name].map(str::to_owned).to_vec();
     NodeCommand { program: engine.command().into(), args, env: Vec::new() }
 }
 
+/// Polls the engine until `find` returns the container's init process. `client` is the engine's command.
 fn wait_until_running(
     engine: &Engine,
     name: &str,
@@ -254,7 +263,7 @@ fn wait_until_running(
 ) -> io::Result<Arc<dyn Init>> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        // It must not be reaped yet: if the container is running without it, its end is still to be awaited.
+        // The command must not be reaped yet: if the container runs without it, it is waited for later.
         let has_ended = process::has_exited(Pid::from_raw(client.id().cast_signed()))?;
         // Until the container exists, the engine reports an error.
         if let Ok(info) = ContainerInfo::of(engine, name)

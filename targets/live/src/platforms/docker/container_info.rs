@@ -112,8 +112,8 @@ struct Config {
     stop_timeout: Option<i64>,
 }
 
-/// What else starts containers again after they have exited, apart from the engine's restart policy: the
-/// label by which it marks them, and a description.
+/// The supervisors that restart containers regardless of the engine's restart policy. Each entry has the
+/// label by which the supervisor marks its containers, and a description.
 const SUPERVISORS: [(&str, &str); 2] = [
     ("com.docker.swarm.service.id", "a Swarm service, which replaces a killed container"),
     ("PODMAN_SYSTEMD_UNIT", "a systemd unit, which starts a killed container again"),
@@ -176,8 +176,8 @@ impl ContainerInfo {
         self.state.restarting
     }
 
-    /// Returns the signal that stops the container, and how long `docker stop` waits for its exit. Warns if
-    /// that is not its own.
+    /// Returns the signal that stops the container, and how long `docker stop` waits for its exit. Falls back
+    /// to SIGTERM with a warning if the container's stop signal cannot be sent.
     pub fn graceful_stop(&self) -> (Signal, Duration) {
         let signal = self.stop_signal().unwrap_or_else(|signal| {
             tracing::warn!(
@@ -210,6 +210,7 @@ impl ContainerInfo {
 
     /// Returns how long `docker stop` waits until it kills the container.
     pub fn stop_timeout(&self) -> Duration {
+        // Docker's default is 10 seconds. A negative timeout means no limit.
         let seconds = self.config.stop_timeout.unwrap_or(10);
         Duration::from_secs(u64::try_from(seconds).unwrap_or(u32::MAX.into()))
     }
@@ -318,6 +319,8 @@ impl ContainerInfo {
         }
     }
 
+    /// Verifies the reported init process, and retries for [`EXIT_REPORT_DELAY`]. Returns `None` if the
+    /// container is not running. The error has the engine's latest report, for the message.
     fn find(
         mut self,
         engine: &Engine,

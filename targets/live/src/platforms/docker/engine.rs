@@ -1,4 +1,8 @@
 //! Runs the command line of a container engine.
+//!
+//! Tribunal does not use the engine's API. It runs `docker`, or a compatible command such as `podman`, with a
+//! timeout, and joins the error output to one line. An [`Engine`] can carry variables such as `DOCKER_HOST`,
+//! so that another process can later reach the same engine to clean up.
 
 use super::engine_location;
 use linux::tether::Tether;
@@ -25,7 +29,7 @@ const SELECTORS: [&str; 7] = [
     "CONTAINER_CONNECTION",
 ];
 
-/// The values of such variables; `None` for one that is not set.
+/// The values of the variables in [`SELECTORS`]; `None` for one that is not set.
 pub(super) type Selection = BTreeMap<String, Option<String>>;
 
 /// Why a command of the engine has failed.
@@ -41,7 +45,7 @@ enum Failure {
 #[derive(Debug, Clone)]
 pub struct Engine {
     command: String,
-    /// Replaces the variables of this process.
+    /// Overrides the environment variables that the command inherits from this process.
     selection: Selection,
 }
 
@@ -180,7 +184,7 @@ impl Engine {
         self.execute(args, input, Some(limit)).map(|(output, _)| output)
     }
 
-    /// Returns the last lines of the output of a container, as one.
+    /// Returns the last lines of a container's output, joined to one line.
     pub fn log_tail(&self, container: &str) -> String {
         let output = self.prepare().args(["logs", "--tail", "10", container]).stdin(Stdio::null()).output();
         let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
@@ -192,20 +196,22 @@ impl Engine {
         &self,
         args: &[&str],
         input: impl Read + Send + 'static,
-        long: Option<Duration>,
+        tethered_limit: Option<Duration>,
     ) -> Result<(String, String), String> {
-        self.try_execute(args, input, long).map_err(|failure| self.describe(args, &failure))
+        self.try_execute(args, input, tethered_limit).map_err(|failure| self.describe(args, &failure))
     }
 
+    /// Runs the command, and returns its standard output and standard error. With a `tethered_limit`, that
+    /// limit replaces [`TIMEOUT`], and the process group of the command ends with this process.
     fn try_execute(
         &self,
         args: &[&str],
         mut input: impl Read + Send + 'static,
-        long: Option<Duration>,
+        tethered_limit: Option<Duration>,
     ) -> Result<(String, String), Failure> {
         let mut command = self.prepare();
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        if long.is_some() {
+        if tethered_limit.is_some() {
             command.process_group(0);
         }
         let mut child = command.spawn().map_err(|why| match why.kind() {
@@ -213,8 +219,8 @@ impl Engine {
             _ => Failure::Other(why.to_string()),
         })?;
 
-        let _tether = long.map(|_| Tether::hold(child.id()));
-        let limit = long.unwrap_or(TIMEOUT);
+        let _tether = tethered_limit.map(|_| Tether::hold(child.id()));
+        let limit = tethered_limit.unwrap_or(TIMEOUT);
         let pid = Pid::from_raw(child.id().cast_signed());
         let (sender, receiver) = channel();
         thread::spawn(move || {

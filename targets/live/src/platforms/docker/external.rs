@@ -169,6 +169,8 @@ impl ExternalContainers {
         self.containers.get(&node).expect("only members have a host")
     }
 
+    /// Starts the container of a node, runs `command`, which follows its output, and installs its link
+    /// faults. Fails if the container's addresses have changed.
     fn run(&self, node: NodeId, mut command: Command) -> io::Result<Container> {
         let ExternalContainer { name, attachments: known, .. } = self.container(node);
         // This starts the program that the owner has configured. If the container is running already, it has
@@ -224,8 +226,8 @@ fn inspect_all(
     let mut known = Vec::<(String, String)>::new();
     for (node, name) in nodes.iter().zip(names) {
         let info = query(engine, name).map_err(|why| unusable(*node, name, why))?;
-        if let Some(place) = known.iter().position(|(_, id)| id == info.id()) {
-            return Err(unusable(*node, name, format!("it is already used as {}", nodes[place])));
+        if let Some(index) = known.iter().position(|(_, id)| id == info.id()) {
+            return Err(unusable(*node, name, format!("it is already used as {}", nodes[index])));
         }
         known.push((info.name().to_owned(), info.id().to_owned()));
     }
@@ -274,7 +276,7 @@ fn inspect(engine: &Engine, name: &str, ports: &[u16]) -> Result<ExternalContain
     if let Some(reason) = info.why_not_restartable() {
         return Err(reason);
     }
-    let called = info.name().to_owned();
+    let reported_name = info.name().to_owned();
     let attachments = info.attachments();
     let restart_policy = info.restart_policy();
     let stop = info.graceful_stop();
@@ -287,7 +289,7 @@ fn inspect(engine: &Engine, name: &str, ports: &[u16]) -> Result<ExternalContain
         ));
     }
     let address = find_node_address(&process, &attachments, ports)?;
-    Ok(ExternalContainer { name: called, address, attachments, restart_policy, stop })
+    Ok(ExternalContainer { name: reported_name, address, attachments, restart_policy, stop })
 }
 
 /// Returns the address on which the node in a container listens.
@@ -311,6 +313,7 @@ fn find_node_address(
     }
 }
 
+/// Returns the error message for a container in which no node listens on `ports`.
 fn missing_node(listeners: &[SocketAddr], attachments: &[Attachment], ports: &[u16]) -> String {
     let Ports { peers, clients, control } = PORTS;
     let found: Vec<String> = listeners.iter().map(SocketAddr::to_string).collect();

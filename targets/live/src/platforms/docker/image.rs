@@ -1,4 +1,7 @@
-//! A container image that contains only one program, with its libraries if it has any.
+//! Builds, pulls and unpacks container images.
+//!
+//! The image of a run contains only one program, with its libraries if it has any. It needs no Dockerfile and
+//! no base image: the files are packed into a tar archive for `docker import`.
 
 use super::engine::Engine;
 use crate::run_id::{LABEL, RunId};
@@ -88,8 +91,8 @@ fn unpack_present(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String
     Ok(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-/// Creates an image in the engine that contains only the file `program` with its libraries, and runs it. The
-/// image is named after the run.
+/// Creates an image that contains only the file `program` with its libraries, and has the program as its
+/// entry point. The image is named after the run.
 ///
 /// # Errors
 /// If the program cannot be read, or the engine refuses the image.
@@ -109,6 +112,7 @@ pub fn import(engine: &Engine, program: &Path, run: RunId) -> Result<(), Harness
 /// Whether an ELF program has no interpreter (`PT_INTERP`), which would load shared libraries for it.
 fn is_static(mut file: impl Read) -> io::Result<bool> {
     let mut begin = Vec::new();
+    // The ELF header and the program headers are expected in the first page of the file.
     file.by_ref().take(4096).read_to_end(&mut begin)?;
     let segments = linux::elf::segments(&begin);
     let segments = segments.ok_or_else(|| io::Error::other("it is not a 64-bit Linux program (ELF)"))?;

@@ -1,4 +1,7 @@
 //! Removes what killed runs have left in an engine.
+//!
+//! Every container, network, volume and image of a run has the label [`LABEL`], and a name that contains the
+//! [`RunId`]. The label finds the objects, and the name shows to which run each one belongs.
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
@@ -15,15 +18,16 @@ struct Kind {
 
 impl Kind {
     /// Returns the names of the objects that belong to the selected runs.
-    fn names(&self, engine: &Engine, of: &impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
+    fn names(&self, engine: &Engine, is_selected: &impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
         let label = format!("label={LABEL}");
         let names = engine.run(&[self.list, &["--filter", &label]].concat())?;
-        let selected = names.lines().map(str::trim).filter(|name| RunId::parse(name).is_some_and(of));
+        let selected =
+            names.lines().map(str::trim).filter(|name| RunId::parse(name).is_some_and(is_selected));
         Ok(selected.map(str::to_owned).collect())
     }
 }
 
-/// In the order in which they can be removed.
+/// Containers, networks, volumes and images, in the order in which they can be removed.
 const KINDS: [Kind; 4] = [
     Kind { list: &["ps", "--all", "--format", "{{.Names}}"], remove: &["rm", "--force", "--volumes"] },
     Kind { list: &["network", "ls", "--format", "{{.Name}}"], remove: &["network", "rm"] },
@@ -54,15 +58,15 @@ fn thaw(engine: &Engine, container: &str) {
     }
 }
 
-/// Removes the containers, networks and images of the runs that `of` selects, and returns their names.
+/// Removes the containers, networks, volumes and images of the selected runs, and returns their names.
 ///
 /// # Errors
 /// If the engine refuses, or something is left.
-pub fn remove(engine: &Engine, of: impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
+pub fn remove(engine: &Engine, is_selected: impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
     let mut removed = Vec::new();
     let mut left = Vec::new();
     for kind in KINDS {
-        let names = kind.names(engine, &of)?;
+        let names = kind.names(engine, &is_selected)?;
         if names.is_empty() {
             continue;
         }
@@ -75,7 +79,7 @@ pub fn remove(engine: &Engine, of: impl Fn(RunId) -> bool) -> Result<Vec<String>
         // Some engines report an error if an object is removed at the same time. Only what still exists
         // afterwards counts as an error.
         let removal = engine.run(&args);
-        let remaining = kind.names(engine, &of)?;
+        let remaining = kind.names(engine, &is_selected)?;
         if let Err(error) = removal
             && !remaining.is_empty()
         {

@@ -211,8 +211,8 @@ struct ContainerHosts {
 
 impl ContainerHosts {
     fn address(&self, node: NodeId) -> std::net::Ipv4Addr {
-        let place = self.nodes.iter().position(|known| *known == node);
-        self.resources.address(place.expect("only members have a host"))
+        let index = self.nodes.iter().position(|known| *known == node);
+        self.resources.address(index.expect("only members have a host"))
     }
 
     /// Installs the link faults of a container that has just started, and checks that it sees its lossy disk.
@@ -357,7 +357,7 @@ impl Hosts for ContainerHosts {
         &self.network
     }
 
-    /// The next container has a new network namespace, so the silence needs no end.
+    /// Nothing has to undo this, because the next container of the node has a new network namespace.
     fn silence(&self, node: NodeId) -> Result<(), String> {
         self.network.silence(node)
     }

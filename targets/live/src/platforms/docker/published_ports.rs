@@ -8,8 +8,8 @@ use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-/// Returns a warning for each node with such a connection. `host` has the addresses of the engine's machine,
-/// and `connections` returns the remote ends of those of a container.
+/// Returns a warning for each node that reaches a peer through a published port. `host` has the addresses of
+/// the engine's machine. `connections` returns the remote addresses of a container's connections.
 pub fn warnings(
     engine: &Engine,
     containers: &BTreeMap<NodeId, &str>,

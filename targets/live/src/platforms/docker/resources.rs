@@ -1,4 +1,8 @@
 //! The image and the network of one run.
+//!
+//! The network is a /24 subnet, `10.78.N.0` or else `10.178.N.0`. The search for a free `N` starts at a
+//! number that depends on the run, and skips subnets to which this machine has a route. Nodes get fixed
+//! addresses in the subnet, from `.11` on.
 
 use super::engine::Engine;
 use super::image;
@@ -14,6 +18,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The first two bytes of every node's address; the third is the network's. The second range is for machines
 /// whose own network is the first.
 const RANGES: [[u8; 2]; 2] = [[10, 78], [10, 178]];
+/// The netmask of a /24 subnet.
+const MASK_24: u32 = 0xffff_ff00;
+/// The netmask of a /16 subnet.
+const MASK_16: u32 = 0xffff_0000;
 /// The kernel's list of IPv4 routes (proc(5)).
 const ROUTES: &str = "/proc/net/route";
 /// The last byte of the first node's address. The engine uses lower ones itself.
@@ -28,6 +36,7 @@ const NETWORK: &str = "create a container network for the nodes";
 pub struct DockerResources {
     engine: Engine,
     run: RunId,
+    /// The first three bytes of the addresses in the network.
     network: [u8; 3],
     cleaned_up: AtomicBool,
 }
@@ -45,7 +54,7 @@ impl DockerResources {
                 format!("it has room for at most {MAX_NODES} nodes, including spare ones"),
             ));
         }
-        // What stays is not in the way: this run gets other names and another subnet.
+        // Leftovers that stay do no harm: this run gets other names and another subnet.
         if let Err(why) = leftovers::remove(&engine, RunId::is_over) {
             tracing::debug!("cannot remove what killed runs have left in the container engine: {why}");
         }
@@ -119,6 +128,7 @@ pub(super) fn create_network(
     let routes = fs::read_to_string(ROUTES).unwrap_or_default();
     let mut why = "this machine has routes to all of them (`ip route`)".to_owned();
     let first = run.subnet_start();
+    // Try all 256 values of the third byte in each range, starting at `first` and wrapping around.
     let subnets = RANGES.into_iter().flat_map(|[a, b]| {
         (0..=u32::from(u8::MAX)).map(move |step| [a, b, first.wrapping_add(step).to_be_bytes()[3]])
     });
@@ -142,13 +152,15 @@ pub(super) fn create_network(
 fn is_routed(routes: &str, [a, b, c]: [u8; 3]) -> bool {
     let subnet = Ipv4Addr::new(a, b, c, 0).to_bits();
     routes.lines().filter_map(route).any(|(to, mask)| {
-        let common = mask & 0xffff_ff00;
-        mask >= 0xffff_0000 && to & common == subnet & common
+        // Two subnets overlap if they agree in the shorter of their prefixes.
+        let common = mask & MASK_24;
+        mask >= MASK_16 && to & common == subnet & common
     })
 }
 
 /// Parses a line of [`ROUTES`]: returns the address and the mask of the destination.
 fn route(line: &str) -> Option<(u32, u32)> {
+    // The columns are Iface, Destination, Gateway, Flags, RefCnt, Use, Metric and Mask.
     let mut fields = line.split_whitespace().skip(1);
     let destination = route_address(fields.next()?)?;
     let mask = route_address(fields.nth(5)?)?;

@@ -26,13 +26,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The directory of these files. Faults in containers need root, so it belongs to root.
+/// The directory of the undo logs. Faults in containers need root, so it belongs to root.
 const DIRECTORY: &str = "/var/lib/tribunal";
 /// The directory of the files of version 0.1.
 const OLD_DIRECTORY: &str = "/run/tribunal";
 /// How long a container may take to stop after it was killed or got SIGTERM; `docker stop` waits as long.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the state of such a container is queried.
+/// How often the state of a stopping container is queried.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A file that lists what one run has changed in containers that it did not create. From it, the changes can
@@ -44,7 +44,7 @@ pub struct UndoLog {
     contents: Mutex<LogFile>,
 }
 
-/// The contents of such a file.
+/// The contents of an undo log, which are stored as JSON.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct LogFile {
     /// The container engine's command.
@@ -289,7 +289,7 @@ impl ContainerChanges {
     /// Restores a container. A step that fails does not prevent the others.
     fn revert(&self, engine: &Engine, name: &str, id: Option<&str>) -> Result<(), String> {
         let mut failed = Vec::new();
-        // By its id: the owner may have replaced it by another container with the same name.
+        // The id is preferred: the owner may have replaced the container by another one with the same name.
         let container = id.filter(|id| !id.is_empty()).unwrap_or(name);
         // The order matters: a frozen process handles no signals, and a dead one needs no clocks.
         if let Some(Err(why)) = self.limits.as_ref().map(SavedSettings::restore) {
@@ -399,7 +399,7 @@ fn start_when_stopped(engine: &Engine, container: &str) -> Result<(), String> {
 fn start_if_crashed(engine: &Engine, container: &str) -> Result<(), String> {
     let info = unless_removed(ContainerInfo::of(engine, container))?;
     match info.and_then(|info| info.exit_code()) {
-        // SIGINT, SIGQUIT, SIGKILL and SIGTERM.
+        // The codes above 128 are 128 plus the number of SIGINT, SIGQUIT, SIGKILL and SIGTERM.
         None | Some(0 | 130 | 131 | 137 | 143) => Ok(()),
         Some(_) => engine.run(&["start", container]).map(drop),
     }

@@ -1,5 +1,8 @@
-//! What a run with a namespace of its own creates. It is planned without changing the cluster, so that it can
-//! be shown or refused as a whole.
+//! Plans and creates the objects of a run that has its own namespace.
+//!
+//! The objects are the namespace, a second namespace for privileged helper pods, a PriorityClass if one is
+//! needed, and the *copy*: the user's manifests, rewritten so that they stay within the namespace of the run.
+//! Planning only reads the cluster, so the plan can be shown or refused as a whole.
 
 use super::confinement::{Confined, Destination};
 use super::footprint::Footprint;
@@ -13,6 +16,7 @@ use cluster::HarnessError;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The label by which a namespace enforces a Pod Security Standard.
 const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 
 /// The objects of a run, except its helpers and its reference nodes.
@@ -23,6 +27,7 @@ pub struct Deployment {
     dependents: Vec<Value>,
     /// The Secrets with which helpers pull their image, in their namespace.
     pull_secrets: Vec<Value>,
+    /// The copy of the user's manifests, with the changes, warnings and refusals to report.
     pub copy: Confined,
 }
 
@@ -62,7 +67,7 @@ impl Deployment {
         }
     }
 
-    /// Adds a copy of manifests, in which some workloads have these numbers of pods.
+    /// Adds a copy of the manifests. `replicas` overrides the number of pods of the workloads that it names.
     ///
     /// # Errors
     /// If the cluster does not list its kinds or its Services.
@@ -95,6 +100,7 @@ impl Deployment {
             labels.remove(ENFORCE);
         }
 
+        // Helpers in the second namespace need their own copies of the pull secrets.
         if self.dependents.iter().any(|object| object["kind"] == "Namespace") {
             let secrets = copy.objects.iter().filter(|object| object["kind"] == "Secret");
             let needed = secrets
@@ -236,9 +242,9 @@ fn check_claims(copy: &mut Confined, kubectl: &Kubectl, allowed: &[String]) {
 
     for (object, claim) in copy.claims() {
         // The rules have refused a claim that names its volume, or the user has allowed it.
-        let is_open =
+        let may_bind_existing =
             text(&claim["spec"]["volumeName"]).is_empty() && !volumes::are_prepared_allowed(allowed);
-        if is_open && let Some(danger) = volumes::danger(&storage, claim) {
+        if may_bind_existing && let Some(danger) = volumes::danger(&storage, claim) {
             refusals.push(format!("{object}: its claim {danger} (--allow {})", volumes::ALLOWANCE));
         }
         if let Ok(storage) = &storage

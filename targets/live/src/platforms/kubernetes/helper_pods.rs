@@ -1,5 +1,9 @@
 //! The pods that a run adds: the relay, from which clients connect, and a privileged helper on each machine
 //! that has nodes.
+//!
+//! Both kinds of pod run `tribunal for-pods serve`. The controller sends its requests through `kubectl exec`,
+//! so it needs no network route to the pods. It also pings each pod, because a pod ends its faults and exits
+//! after [`LEASE`] without a message.
 
 use super::footprint::{Footprint, RELAY};
 use super::kubectl::Kubectl;
@@ -49,8 +53,9 @@ pub fn without_rights() -> Value {
 }
 
 impl HelperPods {
-    /// Returns the helper for a machine, or without one the relay.
+    /// Returns the manifest of the helper pod for `machine`; for `None`, the manifest of the relay.
     pub fn manifest(&self, machine: Option<&str>) -> Value {
+        // A helper's name ends with a 32-bit hash of the machine's name, so that its length is fixed.
         let what = match machine {
             Some(machine) => format!("{:08x}", xxh3_64(machine.as_bytes()) >> 32),
             None => RELAY.to_owned(),
@@ -87,7 +92,7 @@ impl HelperPods {
             spec["hostPID"] = true.into();
             spec["tolerations"] = json!([{"operator": "Exists"}]);
             spec["containers"][0]["securityContext"] = json!({"privileged": true, "runAsUser": 0});
-            // With cgroup v1, even a privileged container sees only its own.
+            // With cgroup v1, even a privileged container sees only its own cgroup.
             spec["volumes"] = json!([{"name": "groups", "hostPath": {"path": "/sys/fs/cgroup"}}]);
             spec["containers"][0]["volumeMounts"] =
                 json!([{"name": "groups", "mountPath": "/sys/fs/cgroup"}]);
@@ -132,6 +137,7 @@ impl HelperPods {
         Ok(helper)
     }
 
+    /// Waits until a pod runs, connects to it, and checks its version. Also returns the pod's address.
     fn connect(
         &self,
         kubectl: &Kubectl,
@@ -184,10 +190,11 @@ fn create(kubectl: &Kubectl, mut manifest: Value) -> Result<(), HarnessError> {
         let limits = &mut manifest["spec"]["containers"][0]["resources"]["limits"];
 
         if error.why.contains(LIMITS_REQUIRED) && limits.is_null() {
-            // Only then, because a throttled pod would delay clients and faults.
+            // Limits are set only if a quota requires them: a throttled pod would delay clients
+            // and faults.
             *limits = json!({"cpu": "1", "memory": "512Mi"});
         } else if error.why.contains("serviceaccount \"default\" not found") && attempts.next().is_some() {
-            // A new namespace gets it after a moment.
+            // A new namespace gets its default ServiceAccount after a moment.
             sleep(Duration::from_millis(500));
         } else {
             return Err(error);

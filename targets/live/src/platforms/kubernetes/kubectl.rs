@@ -1,4 +1,8 @@
 //! Calls the user's `kubectl`, which knows the cluster and the credentials.
+//!
+//! Every call has a time limit, and is killed if this process ends. The output goes to temporary files. If a
+//! call is slow, its standard error is shown while it runs, because a credential plugin may be waiting for
+//! the user to log in.
 
 use super::lock::locked;
 use super::objects::{list, text};
@@ -17,10 +21,9 @@ use std::time::{Duration, Instant};
 /// The time limit of one call. The option `--request-timeout` would make kubectl ignore the credentials of a
 /// pod in which it runs.
 const TIME_LIMIT: Duration = Duration::from_secs(45);
-/// The same for a login, in which the user takes part.
+/// The time limit of a login, in which the user takes part.
 const LOGIN_TIME: Duration = Duration::from_secs(600);
-/// What a call prints while it takes longer than this is shown at once. It may be the request to log in
-/// again.
+/// Once a call has taken this long, its error output is shown at once. It may be a prompt to log in.
 const SLOW: Duration = Duration::from_secs(3);
 
 /// The context and the namespace of a sweep or a run; `None` for the defaults of kubectl. They stay the same
@@ -42,7 +45,7 @@ pub(super) struct RawPods {
 }
 
 impl RawPods {
-    /// Returns the arguments of kubectl for a verb, and for a path or a query after that of the pods.
+    /// Returns the arguments of kubectl for a raw request. `rest` is appended to the pods' URL path.
     pub fn arguments(&self, verb: &str, rest: &str) -> Vec<String> {
         [&[verb.to_owned(), format!("--raw={}{rest}", self.path)], &self.options[..]].concat()
     }
@@ -56,7 +59,7 @@ struct Output {
 }
 
 impl Kubectl {
-    /// Returns a context, or else the current one, with its namespace. In a pod, there are none.
+    /// Selects the given context, or else the current one, and its namespace. Inside a pod, there is neither.
     ///
     /// # Errors
     /// If kubectl cannot be started, or does not know the context.
@@ -120,8 +123,8 @@ impl Kubectl {
 
     /// Returns where the API has the pods of the namespace.
     pub(super) fn raw_pods(&self) -> RawPods {
-        // The address of a server behind a proxy may have a path. Only newer versions of kubectl put it
-        // before that of `--raw`.
+        // The URL of a server behind a proxy may have a path prefix. Only newer versions of kubectl put that
+        // prefix before the path of `--raw`. So it is moved from the server to the path here.
         let cluster = &self.configuration()["clusters"][0]["cluster"];
         let (scheme, address) =
             text(&cluster["server"]).trim_end_matches('/').split_once("://").unwrap_or_default();
@@ -311,7 +314,7 @@ fn wait(child: &mut Child, limit: Duration, mut meanwhile: impl FnMut()) -> io::
 /// Returns the lines after the first `shown` bytes of the error output, except the errors and warnings of
 /// kubectl itself.
 fn new_notices(errors: &File, shown: &mut u64) -> Vec<String> {
-    // The position of the file is that of kubectl.
+    // kubectl shares the file offset, so `read_at` is used, which does not move it.
     let mut buffer = [0; 4096];
     let length = errors.read_at(&mut buffer, *shown).unwrap_or(0);
     *shown += length as u64;
@@ -360,7 +363,7 @@ pub(super) fn is_refusal(why: &str) -> bool {
         || PHRASES.iter().any(|phrase| why.contains(phrase))
 }
 
-/// Repeats a change that reads an object first, for as long as others change that in between.
+/// Retries a read-modify-write while it fails with a conflict, up to ten times.
 pub(super) fn until_no_conflict<T>(
     mut change: impl FnMut() -> Result<T, HarnessError>,
 ) -> Result<T, HarnessError> {

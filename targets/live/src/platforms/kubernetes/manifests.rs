@@ -1,4 +1,7 @@
-//! Reads the manifests of the user.
+//! Reads the user's Kubernetes manifests, and finds their workloads, Jobs and pull secrets.
+//!
+//! A run does not apply the manifests as they are. It creates a *copy* in its own namespace, which leaves out
+//! objects that could reach outside that namespace, unless the user allows them (`--allow`).
 
 use super::confinement::{is_created, is_workload};
 use super::kubectl::Kubectl;
@@ -163,6 +166,7 @@ fn parse(file: &Path) -> Result<Vec<Value>, HarnessError> {
     let doing = format!("read the manifests {}", file.display());
     let source = history::formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
 
+    // An empty local patch makes kubectl convert YAML to JSON without contacting a cluster.
     let arguments = ["patch", "--local", "--filename=-", "--type=merge", "--patch={}", "--output=json"];
     let printed = match Kubectl::default().text(&doing, &arguments, &source) {
         Err(error) if error.why.contains("no objects passed") => return Ok(Vec::new()),

@@ -1,4 +1,8 @@
 //! Reads the objects that `kubectl` prints as JSON.
+//!
+//! The functions here read fields leniently: a missing field counts as empty. [`Pod`] is the summary of a pod
+//! that the rest of the platform uses. A Kubernetes node is called a *machine*, because *node* means a member
+//! of the cluster under test.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -6,7 +10,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// The kubelet forgets the earlier exits of a container that has run for this long.
+/// The kubelet resets the restart back-off of a container that has run for ten minutes. This adds a margin.
 pub(super) const FORGOTTEN_AFTER: Duration = Duration::from_secs(610);
 
 /// Returns the elements of a list; none for another value.
@@ -58,7 +62,7 @@ pub(super) fn is_recent(time: &Value, span: Duration) -> bool {
     age_seconds < span.as_secs().cast_signed()
 }
 
-/// Returns the number of a port or of a port of a container, unless it is not for TCP.
+/// Returns the port number in the field `key` of a port description; `None` if the protocol is not TCP.
 pub(super) fn tcp_port(port: &Value, key: &str) -> Option<u16> {
     if !["", "TCP"].contains(&text(&port["protocol"])) {
         return None;
@@ -89,7 +93,7 @@ pub(super) struct Pod {
     pub machine: String,
     pub addresses: Vec<IpAddr>,
     pub ports: BTreeSet<u16>,
-    /// The first is the one that `kubectl` chooses by default. Its process is that of the node.
+    /// Its containers and sidecars. The first is kubectl's default container, which runs the node.
     pub containers: Vec<Container>,
     /// How long its containers may take to exit after SIGTERM.
     pub grace: Duration,
@@ -175,6 +179,7 @@ impl Pod {
             list(&spec["initContainers"]).filter(|container| container["restartPolicy"] == "Always");
         let mut names: Vec<_> =
             list(&spec["containers"]).chain(sidecars).map(|container| text(&container["name"])).collect();
+        // The default container moves to the front, because `false` sorts first.
         names.sort_by_key(|name| metadata["annotations"]["kubectl.kubernetes.io/default-container"] != *name);
         let mut containers = Vec::new();
         for name in names {

@@ -1,4 +1,8 @@
 //! Finds out, without changing anything, what a run may do in a cluster.
+//!
+//! Rights are checked with `kubectl auth can-i`. A missing required right is an error, and a missing optional
+//! right disables one feature. In an existing namespace, a server-side dry run shows whether the cluster
+//! admits a privileged helper pod.
 
 use super::helper_pods::{HelperPods, LIMITS_REQUIRED};
 use super::kubectl::may_not;
@@ -14,9 +18,10 @@ const ALWAYS: [&str; 7] = [
     "create pods --subresource=exec",
     "list services",
 ];
+/// The further rights of a run that creates its own namespace.
 const FOR_OWN_NAMESPACE: [&str; 2] = ["create namespaces", "delete namespaces"];
 
-/// What a run can do without, and the rights that this needs.
+/// The optional features of a run, each with the rights that it needs.
 const OPTIONAL: [(&str, &[&str]); 5] = [
     ("logs", &["get pods --subresource=log"]),
     ("events", &["list events"]),
@@ -48,10 +53,10 @@ pub struct Limits {
 /// If the cluster cannot be reached, or no run is possible.
 pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, HarnessError> {
     let kubectl = &pods.footprint.kubectl;
-    let is_own = pods.footprint.owns_namespace();
-    let required = [&ALWAYS[..], if is_own { &FOR_OWN_NAMESPACE } else { &[] }].concat();
+    let owns_namespace = pods.footprint.owns_namespace();
+    let required = [&ALWAYS[..], if owns_namespace { &FOR_OWN_NAMESPACE } else { &[] }].concat();
 
-    // One question settles it for an administrator.
+    // An administrator has the right `* *`, which saves the check of each single right.
     let mut rights =
         [required.clone(), OPTIONAL.iter().flat_map(|(_, rights)| rights.iter().copied()).collect()].concat();
     rights.sort_unstable();
@@ -63,7 +68,7 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
     };
 
     if let Some(why) = lacks(&required, &missing) {
-        if is_own {
+        if owns_namespace {
             let context = kubectl.context().unwrap_or("of this pod");
             let error = HarnessError::new(format!("use a new namespace in the context {context}"), why);
             return Err(error.advise(
@@ -77,7 +82,7 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
 
     let helpers = if is_unprivileged {
         Some("it needs a privileged helper pod, which --unprivileged rules out".to_owned())
-    } else if is_own {
+    } else if owns_namespace {
         // The second namespace of the run permits them by its label.
         None
     } else {
@@ -98,6 +103,7 @@ fn lacks(needed: &[&str], missing: &[&str]) -> Option<String> {
     if lacking.is_empty() { None } else { Some(may_not(&lacking)) }
 }
 
+/// Returns why the cluster refuses a privileged helper pod in a dry run; `None` if it admits the pod.
 fn refusal_of_helper(pods: &HelperPods) -> Option<String> {
     let arguments = ["create", "--dry-run=server", "--validate=false", "--filename=-"];
     let error = pods

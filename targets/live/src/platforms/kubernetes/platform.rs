@@ -1,4 +1,8 @@
 //! Deploys the pods of a run or finds them, and makes them its nodes.
+//!
+//! [`PodPlatform::examine`] first checks the user's rights, without changing the cluster. `set_up` then
+//! starts the warden, a process that cleans up if the controller is killed. It deploys the system, starts the
+//! relay pod from which clients connect, waits until all pods are ready, and assigns a pod to each node.
 
 use super::claim::Claim;
 use super::deployment::Deployment;
@@ -61,7 +65,7 @@ pub struct PodOptions {
     pub allowed: Vec<String>,
     /// The program `tribunal` on this machine.
     pub program: PathBuf,
-    /// The directory with those of the nodes.
+    /// The directory that contains the nodes' directories.
     pub logs: PathBuf,
 }
 
@@ -168,6 +172,7 @@ impl PodPlatform {
         &self.limits.others
     }
 
+    /// Starts the warden, which removes the run's changes to the cluster if this process is killed.
     fn claim(&self) -> Result<Claim, HarnessError> {
         let footprint = &self.helpers.footprint;
         let mut command = Command::new(&self.options.program);
@@ -233,7 +238,7 @@ impl PodPlatform {
         nodes: &BTreeMap<NodeId, PodNode>,
         roster: &Roster,
     ) -> Result<Vec<(NodeId, Pod)>, String> {
-        let mut seats = Vec::new();
+        let mut assigned = Vec::new();
         for workload in nodes.values().map(|node| &node.workload).collect::<BTreeSet<_>>() {
             let members: Vec<_> =
                 nodes.iter().filter(|(_, node)| node.workload == *workload).map(|(id, _)| *id).collect();
@@ -248,10 +253,10 @@ impl PodPlatform {
                     members.len()
                 ));
             }
-            seats.extend(members.into_iter().zip(pods.into_iter().cloned()));
+            assigned.extend(members.into_iter().zip(pods.into_iter().cloned()));
         }
 
-        let Pods::Manifests(manifests) = &self.options.pods else { return Ok(seats) };
+        let Pods::Manifests(manifests) = &self.options.pods else { return Ok(assigned) };
         // Their other pods are part of the system too, and a Job may still migrate its database.
         if let Some(job) = manifests.jobs().find(|job| !roster.completed.contains(*job)) {
             return Err(format!("the Job {job} has not succeeded"));
@@ -263,7 +268,7 @@ impl PodPlatform {
         }
         match roster.pods().find(|pod| pod.stays() && (!pod.is_ready || pod.owner.kind == "Job")) {
             Some(pod) => Err(format!("the pod {} is neither ready nor complete", pod.name)),
-            None => Ok(seats),
+            None => Ok(assigned),
         }
     }
 
@@ -282,6 +287,7 @@ impl PodPlatform {
         Some(pod.machine.clone())
     }
 
+    /// Pairs each node with its description. Nodes without a description are reference nodes.
     fn nodes(&self, ids: &[NodeId]) -> BTreeMap<NodeId, PodNode> {
         let reference =
             PodNode { workload: reference::WORKLOAD.to_owned(), client_port: None, ports: BTreeSet::new() };
@@ -317,16 +323,16 @@ impl Platform for PodPlatform {
             concerns: &|pod| self.concerns(&nodes, pod),
             is_tribunal: is_reference,
         };
-        let seats = wanted.wait(&footprint.kubectl, &watch, |roster| self.ready_pods(&nodes, roster))?;
+        let assigned = wanted.wait(&footprint.kubectl, &watch, |roster| self.ready_pods(&nodes, roster))?;
 
         if let Some((_, pod)) =
-            seats.iter().find(|(_, pod)| pod.uses_host_network && self.limits.helpers.is_none())
+            assigned.iter().find(|(_, pod)| pod.uses_host_network && self.limits.helpers.is_none())
         {
             let why = "it has `hostNetwork`, so faults of its network would hit the whole machine";
             return Err(HarnessError::new(format!("test the pod {}", pod.name), why)
                 .advise("Remove that, or use --unprivileged."));
         }
-        for (node, pod) in &seats {
+        for (node, pod) in &assigned {
             watch.roster().seat(*node, pod);
         }
 

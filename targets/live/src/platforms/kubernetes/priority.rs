@@ -7,7 +7,7 @@ use super::kubectl::Kubectl;
 use super::objects::name;
 use serde_json::Value;
 
-/// What the user allows so that pods have the default priority of the cluster.
+/// The value of `--allow` with which the pods keep the default priority, and so may preempt others.
 pub const ALLOWANCE: &str = "preemption";
 
 /// The PriorityClass of the pods of a run.
@@ -15,8 +15,9 @@ pub const ALLOWANCE: &str = "preemption";
 pub enum Priority {
     /// They need none.
     Default,
-    /// The run creates one with this value, which is named after it.
+    /// The run creates a class with this priority value, and names the class after the run.
     Own(i64),
+    /// The pods use this existing class, which never preempts.
     Existing(String),
     /// They would need one, but there is none.
     Missing,
@@ -35,17 +36,18 @@ impl Priority {
         let all = classes.unwrap_or_default();
         let default =
             all.iter().filter(|class| class["globalDefault"] == true).min_by_key(|class| value(class));
-        let usual = default.map_or(0, value);
+        let default_value = default.map_or(0, value);
 
         // Pods that are older than a default class have the priority 0.
-        let has_victims = classes.is_none() || usual > 0 || all.iter().any(|class| value(class) < usual);
+        let has_victims =
+            classes.is_none() || default_value > 0 || all.iter().any(|class| value(class) < default_value);
         if !has_victims || default.is_some_and(never_preempts) {
             return Priority::Default;
         }
         if may_create() {
-            return Priority::Own(usual.min(0));
+            return Priority::Own(default_value.min(0));
         }
-        let usable = all.iter().filter(|class| never_preempts(class) && value(class) <= usual);
+        let usable = all.iter().filter(|class| never_preempts(class) && value(class) <= default_value);
         match usable.max_by_key(|class| value(class)) {
             Some(class) => Priority::Existing(name(class).to_owned()),
             None => Priority::Missing,

@@ -1,5 +1,9 @@
-//! The programs that a run starts for its pods: a helper and the way to it, the reference node, and the
-//! warden on this machine.
+//! The subcommands of `tribunal for-pods`, which a run on Kubernetes starts itself.
+//!
+//! `serve` is the main process of a helper pod or of the relay, and listens on a Unix socket. `connect` runs
+//! in the same pod through `kubectl exec`, and joins that socket with its standard input and output. `node`
+//! starts the reference node in a pod of a StatefulSet. `warden` runs on the machine of the controller, and
+//! cleans up the cluster if the controller is killed.
 
 use super::footprint::Footprint;
 use crate::controller_pipe::await_controller;
@@ -94,7 +98,7 @@ fn connect() -> Result<(), Box<dyn Error>> {
         let _closed = sending.shutdown(Shutdown::Write);
     });
 
-    // Standard output holds back what follows the last newline.
+    // Standard output is line-buffered, so each chunk is flushed.
     let mut output = io::stdout().lock();
     let mut buffer = vec![0; 64 << 10];
     loop {
@@ -105,14 +109,15 @@ fn connect() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Runs the reference node. All pods of a StatefulSet have the same command, so that has the arguments of
-/// each.
+/// Runs the reference node. All pods of a StatefulSet have the same command, so `commands` has the arguments
+/// of every node as JSON. The ordinal at the end of the pod's name selects one entry.
 fn node(pod: &str, commands: &str) -> Result<(), Box<dyn Error>> {
     let commands: Vec<Vec<String>> = serde_json::from_str(commands)?;
     let number: usize = pod.rsplit('-').next().unwrap_or_default().parse()?;
     let arguments = commands.get(number).ok_or("the cluster has fewer nodes")?;
 
-    // After a forced deletion, the previous pod may still run. The node keeps this lock.
+    // After a forced deletion, the previous pod may still run. Clearing `FD_CLOEXEC` lets the node keep this
+    // lock after `exec`.
     let lock = File::create(format!("{DATA}/pod.lock"))?;
     lock.lock()?;
     fcntl(&lock, FcntlArg::F_SETFD(FdFlag::empty()))?;
@@ -128,7 +133,7 @@ fn warden(controller: &str, footprint: &str) -> Result<(), Box<dyn Error>> {
         return Ok(());
     }
 
-    // The cluster may still be executing the last request of the controller.
+    // The cluster may still be executing the controller's last request, so the removal is repeated.
     let _repeated = footprint.remove();
     footprint.record();
     thread::sleep(Duration::from_secs(3));

@@ -1,5 +1,7 @@
-//! Deploys the reference node as a StatefulSet. Its peers are addresses and no names, so each pod has a
-//! Service, which keeps its address.
+//! Deploys Tribunal's built-in reference node as a StatefulSet.
+//!
+//! The reference node knows its peers by IP address, and a replaced pod gets a new address. So each pod has
+//! its own Service, whose address stays the same.
 
 use super::helper_pods::{HelperPods, USER, without_rights};
 use super::kubectl::Kubectl;
@@ -16,8 +18,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 /// The name of the StatefulSet.
 pub const WORKLOAD: &str = "node";
 
-/// Checks that the claims of the nodes get new volumes, or any if the user allows that. Returns a warning if
-/// these would stay.
+/// Checks that the PersistentVolumeClaims of the nodes get new volumes, unless the user allows existing ones.
+/// Returns a warning if the volumes would remain after the run.
 ///
 /// # Errors
 /// Why the nodes must do without volumes.

@@ -1,4 +1,5 @@
-//! Workloads, such as StatefulSets and Deployments. Each is a role.
+//! Finds the workloads, such as StatefulSets and Deployments, that run in a namespace. Each workload becomes
+//! a role: a group of nodes that run the same program.
 
 use super::kubectl::Kubectl;
 use super::objects::{Owner, Pod, declared_ports, list};

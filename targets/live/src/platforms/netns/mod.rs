@@ -82,8 +82,8 @@ impl NamespaceHosts {
         self.nodes.iter().position(|known| *known == node).expect("only members have a host")
     }
 
-    fn machine<T>(&self, node: NodeId, look: impl FnOnce(&Machine) -> T) -> T {
-        look(&self.state().network.machines()[self.index(node)])
+    fn machine<T>(&self, node: NodeId, read: impl FnOnce(&Machine) -> T) -> T {
+        read(&self.state().network.machines()[self.index(node)])
     }
 
     fn address(&self, node: NodeId) -> Ipv4Addr {
@@ -163,6 +163,7 @@ impl Network for NamespaceHosts {
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
         let NetworkState { network, conditions, .. } = &mut *state;
+        // Group the links by what changes, so that each group needs only one call.
         let mut cut = Vec::new();
         let mut repaired = Vec::new();
         let mut impairments: Vec<(LinkFault, Vec<Link>)> = Vec::new();
@@ -191,6 +192,7 @@ impl Network for NamespaceHosts {
                 .map_err(|refused| refused.to_string())?;
         }
 
+        // The new conditions are recorded only after the kernel has accepted all of them.
         for link in links {
             change(conditions.entry(*link).or_default());
         }

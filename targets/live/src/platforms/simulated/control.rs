@@ -1,4 +1,5 @@
-//! Controls the processes, clocks and disks of the machines of a world.
+//! Controls the processes, clocks and disks of simulated machines, by requests to the simulator (the
+//! *world*).
 
 use super::unexpected;
 use crate::control::transport::Transport;

@@ -1,7 +1,9 @@
-//! Runs every node on a machine of a world in virtual time, in which this process is the controller.
+//! Runs the nodes in the simulator, in virtual time.
 //!
-//! The world ([`linux::virtual_time::internal::World`]) has the processes, the network, the clocks and the
-//! disks. This only sends requests to it.
+//! A *world* ([`linux::virtual_time::internal::World`]) is one simulation: a set of machines with their
+//! processes, network, clocks and disks. This process runs inside the world as its controller, and each node
+//! gets a machine with the number of the node. This module only translates the operations of a platform into
+//! requests to the world.
 
 mod control;
 mod network;
@@ -197,24 +199,24 @@ impl Simulation for Machines {
 
     fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage> {
         let mut messages = Vec::new();
-        let mut begun = None;
+        let mut clock_offset = None;
         loop {
             let asked_at = now();
-            let Ok(Answer::Packets(of_world, packets)) = Request::TakePackets.send() else { break };
+            let Ok(Answer::Packets(world_time, packets)) = Request::TakePackets.send() else { break };
             if packets.is_empty() {
                 break;
             }
 
             // The clock of the cluster began a little after that of the world.
-            let begun = *begun.get_or_insert(of_world.saturating_sub(asked_at.0));
+            let clock_offset = *clock_offset.get_or_insert(world_time.saturating_sub(asked_at.0));
             for TracedPacket { sent, arrives, hosts: (from, to), kind } in packets {
                 // Containers that get no faults have machines, but are no nodes.
                 if self.nodes.contains(&NodeId(from.max(to)))
                     && let Ok(kind) = kind.parse()
                 {
                     messages.push(SentMessage {
-                        sent: Time(sent.saturating_sub(begun)),
-                        arrives: arrives.map(|arrives| Time(arrives.saturating_sub(begun))),
+                        sent: Time(sent.saturating_sub(clock_offset)),
+                        arrives: arrives.map(|arrives| Time(arrives.saturating_sub(clock_offset))),
                         from: NodeId(from),
                         to: NodeId(to),
                         kind,

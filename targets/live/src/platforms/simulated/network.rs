@@ -1,4 +1,5 @@
-//! The links of a world, those of the clients among them.
+//! Sets the faults of simulated links, and reads their packet counts. Besides the links between nodes, there
+//! are links between the nodes and the clients, which run on the machine of the controller.
 
 use super::unexpected;
 use crate::link::{LinkCondition, LinkCounts};

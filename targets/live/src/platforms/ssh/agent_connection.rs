@@ -3,6 +3,10 @@
 //! One thread owns the connection, because libssh2 sessions are not concurrent. It never blocks on one
 //! direction only, and pings the agent every second. That renews the agent's lease and detects a dead
 //! connection. The agent answers pings even while it executes a long request.
+//!
+//! An agent is a copy of this program on the host. Requests and answers are lines of JSON on its standard
+//! input and output, and are matched by id. If the agent receives nothing for the time of its lease, it
+//! repairs all faults by itself.
 
 use super::session::Connection;
 use agent::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
@@ -66,7 +70,9 @@ pub struct AgentConnection {
     /// The agent's first message, which contains its PID and whether it runs as root.
     pub hello: Hello,
     requests: Option<Sender<(AnyRequest, Reply)>>,
+    /// A byte written here wakes the connection's thread from `poll`.
     waker: UnixStream,
+    /// How long a request waits while nothing arrives from the agent.
     limit: Duration,
     /// The number of bytes that were received from the agent.
     received: Arc<AtomicU64>,
@@ -360,6 +366,7 @@ impl AgentChannel {
         let limit = PollTimeout::try_from(limit).unwrap_or(PollTimeout::MAX);
         // If a signal interrupts this, the caller checks and waits again.
         let _woken = poll(&mut [connection, waker], limit);
+        // Empty the waker socket, so that the next `poll` blocks again.
         let mut buffer = [0; 64];
         while matches!((&self.waker).read(&mut buffer), Ok(64)) {}
     }
@@ -396,6 +403,7 @@ impl AgentChannel {
     }
 }
 
+/// Passes all bytes that can be read without blocking to `take`.
 fn drain(source: &mut impl Read, mut take: impl FnMut(&[u8])) -> Result<(), String> {
     let mut bytes = [0; 16 << 10];
     loop {
@@ -414,7 +422,7 @@ struct AgentLoop {
     requests: Receiver<(AnyRequest, Reply)>,
     /// The requests by id, with the time at which each was sent.
     pending: BTreeMap<u64, (Instant, Reply)>,
-    /// Whether there are any, for other threads.
+    /// Whether `pending` has entries. Other threads read this.
     is_busy: Arc<AtomicBool>,
     last_id: u64,
     silence: Duration,

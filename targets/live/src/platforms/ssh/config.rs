@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// How deeply `Include` may be nested, as in ssh.
-const DEEPEST: usize = 16;
+const MAX_INCLUDE_DEPTH: usize = 16;
 
 /// The arguments of a keyword in an `ssh_config` file, and where they were found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub struct Setting {
 /// The settings for one host in `ssh_config` files.
 #[derive(Debug, Default)]
 pub struct HostConfig {
+    /// The first setting of each keyword, by the keyword in lower case.
     first: BTreeMap<String, Setting>,
     /// The arguments of every `IdentityFile`, since each adds a key.
     pub identity_files: Vec<String>,
@@ -37,17 +38,17 @@ impl HostConfig {
     /// # Errors
     /// If the given file cannot be read, or it cannot be determined whether a `Match` applies.
     pub fn read(given: Option<&Path>, host: &str, user: Option<&str>) -> Result<HostConfig, HarnessError> {
-        let of_user = home().join(".ssh");
+        let user_directory = home().join(".ssh");
         let files = match given {
             Some(path) if path == Path::new("none") => Vec::new(),
             Some(path) => {
                 fs::File::open(path)
                     .map_err(|why| HarnessError::new(format!("read {}", path.display()), why))?;
-                vec![(path.to_owned(), of_user)]
+                vec![(path.to_owned(), user_directory)]
             }
             None => {
                 let system = PathBuf::from("/etc/ssh");
-                vec![(of_user.join("config"), of_user), (system.join("ssh_config"), system)]
+                vec![(user_directory.join("config"), user_directory), (system.join("ssh_config"), system)]
             }
         };
 
@@ -82,6 +83,7 @@ struct Reader<'a> {
     user: Option<&'a str>,
     /// Whether this is the second pass, which `Match final` needs.
     is_final: bool,
+    /// Whether a `Match final` was seen, so that a second pass is needed.
     wants_final: bool,
     config: HostConfig,
 }
@@ -96,8 +98,11 @@ impl Reader<'_> {
     }
 
     fn file(&mut self, file: &Path, directory: &Path, depth: usize) -> Result<(), String> {
-        if depth > DEEPEST {
-            return Err(format!("{}: Include is nested more than {DEEPEST} levels deep", file.display()));
+        if depth > MAX_INCLUDE_DEPTH {
+            return Err(format!(
+                "{}: Include is nested more than {MAX_INCLUDE_DEPTH} levels deep",
+                file.display()
+            ));
         }
         // As in ssh, a missing file has no settings.
         let text = fs::read(file).unwrap_or_default();
@@ -139,25 +144,27 @@ impl Reader<'_> {
         let mut all = true;
         let mut undecided = None;
         while let Some(word) = words.next() {
-            let excludes = word.starts_with('!');
+            let is_negated = word.starts_with('!');
             let word = word.strip_prefix('!').unwrap_or(word);
             let (name, value) = match word.split_once('=') {
                 Some((name, value)) => (name, Some(value)),
                 None => (word, None),
             };
             let name = name.to_lowercase();
+            // These criteria take no argument. `canonical` and `final` hold only in the second pass.
             if ["all", "canonical", "final"].contains(&name.as_str()) {
-                self.wants_final |= name == "final" && !excludes;
-                all &= (name == "all" || self.is_final) != excludes;
+                self.wants_final |= name == "final" && !is_negated;
+                all &= (name == "all" || self.is_final) != is_negated;
                 continue;
             }
             let value = value.or_else(|| words.next().map(String::as_str));
             let value = value.ok_or_else(|| format!("Match {name} has no argument"))?;
             match self.criterion(&name, value) {
-                Some(holds) => all &= holds != excludes,
+                Some(holds) => all &= holds != is_negated,
                 None => undecided = Some(name),
             }
         }
+        // An unsupported criterion matters only if all other criteria hold.
         match undecided {
             Some(name) if all => Err(format!("`Match {name}` is not supported, and may apply to this host")),
             _ => Ok(all),

@@ -104,20 +104,25 @@ fn shared_value(one: &HostLine, other: &HostLine) -> Option<String> {
     }
 }
 
+/// Parses a line without its comment: first the name and the address, then the `KEY=VALUE` settings.
 fn host(line: &str) -> Result<HostLine, String> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let plain = words.iter().position(|word| word.contains('=')).unwrap_or(words.len());
-    let (places, settings) = words.split_at(plain);
-    let mut host = match places {
+    let (names, settings) = words.split_at(plain);
+    let mut host = match names {
         [] => return Err(format!("the name of the host is missing before {:?}", words[0])),
-        [place] => alone(place)?,
+        [destination] => alone(destination)?,
         [address, name, ..] if is_address(address) && !is_address(name) => {
             if *name == "localhost" || name.starts_with("ip6-") {
                 return Err(format!("{name} is this machine and not a host of the cluster: delete the line"));
             }
-            HostLine { name: (*name).to_owned(), alias: Some((*name).to_owned()), ..place(address)? }
+            HostLine {
+                name: (*name).to_owned(),
+                alias: Some((*name).to_owned()),
+                ..parse_destination(address)?
+            }
         }
-        [name, address] => HostLine { name: (*name).to_owned(), ..place(address)? },
+        [name, address] => HostLine { name: (*name).to_owned(), ..parse_destination(address)? },
         [_, _, other, ..] => {
             return Err(format!("{other:?} is one word too many; write each host on its own line"));
         }
@@ -140,7 +145,7 @@ fn alone(word: &str) -> Result<HostLine, String> {
     if word.contains([',', ';']) {
         return Err(format!("{word:?} is not a host name; write each host on its own line"));
     }
-    let host = place(word)?;
+    let host = parse_destination(word)?;
     // Containers and virtual machines are often published as several ports of one address.
     let name = match host.port {
         Some(port) => format!("{}:{port}", host.control),
@@ -150,7 +155,7 @@ fn alone(word: &str) -> Result<HostLine, String> {
 }
 
 /// Parses `[USER@]HOST[:PORT]`, where an IPv6 address with a port is in brackets.
-fn place(word: &str) -> Result<HostLine, String> {
+fn parse_destination(word: &str) -> Result<HostLine, String> {
     let (user, rest) = match word.rsplit_once('@') {
         Some((user, rest)) => (Some(user.to_owned()), rest),
         None => (None, word),
@@ -193,7 +198,7 @@ fn is_ipv6(text: &str) -> bool {
 }
 
 fn is_address(word: &str) -> bool {
-    place(word).is_ok_and(|host| is_ipv6(&host.control) || host.control.parse::<IpAddr>().is_ok())
+    parse_destination(word).is_ok_and(|host| is_ipv6(&host.control) || host.control.parse::<IpAddr>().is_ok())
 }
 
 #[cfg(test)]

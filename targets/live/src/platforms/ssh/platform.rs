@@ -258,6 +258,7 @@ impl Hosts for SshHosts {
 
     fn reconnect(&self, node: NodeId) -> Result<(), HarnessError> {
         let mut links = self.links();
+        // The new agent counts from zero, so the counts so far become the base.
         let Links { last, past, .. } = &mut *links;
         for (link, counts) in last.iter().filter(|(link, _)| link.to == node) {
             past.insert(*link, *counts);
@@ -278,7 +279,7 @@ impl Hosts for SshHosts {
 
     fn silence(&self, node: NodeId) -> Result<(), String> {
         let peers = self.hosts.values().filter(|peer| peer.node != node).map(|peer| peer.listen).collect();
-        // If only the answer is lost, the node is silent.
+        // This is recorded first: if only the answer is lost, the node is silent and must be repaired.
         self.links().silent.insert(node);
         block_in_place(|| self.host(node).request_any(AnyRequest::Silence { peers })).map(drop)
     }
@@ -323,7 +324,9 @@ impl Network for SshHosts {
 
     /// Updates all hosts in parallel.
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let mut orders: BTreeMap<NodeId, BTreeMap<IpAddr, protocol::SourceFaults>> = BTreeMap::new();
+        // Record the new conditions. A link stays in `unchanged` until its receiver has confirmed them.
+        let mut faults_by_receiver: BTreeMap<NodeId, BTreeMap<IpAddr, protocol::SourceFaults>> =
+            BTreeMap::new();
         let mut destinations: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
         let mut state = self.links();
         let Links { conditions, unchanged, .. } = &mut *state;
@@ -334,7 +337,7 @@ impl Network for SshHosts {
             let from = self.host(link.from).listen;
             let to = self.host(link.to).listen;
             let faults = protocol::SourceFaults { cut: condition.cut, policy: condition.impairment.into() };
-            orders.entry(link.to).or_default().insert(from, faults);
+            faults_by_receiver.entry(link.to).or_default().insert(from, faults);
             if *condition != LinkCondition::default() {
                 destinations.entry(link.from).or_default().push(to);
             }
@@ -343,7 +346,7 @@ impl Network for SshHosts {
 
         block_in_place(|| {
             let mut sent = Vec::new();
-            for (node, conditions) in orders {
+            for (node, conditions) in faults_by_receiver {
                 let host = self.host(node);
                 sent.push((host, host.set_link_faults(conditions)));
             }

@@ -1,5 +1,9 @@
-//! A Compose file as Compose resolves it, and its changes for a run: names of the run, fixed addresses, one
-//! service for each node.
+//! Reads a Compose file, and rewrites it for a run.
+//!
+//! Compose itself parses the file: the *model* is the JSON that `docker compose config` prints. A run starts
+//! a rewritten copy of the model. In the copy, containers of nodes, networks and volumes are named after the
+//! run, so that they do not collide with those of the user. Each replica that is a node becomes a service of
+//! its own with a fixed IP address, which it keeps when it is restarted.
 
 use super::json::{fields, fields_mut, items, remove, text};
 use super::{isolation, sources};
@@ -15,12 +19,13 @@ use std::time::{Duration, Instant};
 /// The contents of a Compose file, with its variables, includes and relative paths resolved.
 #[derive(Debug, Clone)]
 pub struct ComposeFile {
+    /// The output of `docker compose config --format json`.
     pub(super) model: Value,
     /// The files from which Compose has merged it.
     pub(super) files: Vec<PathBuf>,
     /// The command of the engine.
     pub(super) command: String,
-    /// What the user must know about how they were read.
+    /// Warnings for the user about how the files were read.
     pub(super) notes: Vec<String>,
 }
 
@@ -102,8 +107,8 @@ impl ComposeFile {
         })
     }
 
-    /// Like [`ComposeFile::read_all`], but returns the last result if it is of the last seconds and the files
-    /// are the same. A test looks at its system many times, and each start of Compose takes a tenth of a
+    /// Like [`ComposeFile::read_all`], but reuses the last result for a few seconds if the files are
+    /// unchanged. A test reads its Compose file many times, and each start of Compose takes a tenth of a
     /// second.
     ///
     /// # Errors
@@ -130,8 +135,8 @@ impl ComposeFile {
         Ok(file)
     }
 
-    /// Keeps the services away from what belongs to the user. Warns of what they can still change, and of all
-    /// that differs from `docker compose up`; of each thing once, however many runs this process makes.
+    /// Isolates the services from what belongs to the user. Warns about what they can still change, and about
+    /// every difference from `docker compose up`. A process prints each warning only once.
     ///
     /// # Errors
     /// If a run would change things that are not its own.
@@ -238,7 +243,7 @@ impl ComposeFile {
         }
     }
 
-    /// Refuses `nodes` that are no suitable services.
+    /// Checks that each of `nodes` names a service, and that the service has no `network_mode`.
     pub(super) fn check<'n>(&self, nodes: impl Iterator<Item = &'n String>) -> Result<(), String> {
         for name in nodes {
             let service = &self.model["services"][name];
@@ -263,8 +268,8 @@ impl ComposeFile {
         fields(&self.model["networks"]).map(|(key, network)| Network::parse(key, network)).collect()
     }
 
-    /// Returns the file for the run with this name. `nodes` has the names of the containers of each service
-    /// that are nodes, and `subnets` the range of addresses of each network.
+    /// Returns the rewritten file for the run with this name. `nodes` maps each service that gets faults to
+    /// the names of its containers. `subnets` maps each network to its address range.
     pub(super) fn for_run(
         &self,
         run: &str,
@@ -286,6 +291,7 @@ impl ComposeFile {
                 remove(deploy, "replicas");
             }
 
+            // Each replica becomes a service with a fixed address on each of its networks.
             for (container, key) in containers.iter().zip(replicas(name, nodes)) {
                 let mut replica = service.clone();
                 replica["container_name"] = json!(container);
@@ -305,6 +311,7 @@ impl ComposeFile {
         rename_rebuilt_images(&mut services, run);
         file["name"] = json!(run);
         file["services"] = services.into();
+        // The run creates the networks itself, so they are external to Compose.
         for (key, network) in fields_mut(&mut file, "networks") {
             *network = json!({"name": format!("{run}-{key}"), "external": true});
         }
@@ -349,16 +356,17 @@ fn may_have_profiles(file: &Path) -> bool {
     ["profiles", "include", "extends"].iter().any(|key| contents.contains(key))
 }
 
-/// Runs `compose config` with these options. Returns its output and its warnings.
+/// Runs `compose config`, and returns its output and its warnings. `compose_options` go before the word
+/// `config`, and `options` after it.
 pub(super) fn config(
     engine: &Engine,
     files: &[PathBuf],
-    of_compose: &[&str],
+    compose_options: &[&str],
     options: &[&str],
 ) -> Result<(String, String), String> {
     let files: Vec<String> = files.iter().map(|file| format!("--file={}", file.display())).collect();
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
-    engine.run_with_warnings(&[&["compose"], &files[..], of_compose, &["config"], options].concat())
+    engine.run_with_warnings(&[&["compose"], &files[..], compose_options, &["config"], options].concat())
 }
 
 /// Returns the message in a line such as `time="…" level=warning msg="The \"TAG\" variable is not set."`.
@@ -373,7 +381,8 @@ fn warning(line: &str) -> Option<String> {
     Some(format!("Compose: {}", message.as_deref().unwrap_or(line)))
 }
 
-/// Gives a name of the run to each image that is built even if the user has one with its name.
+/// Renames the images that Compose builds even if they exist, so that a build never overwrites an image of
+/// the user. The new names begin with the name of the run.
 fn rename_rebuilt_images(services: &mut Map<String, Value>, run: &str) {
     let rebuilt =
         services.values().filter(|service| service["build"].is_object() && isolation::renews_image(service));
@@ -392,13 +401,15 @@ fn rename_rebuilt_images(services: &mut Map<String, Value>, run: &str) {
     }
 }
 
-/// Returns the names of the services that take the place of one: its own, and one for each further node.
+/// Returns the names of the services that replace the service `name`: `name`, `name-replica-2` and so on, one
+/// for each of its nodes.
 fn replicas(name: &str, nodes: &BTreeMap<String, Vec<String>>) -> Vec<String> {
     let further = (2..=nodes.get(name).map_or(1, Vec::len)).map(|number| format!("{name}-replica-{number}"));
     [name.to_owned()].into_iter().chain(further).collect()
 }
 
-/// Labels a service and its image as part of the run. Others still reach it by its old names.
+/// Labels a service and its image as part of the run. Its service name and container name become network
+/// aliases, so that other services still reach it.
 fn as_part_of_run(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<String, Vec<String>>) -> Value {
     service["labels"][LABEL] = json!(run);
     // An image with a name of its own belongs to the user.
@@ -416,6 +427,7 @@ fn as_part_of_run(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<St
         endpoint["aliases"] = aliases.into();
     }
 
+    // A dependency on a service becomes a dependency on each of its replicas.
     if let Some(awaited) = service.get_mut("depends_on") {
         let each = fields(awaited)
             .flat_map(|(name, how)| replicas(name, nodes).into_iter().map(|name| (name, how.clone())));
@@ -432,10 +444,10 @@ fn as_part_of_run(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<St
 fn free_address(subnet: &str, taken: &[String]) -> Option<String> {
     let (first, bits) = subnet.split_once('/')?;
     let first = first.parse::<Ipv4Addr>().ok()?.to_bits();
-    let size = u32::MAX.checked_shr(bits.parse().ok()?)?;
-    // The last but one is a common gateway.
+    let host_mask = u32::MAX.checked_shr(bits.parse().ok()?)?;
+    // Skips the network and broadcast addresses, and their two neighbours, which are common gateways.
     let mut addresses =
-        (2..size.saturating_sub(1)).rev().map(|host| Ipv4Addr::from_bits(first | host).to_string());
+        (2..host_mask.saturating_sub(1)).rev().map(|host| Ipv4Addr::from_bits(first | host).to_string());
     addresses.find(|address| !taken.contains(address))
 }
 

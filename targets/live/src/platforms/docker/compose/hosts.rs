@@ -1,5 +1,8 @@
-//! The containers of a project as the hosts of a cluster. All of them are removed at the end, so no fault
-//! needs an undo log.
+//! Makes the containers of a Compose project the hosts of a cluster.
+//!
+//! The run has created the containers and removes them at the end, so no fault needs an undo log. Faults are
+//! injected through an [`Access`]. Compose has already started the containers, so the command that stands for
+//! a node is `docker logs --follow`, which ends when the container exits.
 
 use super::project::Project;
 use crate::control::namespaces::NamespaceRequest;
@@ -32,7 +35,7 @@ use tokio::sync::mpsc::UnboundedSender;
 pub struct ComposeHosts {
     engine: Engine,
     access: Arc<Access>,
-    /// The way to the ports of the containers, if they are in another network.
+    /// Forwards connections to the containers through the helper, if this process cannot reach them.
     mirror: Option<Mirror>,
     services: BTreeMap<NodeId, Service>,
     /// The commands that read the output of the containers until they exit.
@@ -70,7 +73,7 @@ impl ComposeHosts {
     ) -> Result<ComposeHosts, String> {
         let mirror = access.helper_in_other_network().map(Mirror::new);
         let mut services = BTreeMap::new();
-        let mut closed = Vec::new();
+        let mut unreachable = Vec::new();
 
         for (node, service, name) in project.nodes() {
             let info = ContainerInfo::of(&engine, &name)?;
@@ -86,7 +89,7 @@ impl ComposeHosts {
                 mirror.lead(node.0 as u8, Some(first.address));
                 let (mirrored, reasons) = mirror.show(node.0 as u8, &ports);
                 address = mirrored;
-                closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
+                unreachable.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
             }
 
             // A killed container must stay down until it is started here.
@@ -98,11 +101,11 @@ impl ComposeHosts {
             services.insert(node, Service { name, attachments, address, restart_policy, stop });
         }
 
-        closed.dedup();
-        if !closed.is_empty() {
+        unreachable.dedup();
+        if !unreachable.is_empty() {
             tracing::warn!(
                 "commands and client programs must use published ports to reach {}",
-                closed.join(", and ")
+                unreachable.join(", and ")
             );
         }
         let attachments =
@@ -115,6 +118,7 @@ impl ComposeHosts {
         self.services.get(&node).expect("only members have a host")
     }
 
+    /// Starts the container of a node, and runs `command`, which follows its output.
     fn run(&self, node: NodeId, mut command: Command) -> io::Result<Container> {
         let name = &self.service(node).name;
         // If the container is running already, this has no effect.
@@ -198,8 +202,8 @@ impl Hosts for ComposeHosts {
     }
 
     fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
-        // All output of a project belongs to the run. The engine's machine may have another time than this
-        // one.
+        // The first command reads the output from its beginning, because all of it belongs to the run. After
+        // a restart, it reads from now on, by the clock of the engine's machine, which may differ from ours.
         let is_new = !self.attached_commands().contains_key(&config.node);
         let now = if is_new { 0 } else { self.wall_clock(config.node).map_err(io::Error::other)? };
         Ok(output_command(
@@ -287,7 +291,7 @@ impl Transport for ComposeHosts {
     }
 
     fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
-        // As `docker stop` does.
+        // Like `docker stop`, a graceful stop sends the container's stop signal to its init process only.
         let only_first = signal == Signal::SIGTERM;
         let (stop_signal, _) = self.service(node).stop;
         let signal = if only_first { stop_signal } else { signal };

@@ -4,13 +4,13 @@
 use super::file::ComposeFile;
 use super::json::{fields, text};
 
-/// The beginnings of the words in the names of services that end by themselves.
-const OF_JOBS: [&str; 9] =
+/// A service may be a job if a word of its name begins with one of these prefixes.
+const JOB_PREFIXES: [&str; 9] =
     ["seed", "init", "migrat", "setup", "create", "bootstrap", "provision", "fixture", "prestart"];
-/// The last words in the names of services that make the load.
-const OF_CLIENTS: [&str; 10] =
+/// A service may be a client if the last word of its name is one of these words.
+const CLIENT_WORDS: [&str; 10] =
     ["workload", "client", "test", "tests", "tester", "driver", "checker", "loadgen", "validator", "fuzzer"];
-/// How the labels and annotations begin by which setups for Antithesis spare a service.
+/// The prefix of the labels and annotations by which an Antithesis setup excludes a service from faults.
 const EXCLUSION: &str = "com.antithesis.exclude";
 
 /// What a service is for.
@@ -18,7 +18,7 @@ const EXCLUSION: &str = "com.antithesis.exclude";
 pub enum Purpose {
     /// It gets faults.
     Server,
-    /// It calls the servers. A kill would lose its records, and accuse them.
+    /// It calls the servers. A kill would lose its records, and the servers would be blamed for that.
     Client,
     /// It prepares something, and ends.
     Job,
@@ -48,8 +48,9 @@ impl ComposeFile {
         let is_excluded = marks.any(|(key, value)| key.starts_with(EXCLUSION) && !text(value).is_empty());
         let may_end = !["always", "unless-stopped"].contains(&&*text(&service["restart"]))
             && service["healthcheck"].is_null();
-        let has_name_of_job = words.iter().any(|word| OF_JOBS.iter().any(|prefix| word.starts_with(prefix)));
-        let has_name_of_client = words.last().is_some_and(|last| OF_CLIENTS.contains(&last.as_str()))
+        let has_name_of_job =
+            words.iter().any(|word| JOB_PREFIXES.iter().any(|prefix| word.starts_with(prefix)));
+        let has_name_of_client = words.last().is_some_and(|last| CLIENT_WORDS.contains(&last.as_str()))
             || words.iter().any(|word| word == "workload");
         let may_serve = !listed.ports.is_empty() || self.is_called(name);
 
@@ -66,6 +67,7 @@ impl ComposeFile {
         }
     }
 
+    /// Returns whether another service lists this one in `depends_on`.
     fn is_awaited(&self, name: &str) -> bool {
         fields(&self.model["services"]).any(|(_, other)| other["depends_on"].get(name).is_some())
     }

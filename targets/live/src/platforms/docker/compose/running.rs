@@ -31,26 +31,26 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     let filter = format!("label={FILES}");
     let ids = engine.run(&["ps", "--all", "--quiet", "--filter", &filter])?;
     let all = ContainerInfo::of_all(engine, &ids.lines().collect::<Vec<_>>())?;
-    let mut own: Vec<&ContainerInfo> =
+    let mut matching: Vec<&ContainerInfo> =
         all.iter().filter(|container| belongs_to(container, &paths, project)).collect();
-    own.sort_by_cached_key(|container| {
+    matching.sort_by_cached_key(|container| {
         (natural_order(container.label(SERVICE)), natural_order(container.name()))
     });
-    if own.is_empty() {
+    if matching.is_empty() {
         let within = project.map(|project| format!(" in the project {project}")).unwrap_or_default();
         return Err(format!(
             "there are no containers of this file{within}; {}",
             how_to_start(engine, &given, project)
         ));
     }
-    if own.iter().any(|container| files(container).count() > paths.len()) {
+    if matching.iter().any(|container| files(container).count() > paths.len()) {
         return Err(format!(
             "Docker Compose started its project from several files, and some of the containers may belong to the others; name \
              each file with --compose, or those to test: --containers {}",
-            names(&own).join(",")
+            names(&matching).join(",")
         ));
     }
-    let projects: BTreeSet<&str> = own.iter().map(|container| container.label(PROJECT)).collect();
+    let projects: BTreeSet<&str> = matching.iter().map(|container| container.label(PROJECT)).collect();
     if projects.len() > 1 {
         let projects: Vec<&str> = projects.into_iter().collect();
         return Err(format!(
@@ -58,7 +58,7 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
             projects.join(", ")
         ));
     }
-    let (running, stopped): (Vec<_>, Vec<_>) = own.iter().partition(|container| container.is_running());
+    let (running, stopped): (Vec<_>, Vec<_>) = matching.iter().partition(|container| container.is_running());
     if !stopped.is_empty() {
         let stopped = names(&stopped).join(", ");
         let running = names(&running).join(",");
@@ -70,7 +70,7 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
         let advice = how_to_start(engine, &given, projects.first().copied());
         return Err(format!("not running: {stopped}; {advice}{others}"));
     }
-    Ok(names(&own))
+    Ok(names(&matching))
 }
 
 /// Returns whether a container is a service of all these files, and of this project if one is given.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl ComposeFile {
-    /// Keeps the services with these names, also of inactive profiles, and those that they depend on; all
-    /// without any name. `NAME=0` keeps a service without starting it.
+    /// Keeps only the services in `given` and their dependencies. Services of inactive profiles can be named
+    /// too. An empty list keeps all services. `NAME=0` keeps a service without starting it.
     ///
     /// # Errors
     /// If there is no such service.
@@ -17,16 +17,18 @@ impl ComposeFile {
         if given.is_empty() {
             return Ok(self);
         }
-        let mut due: Vec<_> =
+        let mut pending: Vec<_> =
             given.iter().map(|name| name.trim().trim_end_matches("=0").to_owned()).collect();
-        if due.iter().any(|name| self.model["services"][name].is_null()) {
+        // An unknown name may belong to an inactive profile, so the file is read again with all profiles.
+        if pending.iter().any(|name| self.model["services"][name].is_null()) {
             let (all, _) =
                 config(&Engine::new(&self.command), &self.files, &["--profile=*"], &["--format", "json"])?;
             self.model = serde_json::from_str(&all).map_err(|why| why.to_string())?;
         }
 
+        // Collect the named services and their transitive dependencies.
         let mut kept = BTreeSet::new();
-        while let Some(name) = due.pop() {
+        while let Some(name) = pending.pop() {
             let Some(service) = self.model["services"].get(&name) else {
                 let known: Vec<&str> =
                     fields(&self.model["services"]).map(|(name, _)| name.as_str()).collect();
@@ -37,7 +39,7 @@ impl ComposeFile {
             }
             for (dependency, _) in fields(&service["depends_on"]) {
                 if self.model["services"].get(dependency).is_some() {
-                    due.push(dependency.clone());
+                    pending.push(dependency.clone());
                 }
             }
         }

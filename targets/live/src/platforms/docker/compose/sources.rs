@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The files that Compose finds by itself.
 const DEFAULT_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-/// The files of which it applies the first to such a file.
+/// The override files. Compose applies the first one that exists to a file with a default name.
 const OVERRIDE_NAMES: [&str; 4] = [
     "compose.override.yml",
     "compose.override.yaml",

@@ -1,5 +1,8 @@
-//! Images as directories, for the simulator and for virtual machines. They come from archives, or else from
-//! the engine.
+//! Unpacks container images into directories, for the simulator and for virtual machines.
+//!
+//! An image comes from one of the archives that `TRIBUNAL_IMAGE_ARCHIVES` names, or else from the engine,
+//! which writes an archive with `docker save`. The unpacked files are cached, with the digests of the image's
+//! layers as the key.
 
 mod archive;
 pub mod cache;
@@ -22,6 +25,7 @@ pub const ENGINE_TIMEOUT: Duration = Duration::from_secs(1800);
 /// An image in the cache.
 #[derive(Debug, Clone)]
 pub struct Image {
+    /// The directory with the image's root file system.
     pub files: PathBuf,
     /// The defaults of its containers, such as `Env` and `Cmd`.
     pub config: Value,

@@ -8,6 +8,8 @@ use tokio::net::tcp::OwnedReadHalf;
 
 /// The longest possible message. A longer one means that the stream was misinterpreted.
 const LONGEST: usize = 64 << 20;
+/// The size of a message's length prefix, a big-endian `u32` that does not count itself.
+const PREFIX_SIZE: usize = 4;
 /// How many bytes are read at a time.
 const READ: usize = 64 << 10;
 
@@ -51,8 +53,8 @@ impl MessageReader {
     pub fn ready(&mut self) -> io::Result<Option<Bytes>> {
         let length = match self.framing {
             Framing::Opaque => self.buffer.len(),
-            Framing::LengthPrefixed => match self.buffer.first_chunk::<4>() {
-                Some(prefix) => 4 + u32::from_be_bytes(*prefix) as usize,
+            Framing::LengthPrefixed => match self.buffer.first_chunk::<PREFIX_SIZE>() {
+                Some(prefix) => PREFIX_SIZE + u32::from_be_bytes(*prefix) as usize,
                 None => return Ok(None),
             },
         };

@@ -163,6 +163,7 @@ async fn carry(mut source: MessageReader, mut sink: impl Sink, link: Arc<Proxied
     let mut batch: Vec<Bytes> = Vec::new();
     let mut bytes = Vec::new();
     loop {
+        // Deliver all messages that are due, in one write.
         batch.extend(std::iter::from_fn(|| queue.take_due(tokio::time::Instant::now(), &link)));
         if !batch.is_empty() {
             bytes.clear();
@@ -176,6 +177,7 @@ async fn carry(mut source: MessageReader, mut sink: impl Sink, link: Arc<Proxied
         if ended && queue.is_empty() && !condition.cut && !condition.impairment.hold {
             return sink.finish().await;
         }
+        // Wait for more input, a change of the faults, or the time at which the next message is due.
         let next_due = queue.next_due(condition);
         tokio::select! {
             received = source.next(), if !ended && queue.has_room(&link) => {

@@ -73,8 +73,8 @@ impl KnownHost {
         Ok(KnownHost { entries })
     }
 
-    /// Returns its keys under its first name, or else those under its other names; and whether it was the
-    /// first.
+    /// Returns `true` and the keys that are listed under the host's first name. If there are none, returns
+    /// `false` and the keys under its other names.
     fn keys(&self) -> (bool, Vec<&KnownHostsEntry>) {
         let plain = self.entries.iter().filter(|entry| entry.marker == Marker::None);
         let first: Vec<&KnownHostsEntry> = plain.clone().filter(|entry| entry.name == 0).collect();
@@ -159,7 +159,8 @@ fn includes(hosts: &str, name: &str) -> bool {
     }
 }
 
-/// Parses a line; `None` if it does not apply to a host with one of these names.
+/// Parses a line into its marker, the index of the first of `names` that it matches, and its key. Returns
+/// `None` if the line is malformed or matches none of the names.
 fn entry(line: &str, names: &[String]) -> Option<(Marker, usize, Vec<u8>)> {
     let line = line.trim_start();
     let mut words = line.split_ascii_whitespace();
@@ -187,6 +188,7 @@ fn entry(line: &str, names: &[String]) -> Option<(Marker, usize, Vec<u8>)> {
 /// Returns the type of a public key in SSH's binary format, such as `ssh-ed25519`; `None` if the key is
 /// malformed.
 pub fn key_type(key: &[u8]) -> Option<&str> {
+    // The key begins with its type as an SSH string: a 32-bit big-endian length, and then the bytes.
     let length = u32::from_be_bytes(key.get(..4)?.try_into().ok()?) as usize;
     std::str::from_utf8(key.get(4..)?.get(..length)?).ok()
 }

@@ -1,5 +1,6 @@
-//! Sorts the keys of a Compose file: the simulator applies one, names it as without effect, or refuses it.
-//! Unknown keys are refused.
+//! Checks which keys of a Compose file the simulator supports.
+//!
+//! Each key of a service is either applied, or ignored with a warning, or refused. Unknown keys are refused.
 
 use super::super::json::{fields, items, text};
 use serde_json::Value;
@@ -10,7 +11,7 @@ use std::path::Path;
 const APPLIED: &str = "annotations attach build command configs container_name depends_on deploy develop entrypoint environment expose \
     extra_hosts healthcheck hostname image init labels links logging networks platform ports profiles pull_policy read_only restart scale \
     post_start secrets stdin_open tty stop_grace_period stop_signal tmpfs user volumes working_dir";
-/// Those without which most services still work.
+/// The keys of a service that are ignored with a warning. Most services work without them.
 const WITHOUT_EFFECT: &str = "blkio_config cap_add cap_drop cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus cpuset \
     dns dns_opt dns_search domainname group_add mac_address mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable \
     oom_score_adj pids_limit pre_stop security_opt shm_size storage_opt sysctls ulimits";
@@ -19,14 +20,14 @@ fn is_among(list: &str, key: &str) -> bool {
     list.split(' ').any(|word| word == key)
 }
 
-/// Returns a sentence for each key without effect, or else one with all that are refused.
+/// Returns a warning for each key that has no effect. The error lists all keys that are refused.
 pub fn check(file: &Value) -> Result<Vec<String>, String> {
     let mut refusals = Vec::new();
-    let mut idle = BTreeMap::<&str, Vec<&str>>::new();
+    let mut ignored = BTreeMap::<&str, Vec<&str>>::new();
     for (name, service) in fields(&file["services"]) {
         refusals.extend(refused(service).into_iter().map(|key| format!("{key} of {name}")));
         for key in without_effect(service) {
-            idle.entry(key).or_default().push(name);
+            ignored.entry(key).or_default().push(name);
         }
     }
     for kind in ["volumes", "networks", "secrets", "configs"] {
@@ -36,11 +37,11 @@ pub fn check(file: &Value) -> Result<Vec<String>, String> {
             }
             for key in ["driver_opts", "enable_ipv6"] {
                 if !object[key].is_null() {
-                    idle.entry(key).or_default().push(name);
+                    ignored.entry(key).or_default().push(name);
                 }
             }
             if object["driver"].as_str().is_some_and(|driver| !is_among("local bridge", driver)) {
-                idle.entry("driver").or_default().push(name);
+                ignored.entry("driver").or_default().push(name);
             }
         }
     }
@@ -51,7 +52,7 @@ pub fn check(file: &Value) -> Result<Vec<String>, String> {
             refusals.join(", ")
         ));
     }
-    Ok(idle
+    Ok(ignored
         .iter()
         .map(|(key, names)| format!("`{key}` of {} has no effect in the simulator", names.join(", ")))
         .collect())
