@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use systems::internal::{Description, SystemSpec};
 
-/// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run
-/// was recorded in its directory or is `trusted`; otherwise the stored ones, and `warn` gets the reason.
+/// Returns the reports of the custom checks of a run. If the run was recorded in its directory or is
+/// `trusted`, the checks are repeated with the current definition. Otherwise the stored reports are returned,
+/// and `warn` receives the reason.
 pub fn reports(
     run: &RunDirectory,
     test: &TestFile,
@@ -28,8 +29,8 @@ pub fn reports(
     }
 
     let why = match todays_checks(run, test, trusted) {
-        // Most runs have no checks, and many have no definition. One that had none may have some today,
-        // though.
+        // Most runs have no checks, and many have no definition, so an error is not worth a warning then. The
+        // lookup is still needed, because the definition may have gained checks since the run.
         Err(_) if recorded.is_empty() => return rules::stored(run, &[], history),
         Ok((_, checks)) if checks.is_empty() => return rules::stored(run, &[], history),
         Err(why) => why,

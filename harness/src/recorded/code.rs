@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 use std::path::{Path, PathBuf};
 
+/// The code with which a recorded run is repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Code {
     /// A system that Tribunal describes itself, with its planted bug.
@@ -66,7 +67,7 @@ fn candidates_from(start: &Path, recorded: &Path) -> Vec<PathBuf> {
         return directories.map(|directory| directory.join(recorded)).collect();
     }
 
-    // Some end of an absolute path is the path from the root of its checkout.
+    // The path from the root of the original checkout is a suffix of the absolute path, so try each suffix.
     let Some(root) = root else { return Vec::new() };
     let parts: Vec<_> = recorded.iter().collect();
     (0..parts.len()).map(|skipped| root.join(parts[skipped..].iter().collect::<PathBuf>())).collect()

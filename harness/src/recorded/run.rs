@@ -1,5 +1,9 @@
 //! Reads a recorded run so that it can be repeated, from its directory or from one file with everything that
 //! belongs to it.
+//!
+//! A run names programs to execute, so its origin matters. A run is the user's "own" if its seal shows that
+//! it was recorded in its directory and not changed since. Any other run needs the consent of the user. The
+//! single file is called portable, and is unpacked into a temporary directory.
 
 use super::code::{self, Code};
 use super::trust::{self, Consent};
@@ -150,7 +154,8 @@ impl RecordedRun {
         let Some(test) = run.read_test_file()? else {
             return Err(HarnessError::new(doing, "there is no test.json beside its history"));
         };
-        // These are read by their paths later, like files that the user names.
+        // Vet the input files now, because they are later read by their paths, like files that the user
+        // names.
         run.vet(&INPUTS)?;
 
         let mut spec = recorded_spec(&test, syntax).map_err(|why| HarnessError::new(doing, why))?;
@@ -163,13 +168,14 @@ impl RecordedRun {
         let mut spec = on_this_machine(spec, &run.path);
         let missing_definition = if spec.system == original { None } else { Some(original) };
 
-        // Until test.json recorded the model, power cuts kept only what was synced.
+        // Fill in the behaviour of older releases. Before test.json recorded the disk model, power cuts kept
+        // only what was synced.
         let cuts_real_disks =
             test.nemesis.contains(&FaultKind::Crash) && spec.on.properties().disks != Disks::Simulated;
         if test.disk_model.is_none() && cuts_real_disks {
             spec.disk_model.get_or_insert(DiskModel::Posix);
         }
-        // Newer runs of servers have their choice among their options.
+        // Newer runs record `--first-start` among their options, so this default affects only older runs.
         if test.nemesis.contains(&FaultKind::Crash) && (cuts_real_disks || test.simulated_servers) {
             spec.first_start.get_or_insert(FirstStart::Untracked);
         }
@@ -214,13 +220,13 @@ fn is_in_own_run(path: &Path, portable: &Portable, syntax: &dyn Syntax) -> bool 
     packed.is_some_and(|packed| packed.runs_the_same_as(portable))
 }
 
-/// Replaces the paths of files that the run has copies of, and takes what it leaves open from the
-/// environment.
+/// Adapts a recorded test to this machine. Its input files are replaced by their copies in the directory
+/// `run`, and the target takes its unset options from the environment.
 pub fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
     for (file, name) in spec.files().into_iter().filter(|(_, name)| run.join(name).exists()) {
         *file = run.join(name);
     }
-    // The definition's programs are beside the original.
+    // The original definition is preferred to its copy, because its programs are beside it.
     let definition = run.join(DEFINITION_FILE);
     if portable::is_path(&spec.system) && !Path::new(&spec.system).exists() && definition.exists() {
         spec.system = definition.display().to_string();

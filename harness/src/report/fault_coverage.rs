@@ -1,4 +1,4 @@
-//! Says under which faults a verdict holds: those that took effect, not those that were wanted.
+//! Qualifies a verdict with the faults that took effect, which may be fewer than those requested.
 
 use crate::check::analyze::Analysis;
 use crate::check::claims;
@@ -76,6 +76,7 @@ fn installed(analysis: &Analysis) -> Vec<&str> {
     counts.filter(|(_, counts)| counts.installed > 0).map(|(label, _)| label).collect()
 }
 
+/// Returns the kinds of faults that were planned, but never installed.
 fn without_effect<'f>(analysis: &Analysis, file: &'f TestFile) -> Vec<&'f str> {
     let installed = installed(analysis);
     file.planned_faults().filter(|kind| !installed.contains(kind)).collect()

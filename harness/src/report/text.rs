@@ -85,6 +85,7 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     }
     let _ = writeln!(page, "stored in:  {}", path.display());
 
+    // Suggest the next command: shrink the run, or replay it if it has fixed operations already.
     if analysis.verdict == Verdict::Invalid
         && let Some(spec) = file.spec()
     {
@@ -95,7 +96,7 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
         } else {
             "replay --times 10"
         };
-        // The diagram of a shrunk run says more about its cause than a moment does.
+        // A sequence diagram explains a shrunk run better than the moment that `--cause` would find.
         let is_explained = next.ends_with("--cause") && sequence.exists();
         if !is_explained && !path.join(crate::store::cause::FILE).exists() {
             let _ = writeln!(
@@ -210,6 +211,7 @@ fn checker_name(report: &Report) -> String {
     report.checker.replace(OF_COMMAND, "the command")
 }
 
+/// Returns the counts, a line for each checker, the first anomalies, and the verdict with `after_verdict`.
 fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     let tally = &analysis.tally;
     let mut page = String::new();
@@ -231,6 +233,7 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     if let Some(torn) = &analysis.torn {
         let _ = writeln!(page, "            {torn}");
     }
+    // The report of `claims` lists what the run has and has not shown. It gets no line as a checker.
     let (of_claims, of_checkers): (Vec<&Report>, Vec<&Report>) =
         analysis.reports.iter().partition(|report| report.checker == claims::NAME);
     let width = of_checkers.iter().map(|report| checker_name(report).len()).max().unwrap_or(0);
@@ -239,7 +242,7 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
         let _ =
             writeln!(page, "checker:    {:width$}  {verdict:7}  {}", checker_name(report), report.summary);
     }
-    // These limit what the verdict means.
+    // The remarks of the checker `own_model` limit what the verdict means.
     for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
         push_measures(&mut page, report, &own_model::REMARKS);
     }

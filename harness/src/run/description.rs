@@ -1,4 +1,4 @@
-//! Describes a test so that it can be checked again and repeated.
+//! Builds the `test.json` of a run, from which the run can be checked again and repeated.
 
 use super::PreparedTest;
 use super::assembly::Assembly;
@@ -101,7 +101,8 @@ impl PreparedTest {
         let mut spec = self.assembly.reproducible(&self.faults).naming_copies(run);
         spec.command = passwords::hide_in_command(&spec.command);
 
-        // Any other definition may have programs beside it, of which the run has no copies.
+        // An unpacked definition is temporary, so its copy in the run is named. Any other definition keeps
+        // its path, because it may have programs beside it of which the run has no copies.
         if portable::is_unpacked(Path::new(&spec.system)) {
             spec.system = run.join(DEFINITION_FILE).display().to_string();
         }

@@ -1,4 +1,7 @@
-//! The released way to run a workload on any [`Cluster`]: an adapter of the engine.
+//! [`Run`], the stable public API that runs a workload on any [`Cluster`].
+//!
+//! It is an adapter: it turns its options into parts (plug-ins of the main loop), and passes them to the
+//! internal `Engine`.
 
 use super::engine::{
     Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State, history_write_error,

@@ -79,7 +79,7 @@ impl RunResult {
         reason(&self.analysis.reports, self.verdict())
     }
 
-    /// Returns the course of its first anomaly.
+    /// Returns the course of the first anomaly: an account of the faults and events that led to it.
     pub(crate) fn course(&self) -> Option<Course> {
         let RunResult { analysis, history, observations, .. } = self;
         let sources = Sources { analysis, history, observations, run: Some(&self.run_directory.path) };
@@ -108,6 +108,7 @@ impl RunResult {
         if valid && !self.file.workload.starts_with(workloads::maelstrom::PREFIX) {
             self.observations.messages.clear();
         }
+        // Every step is attempted even if an earlier one fails. The first error is returned.
         let observed = if self.observations == Observations::default() {
             Ok(())
         } else {
@@ -124,6 +125,8 @@ impl RunResult {
     }
 }
 
+/// Returns the first checker with this verdict, and the name of its first anomaly or else its summary.
+/// Returns `None` for a valid verdict.
 fn decision(reports: &[Report], verdict: Verdict) -> Option<(&str, &str)> {
     if verdict == Verdict::Valid {
         return None;

@@ -58,6 +58,7 @@ impl Assembly {
         let mut cluster = deployed.into_cluster()?;
         cluster.start()?;
 
+        // Run the test, and record its history in memory.
         let mut history = History::new();
         let mut observer = Observer::of_leaders();
         let recording = Recording {
@@ -74,6 +75,7 @@ impl Assembly {
         let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
         cluster.stop()?;
 
+        // Check the history.
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let mut reports = Vec::new();
         if let Some(limits) = self.check_limits(&history, cluster.count_messages()) {
@@ -90,6 +92,7 @@ impl Assembly {
         } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {
             scenario::excuse_brevity(&mut reports, &history, &faults.basic_kinds());
         }
+        // Add the report on what the run has shown of the required faults and of recovery.
         let demands = Demands {
             faults: faults.required(|_| self.scenario.is_none()),
             recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),

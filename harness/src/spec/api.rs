@@ -1,5 +1,9 @@
-//! Fits the workloads for any API into a test: their documents, their defaults, and the calls that they
-//! repeat.
+//! Sets up the workloads for any API in a test: their OpenAPI documents, their defaults, and the recorded
+//! calls that they repeat.
+//!
+//! Such a workload needs no model of the system, because it compares the system with itself: it sends pairs
+//! of requests, and it compares reads at rest, before and after a fault. `settle` is the time that the system
+//! is given to come to rest.
 
 use super::rules::{self, Rules};
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, TestSpec, setup};
@@ -153,8 +157,8 @@ pub fn of_test(spec: &TestSpec, system: &SystemSpec) -> Option<ApiWorkload> {
     rules.api(&name).map(|(_, api)| api.clone())
 }
 
-/// Fills in what differs for such a workload. Each fault spoils the pairs around it, so by default there is
-/// only one: all nodes are killed at the end, for the comparison at rest.
+/// Fills in the defaults of a workload for any API. Each fault spoils the pairs of requests around it, so by
+/// default there is only one: all nodes are killed at the end, for the comparison at rest.
 pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     if of_test(&spec, system).is_none() {
         return spec;
@@ -165,7 +169,8 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     }
     spec.concurrency.get_or_insert_with(|| "2".to_owned());
 
-    // In virtual time, only the rate limits the work of a run.
+    // On a real cluster, the default is no rate limit (0) and twice the time. In virtual time the limit
+    // stays, because only the rate bounds the work of a run.
     let is_real = !spec.on.properties().replays_exactly;
     let chosen = &mut spec.chosen_defaults;
     if is_real && spec.rate == DEFAULT_RATE && !chosen.rate {

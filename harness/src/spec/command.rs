@@ -1,4 +1,8 @@
 //! Builds the command line that repeats a run.
+//!
+//! An option is left out if it has its default, unless `--swarm` or a scenario would then choose another
+//! value. The order of the options must not change: a stored test is accepted only if it still produces the
+//! command line that was stored with it.
 
 use super::{
     Branch, ChosenDefaults, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Input, Operations,
@@ -7,6 +11,12 @@ use super::{
 use crate::backends::interface::Words;
 use std::path::Path;
 use std::time::Duration;
+
+// The defaults of options, in milliseconds.
+const DEFAULT_LEASE_MS: u128 = 500;
+const DEFAULT_NEMESIS_INTERVAL_MS: u128 = 5_000;
+const DEFAULT_TIMEOUT_MS: u128 = 1_000;
+const DEFAULT_TIME_BUDGET_MS: u128 = 60_000;
 
 /// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default,
 /// except `--password`. Other options may contain passwords too: `passwords::hide` must be called before the
@@ -29,15 +39,15 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--key-dist", *key_dist);
     words.if_some("--ops-per-key", *ops_per_key);
     words.if_some("--txn-length", *txn_length);
-    words.span("--lease", *lease, usual(500, *swarm));
+    words.span("--lease", *lease, usual(DEFAULT_LEASE_MS, *swarm));
     words.if_some("--nodes", *nodes);
     let drawn = *swarm || chosen_defaults.others;
     if drawn || concurrency.as_deref() != Some(DEFAULT_CONCURRENCY) {
         words.if_some("--concurrency", concurrency.as_deref());
     }
     words.pace(*rate, *time_limit, *chosen_defaults);
-    words.span("--nemesis-interval", *nemesis_interval, usual(5_000, drawn));
-    words.span("--timeout", *timeout, usual(1_000, drawn));
+    words.span("--nemesis-interval", *nemesis_interval, usual(DEFAULT_NEMESIS_INTERVAL_MS, drawn));
+    words.span("--timeout", *timeout, usual(DEFAULT_TIMEOUT_MS, drawn));
     words.span("--late-answers", *late_answers, usual(0, *swarm));
     words.files(faults, operations.as_ref());
     words.if_some("--scenario", scenario.as_ref().map(|source| source.file.display()));
@@ -72,8 +82,8 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.with_results(store, *time_budget).ending_with(command)
 }
 
-/// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a
-/// scenario could replace it then.
+/// Returns the value in milliseconds at which an option can be left out: its default `ms`. Returns `None` if
+/// the option must always be written, because a swarm or a scenario could replace a missing one.
 fn usual(ms: u128, could_be_replaced: bool) -> Option<u128> {
     if could_be_replaced { None } else { Some(ms) }
 }
@@ -110,12 +120,14 @@ impl Words {
         }
     }
 
+    /// Returns all words, followed by `--` and the user's command if there is one.
     fn ending_with(mut self, command: &[String]) -> Vec<String> {
         self.flag("--", !command.is_empty());
         self.0.extend_from_slice(command);
         self.0
     }
 
+    /// Adds `--rate` and `--time-limit`, unless they have their defaults and were not chosen explicitly.
     fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {
         if chosen.rate || rate != DEFAULT_RATE {
             self.if_some("--rate", Some(rate));
@@ -133,7 +145,7 @@ impl Words {
 
     fn with_results(mut self, store: &std::path::Path, time_budget: Duration) -> Words {
         self.unless("--store", store.display().to_string(), "store".to_owned());
-        self.span("--time-budget", Some(time_budget), Some(60_000));
+        self.span("--time-budget", Some(time_budget), Some(DEFAULT_TIME_BUDGET_MS));
         self
     }
 

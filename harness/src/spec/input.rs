@@ -101,7 +101,7 @@ impl Faults {
         matches!(self, Faults::Plan(_))
     }
 
-    /// Whether they come from a nemesis file or a plan.
+    /// Returns whether the faults come from a nemesis file or a plan.
     pub(crate) fn is_written(&self) -> bool {
         matches!(self, Faults::File { .. } | Faults::Plan(_))
     }
@@ -125,8 +125,8 @@ impl TestSpec {
         files
     }
 
-    /// Returns the test with only the paths of its operations and faults: those of their copies in a run
-    /// directory.
+    /// Returns the test with its operations, scenario and fault files replaced by the paths of their copies
+    /// in the directory `run`. Their contents are left out.
     pub(crate) fn naming_copies(mut self, run: &Path) -> TestSpec {
         if self.operations.is_some() {
             self.operations = Some(Input::unread(run.join(operations::FILE)));

@@ -1,5 +1,8 @@
 //! The shares and lengths of a search. The hidden option `--tuning` changes them, as in
 //! `holds=0,rare_counts=[20]`, so that the worth of each can be measured.
+//!
+//! A place is a point in a program at which a fault can be injected. A hold pauses one thread at a place. The
+//! strategies are in the module `strategies`.
 
 use serde::Deserialize;
 use std::str::FromStr;
@@ -30,7 +33,7 @@ pub struct Tuning {
     pub rare_counts: Vec<u64>,
     /// The lengths of long holds, in milliseconds.
     pub long_lengths: Vec<u64>,
-    /// The weight of a run that only repeats a finding, when the time spent on its scenario is counted.
+    /// The factor on the duration that is charged for a run whose anomaly has no new symptom.
     pub cost_of_repeats: f64,
 }
 

@@ -2,9 +2,10 @@
 //!
 //! Such a workload has no model: it compares the system with itself, in many small experiments. An anomaly
 //! comes from a single experiment. So the candidate keeps only the requests of that experiment, the logins
-//! and the outlines (`Outline`), with the faults and holds that affected the experiment. A hold is a strike
-//! (a fault at a point in a program) that delays the program there. `settle` is the time that the system is
-//! given to come to rest.
+//! and the outlines (`Outline`), with the faults and holds that affected the experiment.
+//!
+//! A strike is a fault at a point in a program, and a hold is a strike that pauses one thread. `settle` is
+//! the time that the system is given to come to rest.
 
 use super::candidate::Candidate;
 use crate::spec::{Operations, TestSpec, api, setup};

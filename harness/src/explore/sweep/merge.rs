@@ -13,7 +13,7 @@ use std::path::PathBuf;
 pub struct Merged {
     /// The result of each test that has one.
     pub results: Vec<TestLine>,
-    /// The number of tests without a result, or of such parts of a search.
+    /// The number of tests without a result. For a search, the number of shards without any result.
     pub missing: usize,
     /// Whether a test has different verdicts in different directories.
     pub has_conflicts: bool,
@@ -87,6 +87,7 @@ fn is_same_sweep(one: &SweepPlan, other: &SweepPlan) -> bool {
     }
 }
 
+/// Counts the shards of a search that have no result in any of these directories.
 fn count_missing_parts(searches: &[PathBuf]) -> Result<usize, HarnessError> {
     let mut found = BTreeSet::new();
     let mut parts = 0;

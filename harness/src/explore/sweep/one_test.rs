@@ -14,7 +14,8 @@ use cluster::HarnessError;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs a test in this process, if its target can. Its files are not read yet.
+/// Runs a test in this process and without a run directory. Returns `None` if its target does not support
+/// that. The input files that `spec` names are read here.
 pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> {
     if !spec.on.properties().runs_without_files {
         return None;
@@ -23,9 +24,10 @@ pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> 
     Executor::new(stop).preview(&test).map(|run| (test, run))
 }
 
-/// Returns how a test ends, and runs it in another process unless its [`preview`] suffices. Its store is its
-/// own, and is deleted if the verdict is valid and no failure was excused. A simulated run leaves no files if
-/// `is_known` accepts its anomaly.
+/// Returns how a test ends. The test runs in another process unless its [`preview`] suffices.
+///
+/// `spec.store` belongs to this test alone. It is deleted if the verdict is valid and no failure was excused.
+/// A simulated run leaves no files if `is_known` accepts its anomaly.
 ///
 /// # Errors
 /// If its options are refused, or no process can be started.

@@ -1,4 +1,7 @@
 //! Finds the part of a sweep that this machine runs.
+//!
+//! `--shard 2/5` names the second of five parts. `--shard auto` takes the part from the environment variables
+//! of GitLab CI, CircleCI, Buildkite, an indexed Kubernetes Job, or a Slurm array.
 
 /// The environment variables in which a CI system or a scheduler names the part of a machine.
 struct Variables {
@@ -67,7 +70,7 @@ fn slurm_shard(
     let count = parts.or_else(|| number("SLURM_ARRAY_TASK_COUNT"))?;
     let offset = id.checked_sub(first)?;
     let span = number("SLURM_ARRAY_TASK_MAX").map(|last| last.saturating_sub(first));
-    // Also refused in those tasks that would find a part, since others would never be run.
+    // With gaps in the indices, some parts would never run. So even a task that could find its part fails.
     if offset % step != 0 || (parts.is_none() && span.is_some_and(|span| span / step >= count)) {
         return Some(Err(
             "the indices of the Slurm array have gaps; use a range such as --array=0-9 or 0-90:10, or \

@@ -1,4 +1,8 @@
 //! Draws how the chance of an anomaly rises over the time of its run.
+//!
+//! `tribunal replay --cause` continues a run from several moments with other seeds. The share of these
+//! branches that show the anomaly is its chance at that moment. A jump in the chance marks the period in
+//! which the anomaly was caused.
 
 use crate::store::cause::{Cause, Moment};
 use history::Time;
@@ -33,6 +37,7 @@ pub fn shown(cause: &Cause) -> Option<Value> {
         r#"<svg viewBox="0 0 {width} {height}" width="{width}" role="img" font-size="12" fill="currentColor">"#
     );
     svg += "<title>The share of branches with the anomaly, by the time at which they begin</title>";
+    // The grid lines and the labels of the axes.
     for percent in [0, 50, 100] {
         let level = y_of(f64::from(percent) / 100.0);
         let _ = write!(svg, r#"<path d="M{LEFT} {level}H{right}" stroke="var(--line)"/>"#);
@@ -49,6 +54,7 @@ pub fn shown(cause: &Cause) -> Option<Value> {
         r#"<text x="{LEFT}" y="{below}">{first}</text><text x="{right}" y="{below}" text-anchor="end">{last}</text>"#
     );
 
+    // The curve, with a dot and a tooltip for each moment.
     let points: Vec<String> = cause
         .moments
         .iter()

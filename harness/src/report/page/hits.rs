@@ -11,9 +11,10 @@ use std::path::Path;
 /// The largest number of rows.
 const MAX_ROWS: usize = 2_000;
 
+/// A request or connection that a fault has hit, as the evidence of its repair records it.
 #[derive(Deserialize)]
 struct Hit {
-    /// The event with the result of the repair.
+    /// The index in the history of the event with the result of the repair.
     index: usize,
     caller: Option<NodeId>,
     server: NodeId,

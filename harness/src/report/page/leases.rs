@@ -1,4 +1,8 @@
 //! Draws the leases of a lock for the report page: which client held it, from when to when.
+//!
+//! The lock service starts a lease at an unknown time between the request and the response. So each lease has
+//! two bars. The solid bar is the time in which the client could rely on the lock: from the response to the
+//! earliest end. The pale bar runs from the request to the latest end. A release ends both.
 
 use crate::report::markup::escaped;
 use checkers::Anomaly;
@@ -20,7 +24,7 @@ const TOP: usize = 48;
 /// The time in which a client held a lock.
 struct Lease {
     process: ProcessId,
-    /// The event of the request.
+    /// The index of the request in the history.
     event: usize,
     /// The fencing token that the lock service returned, if any.
     token: Option<u64>,

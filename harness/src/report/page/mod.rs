@@ -97,7 +97,7 @@ impl ReportPage {
             .replace("{{TITLE}}", &format!("{}: {title}", analysis.verdict))
             .replace("{{STYLE}}", include_str!("page.css"))
             .replace("{{SCRIPT}}", include_str!("page.js"));
-        // Last, because a replacement would search it.
+        // The data is inserted last, so that the other replacements need not scan it.
         Ok(page.replacen("{{DATA}}", &data, 1))
     }
 
@@ -132,8 +132,8 @@ impl ReportPage {
             "notes": notes,
             "clients": self.clients,
             "retry": self.retry,
-        "begin": seconds(window.begin),
-        "end": seconds(window.end),
+            "begin": seconds(window.begin),
+            "end": seconds(window.end),
             "tick": window.tick as f64 / 1e9,
             "operations": columns.operations(),
             "messages": columns.messages(),
@@ -151,7 +151,7 @@ impl ReportPage {
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
             "reports": reports.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
-        "cause": self.run.as_deref().and_then(Cause::read).as_ref().and_then(cause::shown),
+            "cause": self.run.as_deref().and_then(Cause::read).as_ref().and_then(cause::shown),
             "traffic": self.run.as_deref().map(traffic::read).unwrap_or_default(),
             "hits": self.run.as_deref().map(|run| hits::rows(run, history)).unwrap_or_default(),
             "timeless": window.is_timeless,
@@ -174,8 +174,8 @@ impl ReportPage {
         columns.nodes.iter().chain(observed).copied().chain(self.nodes_with_roles()).collect()
     }
 
-    /// Returns all nodes if they have several roles. Then any of them may be behind the one to which an
-    /// operation was sent.
+    /// Returns all nodes if they have several roles, and otherwise none. With roles, the node that received
+    /// an operation may have passed it on to any other node.
     fn nodes_with_roles(&self) -> Vec<NodeId> {
         let roles: BTreeSet<&str> = self.names.iter().map(|name| cluster::Roles::in_name(name)).collect();
         if roles.len() > 1 { NodeId::all(self.names.len() as u16) } else { Vec::new() }
@@ -265,7 +265,7 @@ fn fault(attempt: &FaultAttempt) -> Value {
     })
 }
 
-/// Returns the anomalies, those of the worst reports first.
+/// Returns the first anomalies of the invalid reports, as the page shows them.
 fn anomalies(
     page: &ReportPage,
     analysis: &Analysis,
@@ -291,7 +291,7 @@ fn anomalies(
         let events = rows(analysis, history, anomaly, &ops, page.retry);
         let first_event = anomaly.events.first().and_then(|event| history.entries().get(*event));
 
-        // Without its operations, a picture would show only others.
+        // If the anomaly has no operations, a picture would show only unrelated ones.
         let mut svg = String::new();
         if index < MAX_PICTURES && !ops.is_empty() {
             if !window.is_timeless {
@@ -300,7 +300,8 @@ fn anomalies(
             svg += &anomaly.svg_without_explanation(history);
         }
 
-        // Only the first anomaly has a sequence diagram, and only the first of each kind a course.
+        // Only the first anomaly has a sequence diagram. Only the first of each kind has a course: an account
+        // of the faults and events that led to it.
         let mut diagram = Value::Null;
         if index == 0
             && let Some(run) = &page.run

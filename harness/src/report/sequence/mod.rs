@@ -46,7 +46,7 @@ pub struct Row {
     pub nodes: Vec<String>,
     /// The receivers of a message.
     pub to: Vec<String>,
-    /// The receivers that it has not reached.
+    /// The receivers that the message has not reached.
     pub lost: Vec<String>,
 }
 
@@ -54,7 +54,9 @@ pub struct Row {
 #[serde(rename_all = "kebab-case")]
 pub enum RowKind {
     Message,
+    /// A node writes a record and syncs it to disk.
     Synced,
+    /// A node writes a record without syncing it.
     Unsynced,
     /// A node stops, or runs again.
     Down,
@@ -82,8 +84,8 @@ impl Sequence {
         Some(Sequence { events: anomaly.events.clone(), rows, omitted })
     }
 
-    /// Returns each two kinds of steps that follow each other on a node, without their numbers. Runs with one
-    /// bug share many of them.
+    /// Returns the pairs of consecutive steps on each node, such as `gets prepare, syncs entry`. Steps are
+    /// named only by their kinds, so runs with the same bug share many pairs.
     pub fn steps(&self) -> BTreeSet<String> {
         let mut steps_by_node = BTreeMap::<&str, Vec<String>>::new();
         for row in &self.rows {

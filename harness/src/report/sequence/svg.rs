@@ -32,6 +32,7 @@ impl Sequence {
             parts.push(format!(r#"<text class="name" x="{x}" y="13">{}</text>"#, escaped(name)));
         }
 
+        // Each row draws its piece of every lifeline. A node counts as down until it next acts in a row.
         let mut down = BTreeSet::new();
         for (number, row) in self.rows.iter().enumerate() {
             let top = ROW * (number + 1);
@@ -71,6 +72,7 @@ fn marks(row: &Row, columns: &[&String]) -> Vec<String> {
     let mut marks = Vec::new();
     for node in &row.nodes {
         let from = lifeline(columns, node);
+        // A box marks a write to disk, a triangle a stop or a restart, and a dot anything else.
         marks.push(match row.kind {
             RowKind::Synced | RowKind::Unsynced => {
                 format!(r#"<path class="mark" d="M{from} 4h7v10h-14v-10z"/>"#)
@@ -84,6 +86,7 @@ fn marks(row: &Row, columns: &[&String]) -> Vec<String> {
             let to = lifeline(columns, receiver);
             // From the tip of the arrow to the base of its head.
             let back: isize = if to > from { -9 } else { 9 };
+            // A lost message is dashed, and ends in a cross just before its receiver.
             marks.push(if row.lost.contains(receiver) {
                 let end = to.saturating_add_signed(back);
                 format!(r#"<path class="lost" stroke-dasharray="3" d="M{from} 9H{end}"/><path class="lost" d="M{end} 9m-5-5l10 10m0-10l-10 10"/>"#)

@@ -1,4 +1,6 @@
 //! Checks the history of a test, and counts what its run has reached.
+//!
+//! A strike is a fault at a place, that is, at a point in a program. It hits when a node reaches that place.
 
 use super::Assembly;
 use crate::backends::nodes::maelstrom_programs;
@@ -71,8 +73,8 @@ impl Assembly {
         Some(Explored { first_fault: first_fault(history), ..self.places.explored.clone() })
     }
 
-    /// Returns a warning if some strikes have not hit, after [`Assembly::explored`]. A misspelt name shows in
-    /// no other way.
+    /// Returns a warning if some strikes have not hit, which is the only sign of a misspelt place. Call this
+    /// after [`Assembly::explored`], which collects the hits.
     pub fn missed_strikes(&self) -> Option<String> {
         let mut missed = strikes::parse(&self.test.spec, &self.system).ok()?;
         missed.retain(|strike| !self.places.explored.hits.contains(&strike.to_string()));

@@ -1,4 +1,4 @@
-//! Derives from a test what its backend must know.
+//! Builds the `Request` for a backend: what the backend must know about a test to deploy its cluster.
 
 use super::Assembly;
 use crate::backends::Request;
@@ -77,7 +77,7 @@ impl Details for Assembly {
             return None;
         }
 
-        // Without what the seed has drawn.
+        // Leave out the settings that a swarm draws from its seed.
         let settings =
             Settings { rate: None, keys: None, txn_length: None, ..setup::settings(spec, &self.system) };
         Some(programs::workload(spec).ok()?.workload(&settings, None, Rng::new(0)).ok()?.main)

@@ -1,4 +1,8 @@
 //! The state of a run, which the engine shares with its parts.
+//!
+//! The engine is the main loop of a run. A part (`Part`) is a plug-in that the loop calls, for example to log
+//! waits or to adjust the fault plan. Calls and faults are first recorded in the journal, and wait in the
+//! outbox until they are passed to the cluster.
 
 use super::clients::Clients;
 use super::config::RunConfig;
@@ -39,7 +43,7 @@ pub struct Requests {
     pub wake_up: Time,
 }
 
-/// A call of a process that has no open one.
+/// A call to send for a client process that has no call in progress.
 pub struct CallRequest {
     pub process: ProcessId,
     pub node: NodeId,

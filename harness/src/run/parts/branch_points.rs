@@ -1,5 +1,8 @@
 //! Branches of a run: from one moment on, the run continues with other seeds. The simulator repeats the run
 //! until then, and a virtual machine is copied.
+//!
+//! At a branch point, the cluster and the nemesis are reseeded, and the rest of the fault plan is drawn anew.
+//! Repairs from the old plan remain, so that active faults still end on time.
 
 use crate::run::engine::{Overtime, Part, State};
 use crate::spec::TestSpec;
@@ -58,11 +61,11 @@ impl Part for BranchPoints {
         };
         let rng = Rng::new(seed);
 
-        // A given plan was not chosen by a seed, and stays.
+        // Steps that the user has written do not depend on the seed, so they are not drawn again.
         let mut from = now;
         if !self.spec.has_written_steps() {
-            // The engine may have slept past the moment until its next fault, which the new seed must replace
-            // too.
+            // The engine may have slept past the branch point until its next fault. The new seed must replace
+            // that fault too, so the new plan starts at the branch point and not now.
             let begin = executor.start_time();
             from = point.time.max(begin);
             self.draw_plan_after(Time(from.0 - begin.0), &rng)?;

@@ -1,4 +1,8 @@
-//! Gives the nodes time without faults, in which the checks of progress look for their work.
+//! Gives the nodes time without faults, in which the progress checks can observe that each node does its
+//! work.
+//!
+//! The checks watch only while no fault is active. If the times of faults were drawn at random, the next
+//! fault is postponed while a check still waits. The main phase ends as soon as a node is found to be stuck.
 
 use super::replacements::postpone_after_repairs;
 use crate::check::rules::progress::ProgressChecks;

@@ -2,6 +2,9 @@
 //!
 //! The options are parsed once, to [`RequestedFaults`], which say what the cluster needs. When the cluster
 //! has reported what it supports, a [`FaultPlanner`] draws the [`PlannedFaults`].
+//!
+//! [`recorded_steps`] goes the other way, from a history to a plan. It leaves out strikes: single faults at a
+//! point in a program, which a test lists apart from its plan.
 
 mod planned;
 pub(crate) mod promise;
@@ -37,7 +40,8 @@ pub fn number_of_nodes(args: &TestSpec, rng: &Rng) -> u16 {
     args.nodes.unwrap_or_else(|| if args.swarm { nemesis::swarm_size(rng) } else { DEFAULT_NODES })
 }
 
-/// Returns the words that faults can have for a system.
+/// Returns the registry that parses and prints the faults of a system, with its custom faults, triggers and
+/// roles.
 pub fn registry(system: &SystemSpec) -> Registry {
     let application = system.application();
     Registry::new(application.own.faults(), application.own.triggers(), application.roles.clone())
@@ -112,7 +116,8 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
                     unrepaired.insert(fault.kind());
                 }
 
-                // No time is exact enough to strike between two system calls again.
+                // A time is not exact enough to hit the same point between two system calls again. So a fault
+                // that waited for a system call waits for it again, starting a little earlier.
                 let when = call.take().map(|call| Trigger::Call(CallTrigger { nth: Some(1), ..call }));
                 let earlier = if when.is_some() { BEFORE_CRASH_POINT } else { Duration::ZERO };
                 let at = Time::ZERO + entry.time.since(begin).saturating_sub(earlier);

@@ -24,7 +24,7 @@ const USAGE: &str = "write the number of a request and how it fails, as in 7:req
 /// What happens to a request, and the status with which it may be answered.
 type Failure = (Tampering, Status);
 
-/// Returns the plan of such a run, which only lists the requests.
+/// Returns the plan of a run with `--step`. Its only fault lists the requests.
 pub(super) fn plan() -> Plan {
     Plan(vec![Step::inject(
         Time::ZERO,
@@ -32,7 +32,7 @@ pub(super) fn plan() -> Plan {
     )])
 }
 
-/// Returns what happens to which requests.
+/// Returns the failures that `--step` names, by the number of the request.
 ///
 /// # Errors
 /// If a step is invalid.

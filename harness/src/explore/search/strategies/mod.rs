@@ -1,5 +1,9 @@
-//! The ways to choose strikes. Each has its own random stream, so that one can be left out without changing
-//! the draws of the others.
+//! The strategies by which a search chooses the strikes of a run.
+//!
+//! A strike is a single fault at a place, that is, at a point in a program. A hold is a strike that pauses
+//! one thread there. Each strategy takes part in a share of the runs, and adds its strikes to the `Draft` of
+//! the run. Each has its own random stream, so that one can be left out without changing the draws of the
+//! others.
 
 mod custom_faults;
 mod graceful_stops;
