@@ -189,6 +189,7 @@ fn check(
     let output = command.output().map_err(check_failed)?;
     let seconds = began.elapsed().as_secs_f64();
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(check_failed)?;
+    // Linux reports `ru_maxrss` in KiB.
     let memory = u64::try_from(usage.max_rss()).unwrap_or(0) << 10;
 
     let verdicts: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(verdict_in).collect();
@@ -313,7 +314,7 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
         }
         checked.seconds = checked.seconds.min(began.elapsed().as_secs_f64());
         checked.cpu_seconds = checked.cpu_seconds.min(cpu_time() - used);
-        checked.memory = checked.memory.max(status("VmHWM").saturating_sub(before));
+        checked.memory = checked.memory.max(status_bytes("VmHWM").saturating_sub(before));
         if begun.elapsed() > REPEAT_TIME {
             break;
         }
@@ -325,11 +326,11 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
 fn reset_peak_memory() -> u64 {
     // This value resets `VmHWM` (proc_pid_clear_refs(5)).
     let _ = fs::write("/proc/self/clear_refs", "5");
-    status("VmRSS")
+    status_bytes("VmRSS")
 }
 
 /// Returns a value of `/proc/self/status`, in bytes.
-fn status(what: &str) -> u64 {
+fn status_bytes(what: &str) -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with(what));
     line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok()).map_or(0, |kib: u64| kib << 10)

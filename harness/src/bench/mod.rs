@@ -1,8 +1,8 @@
 //! Measures checkers (here), protocols (`protocols.rs`) and clients (`clients/`).
 //!
-//! Every row of a checker is measured in its own process, so that its memory use can be measured separately.
-//! Its history is generated from a seed or recorded from a real system. The expected verdict is known in both
-//! cases, and a different one fails.
+//! A *row* is one benchmark, printed as one line of a table. Each checker row runs in a separate process, so
+//! that its memory use can be measured. Its history is generated from a seed or was recorded from a real
+//! system. If the expected verdict is known, a different verdict fails the benchmark.
 
 pub mod clients;
 mod corpus;
@@ -32,7 +32,7 @@ const EVENTS_PER_COMMIT: usize = 1 << 12;
 /// Which benchmarks to run.
 #[derive(Debug, Clone)]
 pub struct Selection {
-    /// The text that their names contain; empty for all.
+    /// The text that the names of the benchmarks must contain; empty for all.
     pub filter: String,
     /// Whether checkers get only histories that take about a second, and clients run only once.
     pub quick: bool,
@@ -62,9 +62,9 @@ impl Selection {
     }
 }
 
-/// Prepares the history of a row and measures it in a process of its own. `corpus` is the directory of
-/// recorded histories, unless it is the default one. Returns `None` if the row needs it and it is missing.
-/// `peer` is a program that then checks the same history.
+/// Prepares the history of a row and measures it in a child process. `corpus` is the directory of recorded
+/// histories, or `None` for the default. `peer` is another checker program, which then checks the same
+/// history. Returns `None` if the row needs the corpus and the corpus is missing.
 ///
 /// # Errors
 /// If the history cannot be written, or the process fails.

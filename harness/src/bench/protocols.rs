@@ -89,9 +89,9 @@ impl ProtocolMeasurement {
     /// Returns the row of the table.
     pub fn line(&self) -> String {
         let ProtocolMeasurement { protocol, workload, without_faults, under_faults } = self;
-        let [half, most] = without_faults.latency_us.map(|us| us as f64 / 1e3);
+        let [p50, p99] = without_faults.latency_us.map(|us| us as f64 / 1e3);
         format!(
-            "| {protocol} | {workload} | {:.0} | {half:.2} ms, {most:.2} ms | {:.1} | {:.1} % | {:.1} s | {:.0} | {} | {} |",
+            "| {protocol} | {workload} | {:.0} | {p50:.2} ms, {p99:.2} ms | {:.1} | {:.1} % | {:.1} s | {:.0} | {} | {} |",
             without_faults.ok_per_second,
             without_faults.messages_per_ok,
             under_faults.ok_percent,

@@ -1,4 +1,8 @@
 //! Defines the rows of `tribunal bench checkers`: their histories and goals.
+//!
+//! Each row is a [`Benchmark`]: a source of histories, a checker, the expected verdict and the performance
+//! goals. Most histories are generated with a fixed seed from a *shape*, which gives parameters such as the
+//! number of operations, clients and keys. [`all`] lists the rows in the order of the table.
 
 use checkers::Verdict;
 use checkers::synthetic::registers::NEVER_ROTATE;
@@ -76,8 +80,7 @@ pub enum Size {
 }
 
 impl Benchmark {
-    /// Generates the history and calls `listener` with each event; with none if the histories are recorded
-    /// ones.
+    /// Generates the history and calls `listener` with each event. Does nothing for recorded histories.
     pub fn generate<'l>(&self, listener: &'l mut Listener<'l>) {
         match self.source {
             HistorySource::Registers(shape, stale) => registers::generate(shape, stale, 1, listener),
@@ -100,10 +103,12 @@ impl Benchmark {
         }
     }
 
+    /// Sets the goal for the checking time.
     fn within(self, seconds: f64) -> Benchmark {
         Benchmark { goal: Goal { seconds: Some(seconds), ..self.goal }, ..self }
     }
 
+    /// Sets the goal for the peak memory.
     fn mib(self, mib: u64) -> Benchmark {
         Benchmark { goal: Goal { mib: Some(mib), ..self.goal }, ..self }
     }
@@ -165,6 +170,7 @@ fn recorded() -> Vec<Benchmark> {
     ]
 }
 
+/// One register on which every write has a unique value. The other register shapes derive from this one.
 const UNIQUE: registers::Shape = registers::Shape {
     ops: 88_000,
     clients: 5,
@@ -174,7 +180,9 @@ const UNIQUE: registers::Shape = registers::Shape {
     unknown: 0,
     mix: [5, 2, 2],
 };
+/// One register with only five distinct values.
 const FEW: registers::Shape = registers::Shape { values: Some(5), ..UNIQUE };
+/// The two values of a planted stale read; see [`HistorySource::Registers`].
 const STALE: Option<[i64; 2]> = Some([-1, -2]);
 
 fn register(name: &'static str, shape: registers::Shape, stale: Option<[i64; 2]>) -> Benchmark {
@@ -341,6 +349,7 @@ fn register_transactions() -> Vec<Benchmark> {
     ]
 }
 
+/// The rows that measure only how fast a history file is read.
 fn read() -> Vec<Benchmark> {
     let keyed = registers::Shape { ops: 500_000, clients: 10, keys: 100, ..FEW };
     vec![

@@ -1,4 +1,8 @@
 //! The temporary files and the measuring process of a benchmark, which must not outlive it.
+//!
+//! A [`Scratch`] owns a temporary directory, and runs each measuring process in a new process group. Dropping
+//! it removes the directory. A signal skips destructors, so the caller also receives an [`Abort`] function,
+//! which kills the process group and removes the directory.
 
 use cluster::HarnessError;
 use nix::sys::signal::{Signal, killpg};
@@ -15,7 +19,7 @@ const REMOVAL_TRIES: u32 = 100;
 /// Removes a [`Scratch`] from another thread. The process must exit afterwards.
 pub type Abort = Box<dyn FnOnce() + Send>;
 
-/// A temporary directory. On drop or on a signal it is removed, and the measuring process is killed.
+/// A temporary directory that is removed on drop or on a signal. A signal also kills the measuring process.
 pub struct Scratch {
     pub(super) path: PathBuf,
     /// The process group of the measuring process.
@@ -23,10 +27,11 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Creates the directory. Before that, `on_signal` gets what to call when a signal ends the process.
+    /// Creates the directory. First, `on_signal` receives the function to call when a signal ends the
+    /// process.
     ///
     /// # Errors
-    /// If either fails.
+    /// If `on_signal` fails or the directory cannot be created.
     pub fn new(on_signal: impl FnOnce(Abort) -> io::Result<()>) -> Result<Scratch, HarnessError> {
         let path = std::env::temp_dir().join(format!("tribunal-bench-{}", std::process::id()));
         let doing = format!("create {}", path.display());
@@ -71,6 +76,7 @@ fn abort(directory: &Path, measuring: &Mutex<Option<Pid>>) {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
+        // If `abort` has taken the lock, this blocks until the process exits.
         let _ending = self.measuring.lock();
         let _ = fs::remove_dir_all(&self.path);
     }

@@ -28,8 +28,8 @@ pub struct Table {
     missed: usize,
 }
 
-/// The minimum time for reading and checking, in seconds, from which the total time of the process is
-/// compared with it. Below that, process startup dominates.
+/// The overhead of `tribunal check` is computed only if reading and checking take at least this many seconds.
+/// Below that, process startup dominates.
 const MIN_COMPARED_SECONDS: f64 = 0.05;
 
 /// The goal for the total time of `tribunal check`, as a multiple of the time for reading and checking.
@@ -59,7 +59,8 @@ impl Line<'_> {
         }
     }
 
-    /// Returns the time of the other checker divided by ours. If it gave up, that is a lower bound.
+    /// Returns the time of the peer checker divided by Tribunal's. If the peer gave up, this is a lower
+    /// bound.
     fn ratio(&self) -> Option<f64> {
         Some(self.peer?.seconds / self.measured.checking?)
     }
@@ -114,6 +115,7 @@ impl Line<'_> {
         self.measured.events as f64 / self.measured.reading_processor.max(1e-6)
     }
 
+    /// Returns the cell of the column `goal`: the goals, and whether they were met.
     fn goal(&self) -> String {
         let goal = self.row.goal;
         let parts = [

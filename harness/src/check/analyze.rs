@@ -1,4 +1,9 @@
 //! Checks a history with all checkers of its workload; used by `tribunal test` and `tribunal check`.
+//!
+//! A [`CheckSpec`] names the workload and the consistency model. General checkers run beside the workload's
+//! checkers: unexpected exits, availability, coverage (whether enough operations succeeded and the requested
+//! faults took effect), and protocol invariants. An [`Analysis`] combines their reports with the statistics
+//! and faults of the run, and is stored as `verdict.json`. This file also has the memory limits for checking.
 
 use crate::check::fault_results::{self, FaultAttempt, FaultCounts};
 use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
@@ -187,7 +192,7 @@ pub(crate) fn read(path: &Path) -> Result<(History, Option<String>), HarnessErro
     Ok((history, truncation_note(&scanned, Format::Jsonl)))
 }
 
-/// Reads the history of an earlier run, which may come from a stranger, like [`read`].
+/// Like [`read`], but for the history of an earlier run, which is untrusted. Reading has a time limit.
 pub(crate) fn read_recorded(run: &RunDirectory) -> Result<(History, Option<String>), HarnessError> {
     let source = HistoryFile::found(run.history_path());
     match read_run(&source, &Reader::new(Format::Jsonl, Options::default()), READ_TIME) {
@@ -259,7 +264,7 @@ impl Analysis {
             .find_map(|report| report.anomalies.first())
     }
 
-    /// Adds the numbers of a history to the reports of its checkers.
+    /// Combines the reports of the checkers with the statistics and the faults of the history.
     pub(crate) fn new(history: &History, reports: Vec<Report>) -> Analysis {
         let is_of_api = reports.iter().any(|report| report.checker == checkers::own_model::NAME);
         let counted = if is_of_api { &statuses::as_outcomes(history) } else { history };

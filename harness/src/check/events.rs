@@ -1,8 +1,8 @@
-//! Passes over the events of a history file. Checking needs several passes.
+//! Iterates over the events of a history file. Checking needs several such passes.
 //!
-//! Most files are streamed anew for each pass. A file that needs a mapping is held in memory as a whole
-//! before its first event is known. Its events are smaller than the file, so they are kept, and it is read
-//! only once.
+//! Most files are streamed anew for each pass. The exception is a file that needs a *mapping*, which says how
+//! its fields become events. Such a file must be loaded as a whole before its first event is known. The
+//! events are smaller than the file, so they are kept in memory, and the file is read only once.
 
 use crate::check::read_ahead;
 use crate::check::read_history::{Cores, Timed, Unread, open, scan_until};
@@ -20,7 +20,7 @@ pub struct Events<'e> {
     pub reader: &'e Reader,
     /// All events with their lines, unless the file is streamed.
     pub kept: Option<Vec<(usize, TimedEvent)>>,
-    /// What the file has besides the kept events, until a pass returns it.
+    /// The information in the file other than events. The first call of `scan` takes it.
     rest: Option<Interpreted>,
 }
 
@@ -49,8 +49,8 @@ impl<'e> Events<'e> {
         }
     }
 
-    /// Calls `visit` with each event and its line, within this time. Returns what the file has besides
-    /// events.
+    /// Calls `visit` with the line number and the content of each event, for at most `time`. Returns the
+    /// information in the file other than events.
     pub fn scan(
         &mut self,
         time: Duration,

@@ -115,6 +115,7 @@ impl Logs {
         };
 
         let mut bytes = Vec::new();
+        // Read one byte more than the budget allows, to detect that it is exceeded.
         let length = file.take(self.bytes_left.saturating_add(1)).read_to_end(&mut bytes)? as u64;
         if length > self.bytes_left {
             return Err(io::Error::other("the logs are larger than --memory-budget"));

@@ -1,4 +1,8 @@
 //! Lists every injected fault: nodes, start, end, result and evidence.
+//!
+//! A history has separate events for the request of a fault, its result and its repair. This file turns them
+//! into one [`FaultAttempt`] per fault, for `verdict.json` and the reports. The result is *installed* if the
+//! fault certainly took effect, *skipped* if it was not injected, and *doubtful* if that is unknown.
 
 use checkers::{FaultSpan, fault_spans};
 use history::internal::Kind;

@@ -1,10 +1,12 @@
-//! The figures by which exercises assess a program that speaks Maelstrom's protocol, and their limits.
+//! Checks the performance limits that exercises set for a Maelstrom program: messages per operation, the
+//! median and maximum time until an element is in all reads, and the share of successful operations.
 
 use checkers::{Anomaly, Report, SetFull};
 use history::History;
 use maelstrom::Limits;
 
-/// The name of the report. It is stored like that of a check, because the history lacks the messages.
+/// The name of the report. The report is stored like the report of a custom check: it cannot be computed
+/// again from the history, which lacks the messages.
 pub const NAME: &str = "limits";
 
 /// A measurement of a run, and the largest value that it may have.
@@ -21,7 +23,7 @@ fn anomaly(name: &str, story: String, events: Vec<usize>) -> Anomaly {
     Anomaly { name: name.to_owned(), key: None, story, events, circles: Vec::new() }
 }
 
-/// Returns the figures of a run in which nodes and services have sent this many `messages` to each other.
+/// Compares a run with the limits. `messages` is the number of messages between its nodes and services.
 pub fn report(limits: &Limits, history: &History, messages: u64) -> Report {
     let operations = history.ops().filter(|op| op.completed.is_some());
     let (succeeded, others): (Vec<_>, Vec<_>) = operations.partition(|op| op.outcome.is_ok());
@@ -73,6 +75,7 @@ pub fn report(limits: &Limits, history: &History, messages: u64) -> Report {
         anomalies.push(anomaly("unavailable", story, events));
     }
 
+    // Round down to one decimal, so that a run with a failure never shows 100 %.
     let percent = (1e3 * share).floor() / 10.0;
     let mut summary = format!("{per_op:.1} messages for each operation; {percent} % succeeded");
     if let (Some(median), Some(longest)) = (median, longest) {

@@ -1,4 +1,5 @@
-//! The measurements of a run as numbers: those in `verdict.json`, and what benchmarks and comparisons share.
+//! Computes the statistics of a run for `verdict.json`, and the measurements that benchmarks and comparisons
+//! share: the bounds of the main phase, and the longest outage.
 
 use crate::check::tally::Tally;
 use history::{History, Phase, Time};

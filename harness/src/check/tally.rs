@@ -17,7 +17,7 @@ pub struct Tally {
     pub unknown: u64,
     /// The current phase; `None` before the first one.
     pub phase: Option<Phase>,
-    /// The faults in force by kind, in words.
+    /// The description of the active faults, by kind.
     pub active_faults: BTreeMap<FaultKind, String>,
     /// The number of installed, skipped and doubtful faults by kind, without repairs.
     pub faults: BTreeMap<FaultKind, [u64; 3]>,
@@ -63,8 +63,9 @@ impl Tally {
         }
     }
 
-    /// Replaces the words for the fault of a kind that is in force. Other kinds may share its entry, and
-    /// their words begin with their names.
+    /// Replaces the description of the active fault of a kind; `None` removes it. Several kinds, such as
+    /// custom faults, share the entry `FaultKind::Damage`. That entry joins their descriptions with `; `, and
+    /// each description begins with the name of its kind.
     fn set_active(&mut self, kind: &Kind, words: Option<String>) {
         let entry = kind.listed_as();
         let previous = self.active_faults.remove(&entry).unwrap_or_default();

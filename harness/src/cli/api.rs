@@ -1,4 +1,5 @@
-//! `tribunal init --openapi`, and the step of `tribunal doctor` for a workload for any API.
+//! Commands for workloads that are derived from an OpenAPI document. `tribunal init --openapi` writes a first
+//! definition, and `tribunal doctor` runs the workload with one client to find false alarms.
 
 use super::args::InitArgs;
 use super::exit::Exit;
@@ -90,7 +91,8 @@ fn definition(summary: &Summary, file: &Path) -> String {
     text
 }
 
-/// Runs a workload with one client. Its pairs are then serial, so each alarm is false.
+/// Runs a workload with one client. No two requests are then concurrent, so any anomaly in the returned
+/// report is a false alarm.
 ///
 /// # Errors
 /// If the run fails.

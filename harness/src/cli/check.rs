@@ -1,4 +1,13 @@
 //! `tribunal check`: checks recorded runs and histories.
+//!
+//! Each argument is checked in one of three ways:
+//!
+//! * `check_run` uses the checkers of a workload, which `--workload` or the run's `test.json` names. If this
+//!   is the check that the test itself made, the results in the run directory are updated.
+//! * `check_history` checks a history against a model, which `--model` names or which is guessed.
+//! * `check_logs` checks the logs of nodes, and needs no history.
+//!
+//! The result is printed as text or JSON. `--explain` also writes an explanation, a page and plots.
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::check_file::{self, CheckRequest, CheckedFile};
@@ -86,7 +95,7 @@ fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<Progress>>) 
     });
 }
 
-/// The command line of `check`, with the mapping that its options describe.
+/// The command line of `check`, with the mapping from input fields to events that its options describe.
 struct Arguments<'a> {
     args: &'a CheckArgs,
     mapping: Mapping,
@@ -256,8 +265,8 @@ fn run_text(
     headline + &summary
 }
 
-/// Returns the arguments that repeat this check of the run in `directory`; `None` if it checks what the test
-/// did.
+/// Returns the arguments that repeat this check of the run in `directory`; `None` if this check is the same
+/// as the one that the test made.
 fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Option<Vec<String>> {
     let is_same = match &args.workload {
         Some(workload) => *workload == test.workload && args.expect == test.expect,
@@ -366,8 +375,8 @@ fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
     })
 }
 
-/// Prints the result of a file, and writes its explanation if requested. Only then is `history` called, which
-/// may read the file again.
+/// Prints the result of a file, and writes its explanation if `--explain` is given. `history` is called only
+/// for the explanation, because it may read the file again.
 fn finish(
     args: &Arguments<'_>,
     source: &HistoryFile,

@@ -26,6 +26,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         return terminal::fail(&error, Exit::Usage);
     }
 
+    // First clean up the leftovers that can be found without any options.
     let mut report = Report::default();
     for session in Lineage::orphaned(Role::Session) {
         report.add(session.end().map(|count| format!("ended {count} processes of the command of `up`")));
@@ -55,6 +56,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         report.add(step);
     }
 
+    // Then let each reachable target remove its own leftovers.
     for name in options.reachable() {
         for cleaned in options.target(name).backend().clean() {
             match cleaned {
@@ -98,8 +100,9 @@ impl Report {
     }
 }
 
-/// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1
-/// ignored, and those without which more is cleaned, only cause a warning.
+/// Refuses options for hosts or pods if no hosts or cluster are given, since nothing would be cleaned there.
+/// Two kinds of options only cause a warning: those that version 0.1 ignored, and those that select
+/// containers or pods, since cleaning covers all of them anyway.
 fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
     for option in options.misplaced(&options.reachable()) {
         let is_of_pods = option.target == TargetName::Kubernetes;

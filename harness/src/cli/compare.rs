@@ -22,8 +22,8 @@ fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
     }
 }
 
-/// Tests each system several times, and prints and stores the measurements. Only a value or a verdict that is
-/// worse than in the earlier comparison that `--baseline` names makes it fail. `jobs` is `--jobs`.
+/// Tests each system several times, and prints and stores the measurements. The comparison fails only if a
+/// value or a verdict is worse than in the earlier comparison that `--baseline` names. `jobs` is `--jobs`.
 pub fn compare(args: &CompareArgs, scenarios: Vec<String>, jobs: Option<u16>) -> Exit {
     terminal::start_logging();
     let (plan, baseline) = match prepare(args, scenarios) {
@@ -49,7 +49,7 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>, jobs: Option<u16>) ->
     exit.combine(publish(&comparison, baseline.as_ref(), &args.store))
 }
 
-/// Returns the runs and the baseline, and warns if they do not fit together.
+/// Returns the plan of the runs and the baseline, and warns where the plan differs from the baseline's.
 fn prepare(
     args: &CompareArgs,
     scenarios: Vec<String>,

@@ -1,4 +1,8 @@
 //! `tribunal show` and `tribunal init`: definitions of systems as starting points for others.
+//!
+//! A *definition* is the TOML file that describes how to start a system and connect to it. `show` prints one.
+//! `init` writes an example, or a first definition for a Compose file, Kubernetes manifests or running pods.
+//! Existing files are never overwritten.
 
 use crate::cli::args::{InitArgs, MoreInitArgs, ShowArgs};
 use crate::cli::exit::Exit;

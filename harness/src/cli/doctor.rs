@@ -1,4 +1,7 @@
 //! `tribunal doctor`: which faults each target can inject here, and how to enable the others.
+//!
+//! For each target, the backend examines a request for a Raft cluster of five nodes, and one row is printed
+//! per kind of fault. If the command names a system, `system_check` tries its definition instead.
 
 use crate::backends::interface::Support;
 use crate::backends::{Disks, Request, SPARES};

@@ -89,7 +89,7 @@ fn with_parameters(help: &str, kind: &FaultType, variant: &str) -> String {
     if names.is_empty() { help.to_owned() } else { format!("{help} [{}]", names.join(" ")) }
 }
 
-/// Returns the rows of the words that say when faults come.
+/// Returns the rows of the `--nemesis` keywords that control when and in which order faults are injected.
 fn trigger_and_order_rows() -> Vec<Row> {
     let mut rows = Vec::new();
     for event in AwaitedEvent::ALL {

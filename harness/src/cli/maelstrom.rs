@@ -1,4 +1,7 @@
-//! `tribunal maelstrom test`.
+//! `tribunal maelstrom test`: runs tests from a command line in Maelstrom's syntax.
+//!
+//! If the program is called through a link named `maelstrom`, its arguments are rewritten to this command, so
+//! that existing Maelstrom command lines keep working.
 
 use super::args::maelstrom::MaelstromArgs;
 use super::exit::Exit;

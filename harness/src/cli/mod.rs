@@ -45,6 +45,7 @@ use std::process::ExitCode;
 pub fn main() -> ExitCode {
     program::use_own();
     let arguments: Vec<_> = std::env::args_os().collect();
+    // Internal invocations, with which Tribunal starts itself as a helper, bypass the normal parser.
     if arguments.get(1..).is_some_and(|rest| rest == [live::HELPER_COMMAND]) {
         live::serve_as_helper();
         return ExitCode::SUCCESS;
@@ -139,6 +140,7 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
     let watched_run = WatchedRun { controller, directory, engine: docker_command };
     let watched = live::warden::watch_and_repair(&watched_run, repair_faults_of);
 
+    // A controller that was killed could not mask the secrets in its run directory, so the warden does.
     let was_killed = owner.is_none_or(|owner| owner.is_gone());
     let is_masked = !was_killed || masking::mask(&run, &warden::secrets()).is_ok();
     if watched.is_ok() && is_masked { ExitCode::SUCCESS } else { ExitCode::FAILURE }

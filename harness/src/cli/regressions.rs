@@ -1,4 +1,8 @@
-//! `tribunal replay` for shrunk runs: says of each whether its bug is fixed.
+//! `tribunal replay` for shrunk runs: reports for each run whether its bug is fixed.
+//!
+//! A *shrunk run* is a minimal failing run, which `tribunal shrink` packs into a *portable file* with the
+//! extension `.tribunal`. Its regression test repeats its faults with other seeds and timings. The outcomes
+//! are printed, and written as JUnit XML for CI systems.
 
 use super::exit::Exit;
 use super::terminal::{self, Terminal, github, progress, signals};
@@ -18,7 +22,7 @@ use std::path::{Path, PathBuf};
 /// The file for CI systems, in the store.
 const JUNIT: &str = "regressions.xml";
 
-/// What has become of one bug.
+/// The result of the regression test for one bug.
 #[derive(Serialize)]
 pub struct Outcome {
     /// `fixed`, `failed`, `undecided` or `error`.
@@ -68,7 +72,7 @@ impl Outcome {
         Outcome { status: "error", text: error.to_string(), run: None, exit: Exit::Harness }
     }
 
-    /// Runs a regression test of this code.
+    /// Runs a regression test. `code` describes the version of the system that the test runs.
     ///
     /// # Errors
     /// If a run cannot take place.

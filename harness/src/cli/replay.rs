@@ -1,4 +1,14 @@
 //! `tribunal replay`: repeats a recorded run.
+//!
+//! The options select one of these modes:
+//!
+//! * By default, the run is repeated once and compared with the recorded history. `--times` repeats a
+//!   nondeterministic run several times.
+//! * `--until` with `--branches` repeats a deterministic run up to a time, and continues from there with
+//!   other seeds. Each continuation is a *branch*. `--cause` branches at several times to find the cause of
+//!   an anomaly.
+//! * `--until` with `--shell` stops the virtual machine at that time and opens a shell in it.
+//! * Shrunk runs, and directories of them, are regression tests; see `regressions.rs`.
 
 use super::args::{MoreReplayArgs, ReplayArgs};
 use super::consent::User;
@@ -148,8 +158,8 @@ fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result
     }
 }
 
-/// Repeats the shrunk run at `path`. Without an anomaly, its own verdict would only say that it is short, so
-/// the neighbours decide.
+/// Repeats the shrunk run at `path`. A shrunk run is too short to pass by itself. So if it shows no anomaly,
+/// the result comes from its *neighbours*: runs with the same faults and other seeds and timings.
 fn once_or_neighbours(
     replay: &Replay<'_>,
     run: &RecordedRun,
@@ -169,8 +179,8 @@ fn once_or_neighbours(
     Ok(outcome.exit)
 }
 
-/// Repeats a run, and prints its result and whether it is the recorded one. With `branches`, it also searches
-/// for the cause with so many at each moment.
+/// Repeats a run, and prints its result and whether it matches the recorded run. If `branches` is given, also
+/// searches for the cause of the anomaly, with that many branches at each examined time.
 fn once(replay: &Replay<'_>, run: &RecordedRun, branches: Option<u32>) -> Result<Exit, HarnessError> {
     let original = Original::of(run);
     publish(replay, original, super::test::run(replay.prepare()?, None, false)?, branches)
@@ -222,8 +232,8 @@ fn publish(
     Ok(exit)
 }
 
-/// Searches for the cause of a run's anomaly with so many branches at each moment, and stores it with the
-/// run.
+/// Searches for the cause of a run's anomaly, with `branches` branches at each examined time. Stores the
+/// result with the run.
 fn find_cause(replay: &Replay<'_>, result: &RunResult, branches: u32) -> Result<Cause, HarnessError> {
     let cause = replay.find_cause(result, branches, &*signals::stop_flag()?, &Terminal)?;
     result.run_directory.write_json(cause::FILE, &cause)?;

@@ -1,4 +1,7 @@
-//! What `tribunal search` adds to a sweep: its defaults, its corpus, and the report on places.
+//! What `tribunal search` adds to a sweep: its defaults, its corpus, and the coverage report.
+//!
+//! A *sweep* runs many tests. A *search* is a sweep that records what its runs have reached. The *corpus* is
+//! the directory that keeps these records for later searches.
 
 use super::terminal;
 use crate::explore::search::coverage::{self, Coverage};
@@ -29,7 +32,7 @@ impl Corpus {
         Corpus { directory }
     }
 
-    /// Returns its records, and warns of damaged files.
+    /// Returns the records of the corpus, and warns of damaged files.
     pub fn read(&self) -> Result<Vec<Record>, HarnessError> {
         corpus::read(&self.directory, terminal::warn)
     }
@@ -43,8 +46,8 @@ impl Corpus {
         corpus::write(&self.directory, &name, &learned)
     }
 
-    /// Adds these searches, and writes a page of what was reached in the systems of their results. Returns
-    /// its summary.
+    /// Adds these searches to the corpus, and writes a coverage page for the systems in `results` into the
+    /// directory of the first search. Returns the summary to print.
     pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<String, HarnessError> {
         for search in searches {
             self.add(search)?;

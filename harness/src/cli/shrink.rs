@@ -1,4 +1,7 @@
 //! `tribunal shrink`: finds the smallest run that still shows the anomaly of a recorded one.
+//!
+//! The search itself is in `explore::shrink`. This file prints its progress and result, and packs the
+//! smallest run into a portable file, which `tribunal replay` can repeat.
 
 use super::args::ShrinkArgs;
 use super::consent::User;
@@ -46,7 +49,8 @@ fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Shrinker, HarnessError
     Ok(search)
 }
 
-/// Runs the search and prints its result. `place` says where the runs take place, if the target has that.
+/// Runs the search and prints its result. `place` describes where the runs take place, such as which
+/// Kubernetes cluster, if the target reports that.
 fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError> {
     let begun = Instant::now();
     let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
@@ -63,7 +67,7 @@ fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError
         return Ok(Exit::Unknown);
     }
 
-    let done = if !search.trials.is_over() {
+    let stop_note = if !search.trials.is_over() {
         ""
     } else if search.trials.is_interrupted() {
         " (interrupted)"
@@ -72,7 +76,7 @@ fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError
     };
     let seconds = begun.elapsed().as_secs_f64();
     let runs = counted(search.trials.runs, "run", "runs");
-    terminal::print(&format!("left after {runs} in {seconds:.0} s{done}: {}\n", search.best));
+    terminal::print(&format!("left after {runs} in {seconds:.0} s{stop_note}: {}\n", search.best));
 
     if let Some((shown, runs)) = search.confirm() {
         progress::show("");

@@ -1,8 +1,9 @@
 //! Decides whether a result without an anomaly is a pass.
 //!
-//! A checker that has found nothing may have had nothing to look at. So each pass consists of [`Claim`]s, and
-//! each of these needs its evidence. A run has its claims as the report [`NAME`], on which `steps` and
-//! `doctor` rely too. A sweep and a regression test make claims about many runs.
+//! A checker that finds no anomaly may have had nothing to check. So a pass consists of [`Claim`]s, such as
+//! "data survives kill", and each claim needs evidence. If a required claim lacks evidence, the verdict is
+//! unknown. The claims of a run are stored as the report [`NAME`], which the commands `steps` and `doctor`
+//! use too. A sweep and a regression test make claims about many runs.
 
 mod data;
 mod faults;
@@ -17,9 +18,9 @@ use checkers::{Report, Verdict};
 
 /// The name of the report with the claims of a run.
 pub const NAME: &str = "evidence";
-/// The names of its measures that are for people: each has a claim, with its evidence or with what is
-/// missing.
+/// The name of a measure of that report which lists a claim with its evidence.
 pub const SHOWN: &str = "shown";
+/// The name of a measure of that report which lists a claim with the evidence that is missing.
 pub const NOT_SHOWN: &str = "not shown";
 
 /// Something that a pass says about the system.
@@ -30,13 +31,14 @@ pub struct Claim {
     pub support: Support,
 }
 
+/// Whether a claim has evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Support {
-    /// This is its evidence.
+    /// The claim has this evidence.
     Shown(String),
-    /// The user has asked for it. This says what is missing, and how to get it.
+    /// The user requires the claim, but it lacks evidence. The text says what is missing and how to get it.
     Missing(String),
-    /// The same is missing, but the user has not asked for it. The pass does without the claim, and says so.
+    /// The claim lacks evidence, but is not required. The result can still pass, and reports the omission.
     Dropped(String),
 }
 
@@ -44,8 +46,8 @@ pub enum Support {
 pub struct Claims(pub Vec<Claim>);
 
 impl Claims {
-    /// Adds a claim with its evidence, or with what is missing. Unless it `is_required`, a pass can do
-    /// without it.
+    /// Adds a claim. `evidence` is the evidence, or an error that says what is missing. Missing evidence
+    /// prevents a pass only if `is_required` is set.
     pub fn add(&mut self, statement: impl Into<String>, evidence: Result<String, String>, is_required: bool) {
         let support = match evidence {
             Ok(evidence) => Support::Shown(evidence),
@@ -55,7 +57,7 @@ impl Claims {
         self.0.push(Claim { statement: statement.into(), support });
     }
 
-    /// Returns what keeps this from being a pass; `None` if it is one.
+    /// Returns the evidence that required claims lack; `None` if nothing prevents a pass.
     pub fn missing(&self) -> Option<String> {
         let mut reasons: Vec<&str> = Vec::new();
         for claim in &self.0 {

@@ -1,4 +1,5 @@
-//! The history as checks get it: one line of JSON for each operation, and for each fault.
+//! Writes the history in the form that custom checks read: one line of JSON for each operation and each
+//! fault.
 
 use crate::check::fault_results::{FaultAttempt, fault_attempts};
 use history::{History, Op};
@@ -52,7 +53,8 @@ pub fn write(history: &History) -> io::Result<Files> {
     Ok(files)
 }
 
-/// Returns the argument with this name. The key of a built-in operation counts as one.
+/// Returns the argument of an operation with this name. The fields `key` and `value` of a built-in operation
+/// count as arguments.
 pub fn argument<'j>(operation: &'j Value, name: &str) -> Option<&'j Value> {
     match operation["value"].get(name) {
         Some(argument) => Some(argument),

@@ -3,6 +3,10 @@
 //!
 //! Clients seldom read each element through each node, so a replica that has lost or invented data can go
 //! unnoticed until it leads.
+//!
+//! The check runs twice. Before the first operation, a trial confirms that the command works and that the
+//! nodes agree. After the final reads, the command is repeated with exponential backoff until the replicas
+//! agree or the time is up. Nodes whose files were damaged by a fault are not compared.
 
 use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
@@ -22,6 +26,8 @@ use systems::internal::Description;
 /// The first pause before the replicas are read again. Each further one is twice as long, because a reading
 /// may be expensive.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The longest pause, as a multiple of the first one.
+const MAX_PAUSE_FACTOR: u32 = 16;
 /// How long the command is repeated before the first operation, if it fails.
 const TRIAL: Duration = Duration::from_secs(10);
 /// How many lines of a difference are shown.
@@ -36,10 +42,10 @@ pub struct ReplicaCheck {
     directory: PathBuf,
 }
 
-/// What the members show at one time.
+/// The result of running the command once for each replica.
 #[derive(Default)]
 struct Reading {
-    /// The nodes by their outputs.
+    /// Each distinct output of the command, with the nodes for which it was printed.
     states: BTreeMap<String, Vec<NodeId>>,
     /// The nodes that are not ready.
     absent: Vec<NodeId>,
@@ -82,7 +88,8 @@ impl ReplicaCheck {
         Err(HarnessError::new(doing, why).advise(advice))
     }
 
-    /// Compares the replicas, and returns the report. `obstacle` is why not all faults were repaired.
+    /// Compares the replicas, and returns the report. If some faults were not repaired, `obstacle` says why,
+    /// and the verdict is unknown.
     pub fn finish(
         &self,
         history: &History,
@@ -160,7 +167,7 @@ impl ReplicaCheck {
                 return reading;
             }
             sleep(pause.min(limit.saturating_sub(begin.elapsed())));
-            pause = (2 * pause).min(16 * PAUSE);
+            pause = (2 * pause).min(MAX_PAUSE_FACTOR * PAUSE);
         }
     }
 

@@ -1,8 +1,11 @@
 //! Decides what the client of a request may do.
 //!
-//! The printed address has a key as the first part of its path. The key is not kept in a cookie, because
-//! browsers send cookies to all ports of a host, also to the servers of other users. For a client without the
-//! key, the user that it runs as decides.
+//! The address that the server prints has a secret key as the first segment of its path. The key is not kept
+//! in a cookie, because browsers send cookies to all ports of a host, including the servers of other users.
+//!
+//! The key of the store gives access to everything, and the key of a run lets a client read that run. Without
+//! a key, a client must be on this machine. Root and the server's user then have full access. Other users may
+//! read the store if its file permissions already allow everyone to.
 
 use super::peer::Connection;
 use crate::store::files;
@@ -21,8 +24,8 @@ const ENTER: u32 = 0o011;
 
 /// The keys of one server: one for all pages, and one for each run.
 ///
-/// A stored page may be from a stranger, and its scripts can read its address. So links to a run have a key
-/// for that run alone.
+/// A stored page is untrusted, and its scripts can read the page's address. So a link to a run has a key for
+/// that run alone. Each key is an HMAC of its scope, under a random secret.
 pub struct Keys(Hmac<Sha1>);
 
 impl Keys {
@@ -38,7 +41,7 @@ impl Keys {
         self.key("store")
     }
 
-    /// Returns the key for the page and the files of the run at this place.
+    /// Returns the key for the page and the files of a run. `place` is the path of the run in the store.
     pub fn of_run(&self, place: &str) -> String {
         self.key(&format!("run {place}"))
     }
@@ -62,17 +65,17 @@ fn are_equal(one: &str, other: &str) -> bool {
 /// Why a client is admitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// It has the printed address.
+    /// The client has the key of the store.
     Key,
-    /// It runs as the same user as the server, or as root.
+    /// The client runs as the same user as the server, or as root.
     Owner,
-    /// It may read what it has requested, but delete nothing.
+    /// The client may read what it has requested, but delete nothing.
     Reader,
 }
 
 impl Admission {
-    /// Decides on a request with this `key`, which is for the run at `place` or for something else. Returns
-    /// `None` to refuse the request.
+    /// Decides on a request that has this `key`. If the request is for a run, `place` is the path of the run
+    /// in the store. Returns `None` to refuse the request.
     pub fn of(
         keys: &Keys,
         key: &str,
@@ -110,7 +113,7 @@ fn is_readable(path: &Path) -> bool {
     // A running test deletes files.
     let Ok(found) = path.symlink_metadata() else { return true };
     if !found.is_dir() {
-        // Another link may lead into a directory that is not examined.
+        // A link other than `latest` may lead into a directory that is not examined.
         return if found.is_symlink() { path.ends_with("latest") } else { found.mode() & READ == READ };
     }
 

@@ -1,9 +1,12 @@
 //! `tribunal serve`: shows the runs of a store as web pages.
 //!
-//! [`admission`] decides which clients get an answer. A page of another site must not read through such a
-//! client's browser, even if its name points to this address (DNS rebinding), so requests must name an
-//! address or localhost as host, and their own site as origin. Runs are looked up in the list of the store,
-//! so that no path leads out of it.
+//! A *store* is the directory of recorded runs, and the *place* of a run is its path in the store, such as
+//! `raft-register/20260314T092653.589`. Three checks protect the store:
+//!
+//! * [`admission`] decides which clients get an answer.
+//! * The `Host` header must be an IP address or localhost, and an `Origin` header must match it. Otherwise
+//!   another site could read pages through an admitted browser, for example by DNS rebinding.
+//! * Runs are looked up in the listing of the store, so that no requested path leads out of the store.
 
 mod admission;
 mod pages;
@@ -44,7 +47,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 
-/// The largest request with the name of a run.
+/// The size limit in bytes for the body of a POST, which names the run to delete.
 const MAX_FORM: usize = 64 << 10;
 /// The time limit for checking a run in progress.
 const LIVE_BUDGET: Duration = Duration::from_secs(5);
@@ -287,7 +290,8 @@ fn run_file(run: &ListedRun, name: &str) -> PageResponse {
     }
 }
 
-/// Returns the report of a run; of a run in progress, a new one that is loaded again every few seconds.
+/// Returns the report page of a run. For a run in progress, the page is rendered anew and reloads every few
+/// seconds.
 fn run_page(run: &ListedRun) -> PageResponse {
     let directory = &run.run_directory.path;
     if run.verdict.is_some() {
@@ -384,8 +388,7 @@ fn html(page: String) -> PageResponse {
 }
 
 fn respond(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> PageResponse {
-    // Report pages have their style and script in themselves and unpack their data from an address of the
-    // kind `data:`.
+    // Report pages have inline styles and scripts, and load their data from a `data:` URL.
     let policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src data:; \
                   frame-src 'self'; frame-ancestors 'self'; form-action 'self'";
     let mut response = Response::new(Full::new(Bytes::from(bytes)));

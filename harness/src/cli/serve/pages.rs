@@ -1,4 +1,4 @@
-//! The list of runs, and two runs side by side.
+//! Renders the pages of `tribunal serve`: the list of runs, and the comparison of two runs side by side.
 
 use super::admission::Keys;
 use crate::cli::args::ServeArgs;
@@ -19,14 +19,14 @@ const UNCOMPARED_FIELDS: [&str; 4] = ["argv", "again", "spec", "started"];
 /// What the pages for one client depend on.
 pub struct Site<'s> {
     pub args: &'s ServeArgs,
-    /// The keys that links must have; `None` if the client is admitted without.
+    /// The keys that links must contain; `None` if the client was admitted without the key of the store.
     pub keys: Option<&'s Keys>,
     /// Whether the client may delete runs, if the server allows that at all.
     pub may_delete: bool,
 }
 
 impl Site<'_> {
-    /// Returns what precedes the paths of all pages but those of runs.
+    /// Returns the path prefix of all pages except the pages of runs: the key of the store, if links need it.
     fn base(&self) -> String {
         self.keys.map(|keys| format!("/{}", keys.of_store())).unwrap_or_default()
     }

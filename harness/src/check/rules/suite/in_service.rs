@@ -1,4 +1,7 @@
 //! Runs a suite inside a service of a Compose file, as `docker compose exec` and `docker compose run` do.
+//!
+//! A *suite* is the user's own test command. With real containers, Compose runs it. In the simulator, the
+//! command is passed to the supervisor of the simulated container through files in the run directory.
 
 use crate::spec::suite::InService;
 use crate::store::files;
@@ -32,7 +35,7 @@ impl InService {
         command::run(command::prepare(&words, Path::new("."))?, limit, Some(stop))
     }
 
-    /// Returns the directory of its container in the simulator.
+    /// Returns the directory of the suite's container in the simulator, relative to the run directory.
     fn directory(&self, variables: &Variables) -> PathBuf {
         if self.has_own_container {
             return SUITE_DIRECTORY.into();
@@ -47,8 +50,9 @@ impl InService {
         format!("cannot start it in {}: {why}", self.service)
     }
 
-    /// Lets the supervisor of a simulated container run the suite. It takes commands as files `N.start` in
-    /// `folder`, and answers with `N.log` and `N.exit`.
+    /// Has the supervisor of a simulated container run the suite. The supervisor reads the command from a
+    /// file `N.start` in `folder`, and writes the output to `N.log` and the exit code to `N.exit`. After a
+    /// timeout or a stop, this function writes `N.kill`.
     fn run_simulated(
         &self,
         run: &Path,
