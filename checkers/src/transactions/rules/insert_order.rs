@@ -252,7 +252,8 @@ impl Inserted {
             let explanation = format!(
                 "A read returned {b} as written but not {a}, though {a} was acknowledged before the write of {b} began."
             );
-            let events = [missing.invoked, acked, visible.invoked, read.invoked].into_iter().chain(read.completed);
+            let events =
+                [missing.invoked, acked, visible.invoked, read.invoked].into_iter().chain(read.completed);
             Some(Anomaly::new("insert seen without an earlier one", a, explanation, events))
         })
     }
