@@ -31,6 +31,7 @@ pub trait DisplayNames: Send + Sync {
 struct NodeNames {
     /// The names of nodes, in the order of their numbers.
     nodes: Vec<String>,
+    /// The names of keys, values, processes and events.
     others: Option<Arc<dyn DisplayNames>>,
 }
 
@@ -105,8 +106,8 @@ impl EventNumber {
 }
 
 impl From<u32> for EventNumber {
-    fn from(place: u32) -> EventNumber {
-        EventNumber(place as usize)
+    fn from(index: u32) -> EventNumber {
+        EventNumber(index as usize)
     }
 }
 

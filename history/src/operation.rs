@@ -66,12 +66,14 @@ impl History {
                 );
                 return Err(MalformedOperation { index, why });
             }
+            // A client keeps its process ID only if its previous operation ended strictly earlier, with a
+            // known outcome.
             let process = match clients.remove(&client) {
-                Some((_, free)) if start < free => {
+                Some((_, previous_end)) if start < previous_end => {
                     let why = format!("client {client} started an operation before its last one had ended");
                     return Err(MalformedOperation { index, why });
                 }
-                Some((process, free)) if start > free => process,
+                Some((process, previous_end)) if start > previous_end => process,
                 _ => {
                     processes += 1;
                     ProcessId(processes - 1)

@@ -14,7 +14,7 @@ use std::thread::{Scope, available_parallelism, scope};
 /// The length of a piece in bytes, without the rest of its last line.
 const PIECE: usize = 256 << 10;
 
-/// More parsers would wait for the thread that receives their results.
+/// The maximum number of parser threads. More would only wait for the thread that receives their results.
 const MAX_PARSERS: usize = 4;
 
 /// The parsed pieces of a file, in order. After the last one, or after a read error, there are no more.
@@ -53,7 +53,7 @@ impl<S: BufRead> PieceSource for Sequential<S> {
         receive: impl FnOnce(&mut ParsedPieces<'_, P>) -> R,
     ) -> R {
         let mut parser = Parser::default();
-        // So short that the results stay in the processor's cache.
+        // Smaller pieces keep the parsed results in the CPU cache.
         let texts = Texts { source: self.0, whole_lines, size: PIECE / 8, waits: false, failed: None };
         receive(&mut texts.map(|text| text.map(|text| parse(&mut parser, text))))
     }
@@ -81,8 +81,8 @@ impl<S: BufRead + Send> PieceSource for Parallel<S> {
         &mut self.source
     }
 
-    /// One thread reads the pieces and sends them to the parsers in turn. The calling thread receives the
-    /// results in the same turn.
+    /// One thread reads the pieces and sends them to the parsers round-robin. The calling thread receives the
+    /// results in the same rotation, which keeps them in the order of the file.
     fn parse<Parser: Default, P: Send, R>(
         self,
         whole_lines: bool,
@@ -96,6 +96,7 @@ impl<S: BufRead + Send> PieceSource for Parallel<S> {
             let reader = scope.spawn(move || send(pieces, &texts));
             // The first parser without a next piece marks the end of the file.
             let pieces = parsed.iter().cycle().map_while(|parser| parser.recv().ok()).map(Ok);
+            // If the reading thread has failed, its error becomes the last item.
             let end = iter::once_with(|| reader.join().unwrap_or_else(|panic| resume_unwind(panic)));
             receive(&mut pieces.chain(end.filter_map(Result::err).map(Err)))
         })
@@ -203,7 +204,7 @@ impl<T> Lines<T> {
     /// Parses the lines of a text, up to the first one that ends the reading.
     fn parse(text: &[u8], mut parse: impl FnMut(&mut &[u8]) -> Result<Option<T>, Stop>) -> Lines<T> {
         let mut rest = text;
-        // Most lines are longer, and most results are larger in memory than in the file.
+        // Reserves one result for every 64 bytes of text. Most lines are longer, so the vector rarely grows.
         let mut lines = Lines { parsed: Vec::with_capacity(text.len() / 64), count: 0, stop: None };
         while !rest.is_empty() && lines.stop.is_none() {
             lines.count += 1;

@@ -28,7 +28,9 @@ pub struct Recorder {
 #[derive(Debug, Default)]
 struct State {
     history: History,
+    /// The number of process IDs that were given out.
     processes: u32,
+    /// The time of the latest event. Each event is at least a nanosecond later than the one before.
     last: Time,
 }
 

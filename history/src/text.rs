@@ -115,6 +115,7 @@ pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
     let mut parsed = parsed.collect::<Result<Vec<_>, _>>()?;
     resolve::resolve(&mut parsed);
 
+    // Turn each operation into its invocation and completion. The map sorts the events by index.
     let mut events = BTreeMap::new();
     for (op, (line, text)) in parsed.into_iter().zip(written) {
         let next = events.last_key_value().map_or(0, |(at, _)| at + 1);
@@ -124,11 +125,11 @@ pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
         // another node.
         let node = if op.call.reads_node_state() { NodeId(0) } else { NodeId(1) };
         let process = op.process;
-        let mut of_op = vec![(invoked, Event::Invoke { process, node, call: op.call })];
+        let mut op_events = vec![(invoked, Event::Invoke { process, node, call: op.call })];
         if let Some(completed) = completed {
-            of_op.push((completed, Event::Complete { process, outcome }));
+            op_events.push((completed, Event::Complete { process, outcome }));
         }
-        for (at, event) in of_op {
+        for (at, event) in op_events {
             if events.insert(at, (line, event)).is_some() {
                 return Err(unreadable(line, text, "another event has the same index"));
             }

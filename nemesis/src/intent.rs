@@ -1,4 +1,8 @@
 //! Intents: faults whose nodes are not chosen yet.
+//!
+//! An intent is *open* where the user has not given the variant, the nodes or a parameter. It is *drawn* once
+//! the planner has filled in these parts at random. It is *resolved* when its step is due: then its selector,
+//! such as `primaries`, is turned into nodes, and the result is a series of concrete faults.
 
 use crate::description::{Effect, FaultType, Series, Variant};
 use crate::parameters::{Parameter, Parameters, Setting};
@@ -25,17 +29,17 @@ pub struct Intent {
 }
 
 impl Intent {
-    /// Creates any fault of one of Tribunal's kinds.
+    /// Creates an intent of a built-in kind, with all other parts open.
     pub fn new(description: &'static FaultType) -> Intent {
         Intent::of_kind(Kind::built_in(description.name), description)
     }
 
-    /// Creates any fault of a kind with this description.
+    /// Creates an intent of a kind with this description, with all other parts open.
     pub(crate) fn of_kind(kind: Kind, description: &'static FaultType) -> Intent {
         Intent { kind, description, variant: None, of: None, parameters: Parameters::default() }
     }
 
-    /// Returns any fault of the same kind.
+    /// Returns an intent of the same kind, with all other parts open.
     pub(crate) fn bare(&self) -> Intent {
         Intent::of_kind(self.kind.clone(), self.description)
     }

@@ -1,4 +1,8 @@
 //! The parameters of faults, such as the size of a clock jump.
+//!
+//! A [`Parameter`] describes a parameter: its name, unit and limits. A [`Setting`] is its value in one fault.
+//! Numbers are always stored as ranges: the user may give a range such as `3..8`, and drawing the fault
+//! narrows it to a single number.
 
 use history::internal::End;
 use history::{Link, MessageKind, Rng};

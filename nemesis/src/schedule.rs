@@ -4,7 +4,7 @@ use crate::DurationRange;
 use crate::request::Request;
 use std::time::Duration;
 
-/// What a plan is drawn from.
+/// The requested faults and their timing, from which a random plan is drawn.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Schedule {
     /// The faults that come again and again.
@@ -14,11 +14,12 @@ pub struct Schedule {
     pub last: Vec<Request>,
     /// The approximate duration of a fault, and the approximate time from one fault to the next.
     pub interval: Duration,
-    /// Times that take the place of those which follow from the interval.
+    /// Explicit times, which override those that follow from `interval`.
     pub timing: Timing,
     /// How the faults follow each other.
     pub order: Order,
-    /// The number of nodes, which a tour and a swarm depend on; 0 if it is not known.
+    /// The number of nodes; 0 if it is not known. The order `tour` and the choice of a swarm (a random subset
+    /// of the faults) depend on it.
     pub nodes: u16,
 }
 
@@ -139,8 +140,8 @@ impl Schedule {
     }
 }
 
-/// Sorts requests by kind, and removes those that occur again. A swarm and the list that repeats its run must
-/// agree in both.
+/// Sorts requests by kind, and removes duplicates. A swarm and the list of faults that repeats its run must
+/// have the same requests in the same order.
 pub(crate) fn normalized(mut requests: Vec<Request>) -> Vec<Request> {
     requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
 

@@ -143,6 +143,7 @@ impl fmt::Display for Selector {
 pub(crate) fn check_node(node: NodeId, nodes: u16) -> Result<(), String> {
     let (exists, node) = match RelativeNodes::of(node) {
         Some(relative @ (RelativeNodes::Follower(number) | RelativeNodes::FollowersFrom(number))) => {
+            // One node is the leader, so there is one follower fewer than there are nodes.
             (u16::from(number) < nodes, relative.to_string())
         }
         Some(RelativeNodes::Leader | RelativeNodes::LeaderMinority) => return Ok(()),

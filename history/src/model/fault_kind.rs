@@ -30,12 +30,14 @@ pub enum FaultKind {
     Members,
 }
 
-/// What is known of a kind of fault.
+/// The name, description and properties of one kind of fault.
 struct Row {
     kind: FaultKind,
     name: &'static str,
     about: &'static str,
+    /// See [`FaultKind::is_survivable`].
     survivable: bool,
+    /// Whether the fault kills or freezes processes. Two such kinds are never active at the same time.
     disables_processes: bool,
 }
 
@@ -91,10 +93,10 @@ impl FaultKind {
     /// Every kind, in display order.
     pub const ALL: [FaultKind; TABLE.len()] = {
         let mut all = [FaultKind::Partition; TABLE.len()];
-        let mut place = 0;
-        while place < TABLE.len() {
-            all[place] = TABLE[place].kind;
-            place += 1;
+        let mut index = 0;
+        while index < TABLE.len() {
+            all[index] = TABLE[index].kind;
+            index += 1;
         }
         all
     };

@@ -13,7 +13,9 @@ use xxhash_rust::xxh3::Xxh3;
 #[derive(Debug, Clone, Default)]
 pub struct History {
     entries: Vec<TimedEvent>,
+    /// One element for each operation, in the order of the invocations.
     ops: Vec<OpIndexes>,
+    /// Checks each new event against the earlier ones, and matches completions with their calls.
     sequence: Sequence,
     id_info: IdInfo,
 }
@@ -66,6 +68,7 @@ pub(crate) fn digest_of(hasher: &Xxh3) -> Digest {
     Digest(hasher.digest128())
 }
 
+/// The outcome of an operation that has no completion event.
 static UNFINISHED: Outcome = Outcome::Unknown(UnknownReason::Unfinished);
 
 impl History {
@@ -136,14 +139,14 @@ impl History {
 
     /// Returns the operation at this position in the order of the invocations, from 0; `None` after the last
     /// one.
-    pub fn nth_op(&self, place: usize) -> Option<Op<'_>> {
-        self.ops.get(place).map(|indexes| self.op(*indexes))
+    pub fn nth_op(&self, position: usize) -> Option<Op<'_>> {
+        self.ops.get(position).map(|indexes| self.op(*indexes))
     }
 
     /// Returns the operation that the event with this index invoked; `None` if the event is no invocation.
     pub fn invoked_by(&self, event: usize) -> Option<Op<'_>> {
-        let place = self.ops.binary_search_by_key(&event, |indexes| indexes.invoked as usize).ok()?;
-        self.nth_op(place)
+        let position = self.ops.binary_search_by_key(&event, |indexes| indexes.invoked as usize).ok()?;
+        self.nth_op(position)
     }
 
     /// Returns the operations of each object, in the order of the invocations. Operations that do not concern

@@ -1,4 +1,7 @@
 //! The kinds of messages of a protocol.
+//!
+//! A kind is a short name in an array of fixed size, padded with zero bytes, so that it is `Copy`. The kind
+//! of a message comes from its `Debug` output: `RequestVote { term: 3 }` has the kind `request-vote`.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::fmt::{self, Debug, Write};

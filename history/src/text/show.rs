@@ -21,6 +21,7 @@ pub fn show(op: &Op<'_>) -> String {
     format!("{}:{}[{},{end}", op.process, call(op.call, reply), EventNumber(op.invoked))
 }
 
+/// Formats a call with its result. `reply` is `None` unless the call succeeded.
 fn call(call: &Call, reply: Option<&Reply>) -> String {
     // The notation has no form for a custom operation. Its packed keys are read back as the same call.
     if let Some((keys, shared)) = call.stored_assignment() {
@@ -47,13 +48,14 @@ fn call(call: &Call, reply: Option<&Reply>) -> String {
         (Call::Transfer { from, to, amount }, _) => format!("move {from} {to} {amount}"),
         (Call::Txn { mops }, reply) => {
             let results = if let Some(Reply::Txn(results)) = reply { &results[..] } else { &[] };
-            let parts = mops.iter().enumerate().map(|(place, part)| mop(part, results.get(place)));
+            let parts = mops.iter().enumerate().map(|(index, part)| mop(part, results.get(index)));
             format!("[{}]", parts.collect::<Vec<_>>().join(" "))
         }
         (other, reply) => read_call(other, reply),
     }
 }
 
+/// Formats a call that returns data. An unknown result is written as `?`.
 fn read_call(call: &Call, reply: Option<&Reply>) -> String {
     let answer = reply.map_or_else(|| "?".to_owned(), answer);
     match call {
@@ -95,6 +97,7 @@ fn answer(reply: &Reply) -> String {
     }
 }
 
+/// Formats one micro-operation of a transaction, with its result if that is known.
 fn mop(mop: &Mop, result: Option<&MopResult>) -> String {
     match (mop, result) {
         (Mop::Write { key, value }, _) => format!("w{key}={value}"),

@@ -1,4 +1,8 @@
 //! Clocks that jump, or run at a wrong rate.
+//!
+//! Jumps are in milliseconds, and rates in parts per million of the correct rate. A *strobe* is a series of
+//! jumps: ahead, and back by the same amount, several times. `description.rs` explains the functions of a
+//! `FaultType`.
 
 use crate::ResolveContext;
 use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve_once};
@@ -14,7 +18,8 @@ pub const CLOCK: FaultType = FaultType {
         Variant::new("jump", "a clock jumps ahead").with(&BY),
         Variant::new("drift", "a clock runs fast or slow").with(&RATE),
         Variant::new("strobe", "a clock jumps ahead and back repeatedly").series(),
-        // It adds nothing to a swarm that has the other variants.
+        // A swarm (a random subset of the faults) gains nothing from `skew`, which combines `jump` and
+        // `drift`.
         Variant::new("skew", "a clock jumps ahead or back, and then runs fast or slow").not_in_swarms(),
     ],
     parameters: &[BY, RATE, EVERY, TIMES],
@@ -44,14 +49,17 @@ pub const TIMES: Parameter = super::TIMES.of(&["strobe"]);
 pub const CORRECT_RATE: i64 = 1_000_000;
 
 fn check(intent: &Intent) -> Result<(), String> {
-    let stays = intent.parameters.range(&BY) == Some(NumberRange::new(0, 0));
-    let is_correct = intent.parameters.range(&RATE) == Some(NumberRange::new(CORRECT_RATE, CORRECT_RATE));
+    let has_no_jump = intent.parameters.range(&BY) == Some(NumberRange::new(0, 0));
+    let has_correct_rate =
+        intent.parameters.range(&RATE) == Some(NumberRange::new(CORRECT_RATE, CORRECT_RATE));
     match intent.variant_name() {
-        "jump" | "strobe" if stays => Err("a jump of 0ms changes no clock".to_owned()),
-        "drift" if is_correct => {
+        "jump" | "strobe" if has_no_jump => Err("a jump of 0ms changes no clock".to_owned()),
+        "drift" if has_correct_rate => {
             Err("1 is no rate of a wrong clock: use another, such as 0.2 or 5".to_owned())
         }
-        _ if stays && is_correct => Err("the clock does not change: set another jump or rate".to_owned()),
+        _ if has_no_jump && has_correct_rate => {
+            Err("the clock does not change: set another jump or rate".to_owned())
+        }
         _ => Ok(()),
     }
 }
@@ -62,11 +70,12 @@ fn check(intent: &Intent) -> Result<(), String> {
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let given_jump = draw.given(&BY, rng);
     let forward = given_jump.unwrap_or_else(|| 1 << rng.between(2, 18));
-    let either = if given_jump.is_some() || rng.coin(0.5) { forward } else { -forward };
+    let either_way = if given_jump.is_some() || rng.coin(0.5) { forward } else { -forward };
 
     let usual = if rng.coin(0.5) { rng.between(800_000, 950_000) } else { rng.between(1_050_000, 1_250_000) };
     let rate_ppm = draw.given(&RATE, rng).unwrap_or(usual.cast_signed());
 
+    // An empty name means that the user has left the variant open.
     let variant = match draw.given.variant_name() {
         "" => ["jump", "drift", "skew", "strobe"][rng.below(if draw.may_repeat { 4 } else { 3 }) as usize],
         given => given,
@@ -75,8 +84,10 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     match variant {
         "jump" => intent.with(&BY, forward),
         "drift" => intent.with(&RATE, rate_ppm),
-        "skew" => intent.with(&BY, either).with(&RATE, rate_ppm),
+        "skew" => intent.with(&BY, either_way).with(&RATE, rate_ppm),
         _ => {
+            // By default a strobe jumps every 50 to 500 ms, for 2 to 20 rounds, depending on how long the
+            // fault lasts.
             let every_ms = draw.number(&EVERY, (50, draw.quarter(50, 500)), rng);
             let times = draw.number(&TIMES, (2, draw.rounds(every_ms.saturating_mul(2), 20)), rng);
             intent.with(&BY, forward).with(&EVERY, every_ms).with(&TIMES, times)
@@ -84,6 +95,7 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     }
 }
 
+/// Returns the time between two jumps of a strobe.
 fn every(intent: &Intent) -> Duration {
     Duration::from_millis(intent.parameters.number(&EVERY))
 }
@@ -97,6 +109,7 @@ fn skew(intent: &Intent, nodes: Vec<NodeId>, jump_ms: i64) -> Fault {
     })
 }
 
+/// Chooses the nodes, and expands a strobe into its jumps ahead and back.
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
     if intent.variant_name() != "strobe" {
         return resolve_once(intent, context, rng);

@@ -17,7 +17,8 @@ pub const DAMAGE: FaultType = FaultType {
     ],
     parameters: &[SHARE, AFTER, FILE],
     is_in_all: false,
-    // It excludes most other faults from a run.
+    // A swarm (a random subset of the faults) rarely keeps damage, because damage excludes most other faults
+    // from a run.
     swarm_share: 0.1,
     draw,
     record,
@@ -43,7 +44,9 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let of = if draw.is_open { Selector::One } else { draw.of.clone() };
     let intent = Intent { parameters: draw.given.parameters.clone(), ..draw.intent(variant).of(of) };
     match variant {
+        // By default, 1% to 32% of the file is cut off.
         "truncate" => intent.with(&SHARE, draw.given(&SHARE, rng).unwrap_or_else(|| 10 << rng.below(6))),
+        // By default, the copy is taken 250, 500 or 1000 ms before the kill.
         "rollback" => intent.with(&AFTER, draw.given(&AFTER, rng).unwrap_or_else(|| 250 << rng.below(3))),
         _ => intent,
     }

@@ -45,7 +45,7 @@ pub static FAULT_TYPES: &[FaultType] = &[
     ),
 ];
 
-/// The description that all faults of the user share.
+/// The description that all custom faults share. They affect one node unless the user chooses others.
 const CUSTOM: FaultType = FaultType {
     draw: |draw, _| draw.intent("").of(if draw.is_open { Selector::One } else { draw.of.clone() }),
     ..FaultType::new("own", Effect::Unknown, "a fault of the system's definition")
@@ -54,14 +54,14 @@ const CUSTOM: FaultType = FaultType {
 /// The number of repetitions in a series.
 const TIMES: Parameter = Parameter::new("times", Unit::Count, "the number of repetitions").within(1, 10_000);
 
-/// Returns the description of a kind. A kind that a later version has recorded is as unknown as one of the
-/// user.
+/// Returns the description of a kind. An unknown kind, as a later version may record it, is treated like a
+/// custom one.
 pub fn describe(kind: &Kind) -> &'static FaultType {
     let built_in = FAULT_TYPES.iter().find(|description| !kind.is_own() && description.name == kind.name());
     built_in.unwrap_or(&CUSTOM)
 }
 
-/// Returns any fault of a kind.
+/// Returns an intent of this kind that leaves the variant, the nodes and the parameters open.
 pub(crate) fn any(kind: Kind) -> Intent {
     let description = describe(&kind);
     Intent::of_kind(kind, description)

@@ -1,4 +1,7 @@
 //! Faults that stop the processes of nodes: kills, power cuts and pauses.
+//!
+//! A plain kill leaves the node down until the repair. The variants `restart` and `loop` are series of kills
+//! and starts. `description.rs` explains the functions of a `FaultType`.
 
 use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve_once};
 use crate::intent::Intent;
@@ -46,6 +49,7 @@ pub const PAUSE: FaultType = FaultType {
     ..FaultType::basic(FaultKind::Pause, Effect::Processes)
 };
 
+/// The variants of `kill` that start the node again by themselves.
 const RESTARTS: &[&str] = &["restart", "loop"];
 pub const TIMES: Parameter = super::TIMES.of(RESTARTS);
 pub const DOWN: Parameter =
@@ -63,6 +67,8 @@ fn draw_kill(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
         return draw.intent(variant);
     }
 
+    // By default a node is down for 20 to 200 ms and up for 50 to 500 ms, and a loop has 2 to 10 rounds. The
+    // upper bounds shrink if the fault is short.
     let down_ms = draw.number(&DOWN, (20, draw.quarter(20, 200)), rng);
     let up_ms = draw.number(&UP, (50, draw.quarter(50, 500)), rng);
     let usual =
@@ -82,6 +88,7 @@ fn round(intent: &Intent) -> Duration {
     Duration::from_millis(intent.parameters.number::<u64>(&DOWN) + intent.parameters.number::<u64>(&UP))
 }
 
+/// Chooses the nodes, and expands a restart or a crash loop into its kills and starts.
 fn resolve_kill(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
     if !RESTARTS.contains(&intent.variant_name()) {
         return resolve_once(intent, context, rng);
@@ -98,6 +105,8 @@ fn resolve_kill(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) ->
     Ok(series)
 }
 
+/// Returns a kill that makes `trigger` likely to fire: a quick restart of one node for `Started`, or a kill
+/// of the leaders for `NewLeader`.
 fn provoke_by_kill(intent: &Intent, trigger: Trigger) -> Option<Intent> {
     match trigger {
         Trigger::Started => {
@@ -110,7 +119,8 @@ fn provoke_by_kill(intent: &Intent, trigger: Trigger) -> Option<Intent> {
     }
 }
 
-/// Returns the same variant for the present leaders, if a new one is awaited.
+/// Returns the same variant of the fault, aimed at the current leaders, to cause an election. Returns `None`
+/// unless `trigger` waits for a new leader.
 fn hit_leaders(intent: &Intent, trigger: Trigger) -> Option<Intent> {
     if trigger != Trigger::NewLeader {
         return None;

@@ -1,4 +1,9 @@
-//! Faults of single requests, and of whole connections. Their nodes are the servers.
+//! Faults of single requests, and of whole TCP connections.
+//!
+//! The nodes of such a fault are the servers, and each of its links leads from a caller to a server. For the
+//! kind `request`, parameters such as `method`, `path` and `command` select the matching requests, and `nth`,
+//! `times` and `share` choose which of those are affected. In a list of variants, the empty name stands for
+//! the kind without a variant.
 
 use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Variant};
@@ -53,7 +58,9 @@ pub const REQUEST: FaultType = FaultType {
     )
 };
 
+/// All variants of `connection`.
 const OF_CONNECTIONS: &[&str] = &["", "reset", "reset-clients", "refuse", "stall", "half-open"];
+/// All variants of `request`. `list` must stay last, because `CHOOSING` leaves out the last one.
 const ALL: &[&str] = &["", "lose-reply", "delay-reply", "cut-reply", "lose", "status", "twice", "list"];
 /// The variants that hit only some of the requests.
 const CHOOSING: &[&str] = ALL.split_at(ALL.len() - 1).0;
@@ -103,8 +110,8 @@ const EXECUTED: Parameter =
 /// How many bytes the headers and the body of a status may have. It must fit into one packet.
 const LONGEST_STATUS: usize = 600;
 
-/// The share of requests in thousandths that a later fault of a plan hits. One request would rarely be an
-/// important one.
+/// The default share of affected requests, in thousandths, for a fault that need not be sure to take effect
+/// (`Draw::is_sure`). A single request would rarely be an important one.
 const USUAL_SHARE: i64 = 200;
 
 fn check_links(intent: &Intent) -> Result<(), String> {
@@ -156,9 +163,9 @@ fn check_status(intent: &Intent) -> Result<(), String> {
     Ok(())
 }
 
-/// Draws a fault of one of the usual variants. Its nodes are the given ones, or else the servers of the
-/// links, or else `usual`.
-fn draw_variant(draw: &Draw<'_>, usual: Selector, rng: &mut Rng) -> Intent {
+/// Draws the variant, unless the user has given one. The nodes are those that the user has given, or else the
+/// servers of the links, or else `default_nodes`.
+fn draw_variant(draw: &Draw<'_>, default_nodes: Selector, rng: &mut Rng) -> Intent {
     let variant = draw.usual_variant(rng);
     let of = match draw.given.parameters.links() {
         _ if !draw.is_open => draw.of.clone(),
@@ -166,7 +173,7 @@ fn draw_variant(draw: &Draw<'_>, usual: Selector, rng: &mut Rng) -> Intent {
             let servers: BTreeSet<_> = links.iter().filter_map(|(_, to)| to.node()).collect();
             Selector::These(servers.into_iter().collect())
         }
-        None => usual,
+        None => default_nodes,
     };
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant).of(of) }
 }
@@ -184,6 +191,7 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     if is_count_open && !draw.is_sure && intent.variant_name() != "list" {
         intent = intent.with(&SHARE, USUAL_SHARE);
     }
+    // A share and a random delay both need a seed.
     let draws_delay = intent.variant_name() == "delay-reply" && !has(&intent, &DELAY);
     if (draws_delay || has(&intent, &SHARE)) && !has(&intent, &SEED) {
         intent = intent.with(&SEED, rng.below(10_000) as i64);

@@ -1,4 +1,7 @@
 //! Disks that fail or are slow, and nodes that get little CPU time or memory.
+//!
+//! A *sure* fault (`Draw::is_sure`) is one that must take effect in any cluster, whatever other faults are
+//! active. A *swarm* is a random subset of the requested faults.
 
 use crate::description::{Draw, Effect, FaultType, Need, Variant};
 use crate::intent::Intent;
@@ -44,11 +47,13 @@ pub const LIMIT: Parameter = Parameter::new("limit", Unit::Permille, "the share 
 pub const SPARE: Parameter =
     Parameter::new("spare", Unit::Kibibytes, "how much more memory than now a node may use").of(&["memory"]);
 
-/// Draws a disk fault: half of them slow syncs, which a node survives; on the others it may stop. A sure one
-/// is slow, because a node that has stopped can no longer be paused, and the first pause has to be sure too.
+/// Draws a disk fault. Half of the faults are slow syncs, which a node survives; the errors may make it exit.
+/// A sure fault is always a slow sync: a node that has exited cannot be paused, and the first pause has to be
+/// sure too.
 fn draw_disk_fault(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let usual = ["write-errors", "sync-errors", "full", "slow", "slow", "slow"];
     let drawn = if draw.is_sure { "slow" } else { usual[rng.below(6) as usize] };
+    // The default delay is a power of two from 16 to 1024 ms.
     let exponent = rng.between(4, 10);
     let delay_ms = draw.given(&DELAY, rng).unwrap_or(1 << exponent);
 
@@ -81,9 +86,11 @@ fn draw_pressure(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let intent = draw.intent(variant);
     match variant {
         "cpu" => {
+            // The default limit is 0.5% to 8% of one CPU.
             let given = draw.given(&LIMIT, rng);
             intent.with(&LIMIT, given.unwrap_or_else(|| if draw.is_sure { 5 } else { 5 << rng.below(5) }))
         }
+        // By default, the node may use 128 KiB to 1 MiB more than now.
         "memory" => intent.with(&SPARE, draw.given(&SPARE, rng).unwrap_or_else(|| 128 << rng.below(4))),
         _ => intent,
     }

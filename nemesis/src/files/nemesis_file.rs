@@ -1,4 +1,8 @@
 //! Reads `nemesis.toml`: a list of faults with their timing.
+//!
+//! The key `faults` has the same notation as `--nemesis`, as in `faults = ["kill", "partition:ring"]`. Files
+//! of older releases have one `[[fault]]` table for each fault instead. Both forms are read, but one file
+//! cannot mix them.
 
 use crate::compat::old_tables::Notation;
 use crate::notation::{FaultList, Registry, Selection};
@@ -16,7 +20,7 @@ pub struct NemesisFile {
     pub list: FaultList,
     /// The approximate duration of faults, and the time between them, if the file sets that.
     pub interval: Option<Duration>,
-    /// The times that take its place.
+    /// Explicit times, which override those that follow from `interval`.
     pub timing: Timing,
 }
 
@@ -83,7 +87,7 @@ impl NemesisFile {
         Ok(file)
     }
 
-    /// Refuses times that rounds would ignore.
+    /// Rejects `between` and `lasting` together with the order `rounds`, which would ignore them.
     fn check_rounds(&self) -> Result<(), String> {
         let has_times = self.timing.between.is_some() || self.timing.lasting.is_some();
         if self.list.order.rounds && has_times {
@@ -95,8 +99,8 @@ impl NemesisFile {
         Ok(())
     }
 
-    /// Returns the schedule. `all` is what that word stands for, and `interval` applies unless the file has
-    /// its own.
+    /// Returns the schedule. `all` lists the faults that the word `all` stands for. `interval` applies unless
+    /// the file sets one.
     pub fn schedule(&self, all: &[Request], interval: Duration) -> Schedule {
         Schedule {
             nodes: 0,
@@ -126,8 +130,8 @@ fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> 
     registry.parse_list(&items.join(",")).map_err(|error| error.to_string())
 }
 
-/// Returns the faults of an older file. They keep their order and their repetitions, on which its seeds
-/// depend.
+/// Converts the `[[fault]]` tables of an older file. Their order and duplicates are kept, so that a seed
+/// still gives the same plan.
 fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
     let requests = tables.iter().map(|Notation(spec)| {
         let request = Request::from(spec);
@@ -140,14 +144,14 @@ fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
 /// Returns the library's message for a mistake, and a remedy where the message does not give one.
 fn explained(error: &toml::de::Error) -> String {
     let message = error.message();
-    let instead = if message.contains("map, expected a sequence") {
+    let remedy = if message.contains("map, expected a sequence") {
         "\nfaults are a list: write [[fault]], with two brackets"
     } else if message.contains("floating point") && message.contains("expected u16") {
         "\nrates are whole numbers in thousandths: write 100 for 0.1"
     } else {
         ""
     };
-    format!("{}{instead}", error.to_string().trim_end())
+    format!("{}{remedy}", error.to_string().trim_end())
 }
 
 impl NemesisSpec {

@@ -1,4 +1,11 @@
 //! Reads and writes `plan.json`: a list of steps such as `["3s", "partition:isolate@new-leader"]`.
+//!
+//! A step is a time and a fault or a repair (`repair:kill`). The fault is written either as text in the
+//! notation of `--nemesis`, or as a JSON object. Objects are the format of older releases, and of exact
+//! faults from a history. An object may be preceded by the event for which it waits: `[time, event, fault]`.
+//!
+//! There are two sets of types. `Plan` and `Step` are the internal ones. `crate::Plan` and `PlanStep` are the
+//! *released* ones: they belong to the public API, and cannot hold every step.
 
 use crate::compat::old_steps;
 use crate::compat::typed_json::without_comments;
@@ -22,7 +29,7 @@ const SECONDS_BELOW: f64 = 1e6;
 
 /// A step as it was written.
 enum Written {
-    /// In the notation, with all that it left open drawn.
+    /// As text in the notation. The variant and parameters that the text left open have been drawn.
     Step(Step),
     /// As an object: a fault as a history has it, or any intent of an older release.
     Object(PlanStep),
@@ -37,7 +44,7 @@ impl Written {
     }
 }
 
-/// What the steps of a plan are read with.
+/// Parses and checks the steps of a plan.
 struct Reader<'r> {
     registry: &'r Registry,
     /// The number of nodes, if the steps are to be checked.
@@ -56,7 +63,8 @@ impl Plan {
         Plan::read_by(Reader { registry, nodes: Some(nodes), rng }, text)
     }
 
-    /// Parses the plan that a run has written, without its definition.
+    /// Parses the plan that a run has saved. The system's definition is not needed: unknown names are taken
+    /// for custom faults and triggers.
     ///
     /// # Errors
     /// Those of [`Plan::read`].
@@ -142,6 +150,7 @@ impl Reader<'_> {
         Ok(Written::Object(step))
     }
 
+    /// Parses a step that is written as text: `repair:KIND`, or a fault in the notation.
     fn in_notation(&mut self, at: Time, text: &str) -> Result<Step, String> {
         if let Some((word, kind)) = text.split_once(':')
             && typed::name(word) == REPAIR
@@ -194,7 +203,8 @@ fn no_time(value: &Value) -> String {
     format!("{value} is not a time: write a number of seconds, or a duration such as \"2.5s\"")
 }
 
-/// Returns the line on which `part` begins in `text`, from 1.
+/// Returns the line on which `part` begins in `text`, from 1. `part` must be a slice of `text`, because their
+/// addresses are compared.
 fn line_of(text: &str, part: &str) -> usize {
     let offset = (part.as_ptr() as usize).saturating_sub(text.as_ptr() as usize).min(text.len());
     text.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count() + 1
@@ -207,7 +217,7 @@ fn written_time(at: Time) -> Value {
     if is_ambiguous { format!("{}ns", at.0).into() } else { at.0.into() }
 }
 
-/// Nodes have their numbers, so that the plan can be read without the roles of its system.
+/// Nodes are written by number, so that the plan can be read without knowing the roles of the system.
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -234,7 +244,8 @@ impl Serialize for Step {
     }
 }
 
-// The released types read both spellings, and write the one with which they were released.
+// The released types read both the notation and objects. They write objects, as they did when they were
+// released.
 
 impl TryFrom<Written> for PlanStep {
     type Error = String;
@@ -272,6 +283,8 @@ impl<'de> Deserialize<'de> for PlanStep {
 
 impl Serialize for PlanStep {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        // The released types store newer kinds of faults inside `Damage`. Such a step is written like an
+        // internal one.
         let may_be_newer =
             matches!(self.intent, Intent::Damage { .. } | Intent::Fault(history::Fault::Damage { .. }));
         if may_be_newer && matches!(Step::from(self).action.kind(), Kind::Named(_)) {

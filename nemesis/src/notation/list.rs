@@ -6,7 +6,7 @@ use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
 use history::typed;
 
-/// What follows a fault of [`Schedule::last`].
+/// The suffix of a fault that is injected once, at the end ([`Schedule::last`]).
 pub const AT_END: &str = "@end";
 
 const ALL: &str = "all";
@@ -33,12 +33,12 @@ pub struct FaultList {
 }
 
 impl Selection {
-    /// Returns the requests. `all` is what that word stands for.
+    /// Returns the listed requests, or the argument `all` for [`Selection::All`].
     pub fn or_all<'s>(&'s self, all: &'s [Request]) -> &'s [Request] {
         if let Selection::These(requests) = self { requests } else { all }
     }
 
-    /// Returns whether one of the faults may have this need.
+    /// Returns whether one of the faults may require `need` of the cluster. `all` may require anything.
     pub fn needs(&self, need: Need) -> bool {
         match self {
             Selection::All => true,
@@ -59,8 +59,8 @@ impl Registry {
     }
 
     fn selection(&self, items: &[&str]) -> Result<Selection, FaultError> {
-        let whole = items.iter().map(|item| typed::name(item)).find(|word| word == ALL || word == NONE);
-        match whole {
+        let all_or_none = items.iter().map(|item| typed::name(item)).find(|word| word == ALL || word == NONE);
+        match all_or_none {
             Some(word) if items.len() > 1 => {
                 Err(invalid(format!("{word:?} cannot be combined with other faults")))
             }
@@ -79,6 +79,7 @@ impl Registry {
     /// # Errors
     /// If a fault is invalid, or words for their order contradict each other.
     pub fn parse_list(&self, list: &str) -> Result<FaultList, FaultError> {
+        // Sort the items into words for the order, faults with `@end`, and repeated faults.
         let mut order = Order::default();
         let mut others = Vec::new();
         let mut last = Vec::new();

@@ -4,6 +4,9 @@
 //! A fault is a kind, then any words, each after a colon, and then `@` and a trigger. A word is a variant, a
 //! selector of nodes, or a parameter with its value. The descriptions in [`FAULT_TYPES`] say which variants
 //! and parameters there are.
+//!
+//! The *definition* is the user's description of the system under test. It can add custom faults, triggers,
+//! and roles of nodes. A [`Registry`] knows these names, and parses and prints faults with them.
 
 mod list;
 mod nodes;
@@ -33,6 +36,7 @@ use words::Words;
 pub struct Registry {
     /// The name of each fault of the definition, with the words that choose its nodes if the user adds none.
     custom: BTreeMap<String, String>,
+    /// The names of the custom triggers of the definition.
     triggers: Vec<String>,
     roles: Roles,
     /// Whether unknown names are taken for those of a definition that is not at hand.
@@ -97,8 +101,8 @@ impl Registry {
         let text = text.trim();
         let (fault, trigger) = split_off(text, '@');
         let (name, words) = split_off(fault, ':');
-        // A fault of the definition can hide the kind `hold`, which a search still needs. Such a fault cannot
-        // have the word `for=`.
+        // A custom fault named `hold` hides the built-in kind, which a search still needs. A custom fault
+        // cannot have the word `for=`, so that word identifies the built-in kind.
         let is_hold = name == HOLD && trigger.is_some() && fault.contains(":for=");
         let kind = if is_hold { Kind::built_in(HOLD) } else { self.kind(name)? };
 
@@ -150,6 +154,8 @@ impl Registry {
         })
     }
 
+    /// Parses the text after `@`: a system call such as `before-sync`, a place in the code such as
+    /// `function:flush`, an event such as `new-leader`, or a custom trigger.
     fn parse_trigger(&self, text: &str) -> Result<Trigger, String> {
         let name = typed::name(text);
         let is_custom = self.triggers.contains(&name);
@@ -165,7 +171,7 @@ impl Registry {
             return Ok(Trigger::Place(at));
         }
 
-        // Protocols name their messages, so these are not respelt.
+        // The name of a message comes from its protocol, so its spelling is not normalised.
         let event = if name.contains(':') { text.trim() } else { &name };
         match event.parse::<AwaitedEvent>() {
             Ok(event) => Ok(self.trigger(event.into())),
@@ -185,8 +191,8 @@ impl Registry {
         }
     }
 
-    /// Returns the trigger that is meant. Older files have a trigger of the definition as a message with its
-    /// name.
+    /// Corrects a trigger that was read from an older file. Such files store custom triggers and system calls
+    /// as messages of the same name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };
         let name = kind.to_string();
@@ -203,7 +209,7 @@ impl Registry {
         let intent = &request.intent;
         let mut text = intent.kind.to_string();
 
-        // Links say themselves which variant they are, if only one has links.
+        // The variant is left out if the links imply it, because no other variant has links.
         let is_implied = intent.parameters.links().is_some()
             && intent
                 .description
@@ -228,6 +234,7 @@ impl Registry {
             None => Ok(()),
         };
 
+        // The main parameter was written with the variant, as in `drift=5`. The others follow the nodes.
         let others = intent
             .description
             .parameters

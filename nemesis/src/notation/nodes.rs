@@ -1,4 +1,8 @@
 //! Nodes and links in the notation: by their numbers, or by the roles and names of a definition.
+//!
+//! An *end* of a link is a node, or the clients. A *role* is a named group of nodes in the system's
+//! definition, such as `db`. `+` joins ends, and `/` separates senders from receivers: `n1/n2+n3` names the
+//! links from n1 to n2 and from n1 to n3.
 
 use crate::parameters::{Links, Parameter};
 use crate::relative_nodes::RelativeNodes;
@@ -47,7 +51,8 @@ pub fn unknown(word: &str, roles: &Roles) -> String {
     format!("{word:?} is no role, node, variant or selector; roles: {}", known.join(", "))
 }
 
-/// Returns each choice of `count` neighbours among some nodes.
+/// Returns each set of `count` consecutive nodes, wrapping around at the end. For n1, n2, n3 and a count of
+/// 2, these are n1+n2, n2+n3 and n1+n3.
 pub fn choices(nodes: &[NodeId], count: usize) -> Result<Vec<Vec<NodeId>>, String> {
     if count == 0 {
         return Err(format!("{} nodes have no minority; use `one`", nodes.len()));
@@ -73,6 +78,7 @@ pub fn parse_links(text: &str, roles: &Roles) -> Result<Links, String> {
     Ok(from_to(senders, &receivers))
 }
 
+/// Returns the links from each sender to each receiver.
 fn from_to(senders: impl IntoIterator<Item = End>, receivers: &[End]) -> Links {
     senders.into_iter().flat_map(|from| receivers.iter().map(move |to| (from, *to))).collect()
 }
@@ -82,8 +88,11 @@ pub fn both_ways(links: &Links) -> Links {
     links.iter().flat_map(|(from, to)| [(*from, *to), (*to, *from)]).collect()
 }
 
-/// Returns two sides, if the links are exactly those between them.
+/// Returns two disjoint groups of ends, if `links` are exactly all links between the groups, in both
+/// directions.
 pub fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
+    // If there are two such groups, the senders to any one end are the whole opposite group. Guess the groups
+    // in this way, and then verify the guess.
     let right: Vec<End> = senders(links, links.iter().map(|(_, to)| *to).min()?).collect();
     let left: Vec<End> = senders(links, *right.first()?).collect();
 

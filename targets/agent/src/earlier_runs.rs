@@ -7,20 +7,20 @@ use std::path::Path;
 /// The number of digits of a time in milliseconds since 1970, from 2001 to 2286.
 const TIME_DIGITS: usize = 13;
 
-/// Removes the directories that runs have created in `place`, and then `place` itself if nothing else is in
+/// Removes the directories that runs have created in `parent`, and then `parent` itself if nothing else is in
 /// it. All other files stay, because users can choose a directory with files of their own (`--remote-dir`).
 ///
 /// # Errors
 /// If one of them cannot be removed.
-pub fn remove(place: &Path) -> Result<(), String> {
-    for entry in fs::read_dir(place).into_iter().flatten().flatten() {
+pub fn remove(parent: &Path) -> Result<(), String> {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         if is_run_directory(&entry.file_name().to_string_lossy()) {
             fs::remove_dir_all(entry.path()).map_err(|why| removal_error(&entry.path(), &why))?;
         }
     }
-    match fs::remove_dir(place) {
+    match fs::remove_dir(parent) {
         Err(why) if !matches!(why.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty) => {
-            Err(removal_error(place, &why))
+            Err(removal_error(parent, &why))
         }
         _ => Ok(()),
     }
@@ -34,7 +34,7 @@ fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Returns whether the directory of a run has this name: `TIME-PID-NODE`, or `TIME-PID` in version 0.1.
+/// Returns whether `name` has the form of a run's directory: `TIME-PID-NODE`, or `TIME-PID` in version 0.1.
 pub fn is_run_directory(name: &str) -> bool {
     let mut parts = name.splitn(3, '-');
     let time = parts.next().unwrap_or_default();
@@ -49,8 +49,8 @@ mod tests {
 
     #[test]
     fn only_directories_of_runs_are_removed() {
-        let place = tempfile::tempdir().unwrap();
-        let runs = place.path().join("runs");
+        let parent = tempfile::tempdir().unwrap();
+        let runs = parent.path().join("runs");
         let ours = ["1700000000000-77", "1700000000000-77-n12"];
         let others = ["1700000000000", "1700000000000-77-n1-copy", "1700000000000-77-old", "2024-01", "mine"];
         for name in ours.iter().chain(&others) {

@@ -41,7 +41,7 @@ pub fn watch(args: &AgentArgs) -> Result<(), String> {
     let home = args.home.as_deref().ok_or("--home is missing")?;
     // Held until this process ends, for whatever reason. The agent has a lock of its own, which ends with the
     // agent.
-    let _held = match &args.lock {
+    let _lock = match &args.lock {
         Some(lock) => Some(service::lock_file(&lock.with_extension("guard"), LOCK_TIMEOUT)?),
         None => None,
     };
@@ -56,6 +56,7 @@ pub fn watch(args: &AgentArgs) -> Result<(), String> {
     blocked.thread_block().map_err(|why| format!("cannot block signals: {why}"))?;
     close_connection().map_err(|why| format!("cannot close standard input and output: {why}"))?;
 
+    // Reap children until the agent itself has exited.
     let end = loop {
         match wait() {
             Ok(end) if end.pid() == Some(agent) => break end,
@@ -128,7 +129,8 @@ fn clear(home: &Path) -> Result<(), String> {
 fn kill_orphans() -> Result<(), String> {
     let deadline = Instant::now() + KILL_TIMEOUT;
     loop {
-        // A process that is killed here may leave orphans of its own.
+        // Reap the children that have exited. A killed process may leave orphans, which become children in
+        // turn.
         while matches!(waitpid(None, Some(WaitPidFlag::WNOHANG)), Ok(end) if end != WaitStatus::StillAlive) {}
         let left = children();
         if left.is_empty() {

@@ -1,7 +1,8 @@
 //! The whole protocol between the controller and an agent. It may change in any release.
 //!
-//! The enums of [`crate::protocol`] are released and cannot grow, so further requests and answers stand here
-//! beside them.
+//! The enums of [`crate::protocol`] are *released*: they are public API, and cannot get new variants. The
+//! `Any…` enums here add the newer requests and answers. They wrap the released ones without a tag, so that
+//! the JSON of those does not change.
 
 use crate::protocol::{AgentMessage, Answer, Request};
 use linux::disk::internal::{DiskModel, PowerCut};

@@ -1,4 +1,9 @@
 //! The cluster under test.
+//!
+//! [`Cluster`] is the interface between the harness and a target, such as the simulator or real processes.
+//! The harness starts the cluster, and then runs an event loop: it begins calls with [`Cluster::invoke`] and
+//! faults with [`Cluster::inject`], which both return at once, and receives their results from
+//! [`Cluster::next`]. Methods with a default body are optional features.
 
 use crate::{Abilities, HarnessError};
 use history::{
@@ -23,8 +28,8 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Begins `work` on a thread of its own, from which the nodes are reached as clients reach them. So are
-    /// they from the processes that it starts.
+    /// Runs `work` on a new thread that reaches the nodes in the same way as clients do. Processes that
+    /// `work` starts reach them in that way too.
     fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
         std::thread::spawn(work);
     }
@@ -122,8 +127,8 @@ pub trait Cluster {
     /// replace those of the last call. Does nothing if the cluster cannot distinguish messages.
     fn await_messages(&mut self, _kinds: Vec<MessageKind>) {}
 
-    /// Makes everything that the cluster draws at random from now on follow from `rng`. Does nothing if no
-    /// seed determines it.
+    /// Derives all further randomness of the cluster from `rng`. Does nothing if the cluster is not
+    /// deterministic.
     fn reseed(&mut self, _rng: &Rng) {}
 
     /// Returns the awaited messages that have arrived since the last call, each with the node that received
@@ -136,11 +141,11 @@ pub trait Cluster {
     /// has started may. `read` finds nothing in an empty system.
     fn require_empty(&mut self, _read: Call) {}
 
-    /// Makes [`Cluster::start`] get this many clients ready, so that a slow start of theirs takes no time
-    /// from the workload.
+    /// Makes [`Cluster::start`] prepare this many clients, so that a slow start of clients takes no time from
+    /// the workload.
     fn expect_clients(&mut self, _clients: u32) {}
 
-    /// Makes the cluster measure what its nodes use, as far as that costs them time. Call this before
+    /// Enables the measurements of resource usage that slow the nodes down. Call this before
     /// [`Cluster::start`].
     fn measure_resources(&mut self) {}
 
@@ -155,8 +160,8 @@ pub trait Cluster {
         None
     }
 
-    /// Returns what the logs of the nodes show at the beginning of the run, in nanoseconds since 1970; `None`
-    /// if they have the true time of day.
+    /// Returns the timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds
+    /// since 1970; `None` if the logs have the true time of day.
     fn log_epoch_ns(&self) -> Option<i64> {
         None
     }

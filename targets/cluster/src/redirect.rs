@@ -13,6 +13,7 @@ use std::time::Duration;
 /// only once.
 #[derive(Debug, Clone)]
 pub struct Redirect {
+    /// The nodes that were tried since the last pause, in order.
     visited: Vec<NodeId>,
     /// The nodes that a retrying client tries in turn; empty if it does not retry.
     round: Vec<NodeId>,
@@ -43,6 +44,7 @@ impl Redirect {
     /// it waits before. `None` if there is no further attempt: then [`Redirect::conclude`] returns the
     /// outcome of the call.
     pub fn next(&mut self, outcome: &Outcome) -> Option<(NodeId, Duration)> {
+        // Follow a hint at the leader at once.
         if let Some(hint) = outcome.redirect()
             && self.visited.len() < Self::LIMIT
             && !self.visited.contains(&hint)
@@ -50,6 +52,8 @@ impl Redirect {
             self.visited.push(hint);
             return Some((hint, Duration::ZERO));
         }
+        // Only a refusal, a lost connection or a deposed leader allows a retry. After the last two, the call
+        // may have taken effect.
         match outcome {
             Outcome::Unknown(unknown_reason @ (UnknownReason::Disconnected | UnknownReason::Deposed)) => {
                 self.unknown_reason.get_or_insert_with(|| unknown_reason.clone());
@@ -57,6 +61,7 @@ impl Redirect {
             outcome if is_refusal(outcome) => {}
             _ => return None,
         }
+        // Go on with the next node of the round. The round is empty if the client does not retry.
         let last = self.visited.last().and_then(|last| self.round.iter().position(|node| node == last));
         let next = *self.round.get(last.map_or(0, |last| (last + 1) % self.round.len().max(1)))?;
         self.visited = vec![next];

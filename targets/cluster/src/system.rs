@@ -1,4 +1,10 @@
 //! A system under test: how to run one of its nodes, and how to communicate with it.
+//!
+//! A target runs the nodes, and uses [`System`] for everything that depends on the system: the command of a
+//! node, its addresses, its status, and the connections of clients ([`Client`]). Each node has three
+//! addresses: for peers, for clients, and a *control* address for the harness, which no fault affects.
+//!
+//! In names such as [`OwnStep`], *own* refers to a custom fault, which the user has defined.
 
 use crate::MembershipInterface;
 use history::{
@@ -96,7 +102,7 @@ pub trait System: Send + Sync {
         true
     }
 
-    /// Returns whether systemd runs the processes of the nodes. They then have control groups and data
+    /// Returns whether systemd runs the processes of the nodes. They then have cgroups and data
     /// directories that this program does not choose.
     fn uses_systemd(&self) -> bool {
         false
@@ -178,7 +184,8 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the warnings about such files at the end of a run.
+    /// Returns the warnings, at the end of a run, about files that nodes wrote outside their data
+    /// directories.
     #[doc(hidden)]
     fn outside_file_warnings(&self, _has_disk_faults: bool) -> Vec<String> {
         Vec::new()
@@ -240,15 +247,16 @@ pub trait Client: Send {
     /// it again, on this or another connection, the id stays the same.
     fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>>;
 
-    /// Returns whether a call may have an effect whose future was dropped without an outcome, as after a
-    /// timeout. A client that first reads and then writes returns false while it reads. The caller closes the
-    /// connection.
+    /// Returns whether the last call may still take effect after its future was dropped without an outcome,
+    /// as on a timeout. A client that first reads and then writes returns false while it reads. The caller
+    /// closes the connection.
     fn may_have_effect(&self) -> bool {
         true
     }
 
-    /// Returns why a call whose future was dropped without an outcome was never sent, if the reason lies in
-    /// the client and not in the node. The connection can then be used for another call.
+    /// Returns why the last call was never sent, after its future was dropped without an outcome. Returns
+    /// `None` unless the reason lies in the client and not in the node. With a reason, the connection can be
+    /// used for another call.
     fn why_unsent(&self) -> Option<String> {
         None
     }

@@ -5,8 +5,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The words in the evidence of a power cut before the lost files that a node has not changed since its first
-/// start.
+/// A label in the evidence of a power cut. The paths that follow it have lost only changes that the node made
+/// during its first start.
 pub const FIRST_START_LOSSES: &str = "unsynced since the first start:";
 
 /// One observation, such as the exit of a process.
@@ -25,6 +25,7 @@ pub struct Fact {
 pub struct Evidence {
     /// The observations as data.
     pub facts: Vec<Fact>,
+    /// The same observations as a sentence for people.
     text: String,
 }
 
@@ -61,7 +62,7 @@ impl Evidence {
         self
     }
 
-    /// Makes the facts those of a node, and begins the sentence with its name.
+    /// Adds the value `node` to each fact, and begins the sentence with the name of the node.
     #[must_use]
     pub fn of_node(self, node: NodeId) -> Evidence {
         self.after(&format!("{node}: ")).with("node", &node)

@@ -1,4 +1,9 @@
-//! Faults of any kind: the basic ones, those that Tribunal got later, and those of the user.
+//! The internal form of faults, which covers every kind.
+//!
+//! * A *basic* fault, such as a kill or a partition, is a variant of the public enum [`crate::Fault`].
+//! * An *open* fault is plain data: a kind, a variant, nodes and named parameters. The other built-in kinds,
+//!   such as `connection`, have this form. So do custom faults, which the user defines and the code calls
+//!   *own*.
 
 use crate::{FaultKind, Link, NodeId};
 use serde_json::{Map, Value as Json};
@@ -7,9 +12,9 @@ use std::fmt;
 /// A kind of fault. A repair undoes all faults of one kind.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// One of the kinds whose faults have a type each.
+    /// A built-in kind that the public enum [`FaultKind`] lists.
     Basic(FaultKind),
-    /// Another kind that Tribunal has, such as `connection`.
+    /// Any other built-in kind, such as `connection`.
     Named(String),
     /// A fault that the user has defined. Each is a kind of its own.
     Own(String),
@@ -109,14 +114,14 @@ impl OpenFault {
     /// The parameter that turns a fault into its own repair.
     const REPAIR: &str = "repair";
 
-    /// Returns the repair of this fault alone. Others of its kind stay.
+    /// Returns the repair of this single fault. Other faults of the same kind stay active.
     #[must_use]
     pub fn own_repair(mut self) -> OpenFault {
         self.parameters.insert(OpenFault::REPAIR.to_owned(), true.into());
         self
     }
 
-    /// Returns the fault of which this is the [`OpenFault::own_repair`].
+    /// Returns the fault that this repair undoes, if it was made by [`OpenFault::own_repair`].
     pub fn repaired(&self) -> Option<OpenFault> {
         if !self.parameters.contains_key(OpenFault::REPAIR) {
             return None;
@@ -158,8 +163,8 @@ impl fmt::Display for OpenFault {
         write!(f, " {}", nodes.join(" "))?;
 
         let shown = self.parameters.iter().filter(|(name, _)| *name != super::STRIKE);
-        for (place, (name, value)) in shown.enumerate() {
-            let separator = if place == 0 { ":" } else { "," };
+        for (index, (name, value)) in shown.enumerate() {
+            let separator = if index == 0 { ":" } else { "," };
             write!(f, "{separator} {name} {}", show_parameter(name, value))?;
         }
         Ok(())
@@ -177,7 +182,7 @@ fn show_parameter(name: &str, value: &Json) -> String {
         return text.to_owned();
     }
     match (name, value.as_u64()) {
-        // These two have the same unit in all kinds of faults.
+        // The parameters `share` and `delay` have the same unit in all kinds of faults.
         ("share", Some(permille)) => format!("{} %", permille as f64 / 10.0),
         ("delay", Some(milliseconds)) => format!("{milliseconds} ms"),
         _ => value.to_string(),

@@ -1,4 +1,11 @@
-//! Places in the programs of nodes, at which faults can strike.
+//! Triggers that wait until a node reaches a point in its program.
+//!
+//! Such a point is a *place*. It is written as `KIND:NAME`, such as `function:flush`. In a simulated
+//! protocol, a place is a role and the kind of a message that a node receives in that role, such as
+//! `leader:append`.
+//!
+//! Each time that a thread reaches a place is a *visit*. To *hold* the thread is to stop it there while the
+//! other threads go on. A *strike* is a fault that is injected at a place.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -6,12 +13,13 @@ use std::time::Duration;
 
 /// The trigger for a place that the seed chooses among those that a program passes.
 pub const ANY_PLACE: &str = "held";
-/// The kind of the fault that holds a thread. A history has one for each strike in a server, with the
-/// parameter [`STRIKE`].
+/// The name of the kind of fault that holds a thread. A history records one such fault for each strike in a
+/// server, with the parameter [`STRIKE`].
 pub const HOLD: &str = "hold";
-/// The parameter with the strike that repeats it.
+/// The parameter of a recorded hold that contains the text of the fault with which the strike can be
+/// repeated.
 pub const STRIKE: &str = "strike";
-/// What stands for the beginning of a sync among the kinds of messages of a simulated protocol.
+/// The pseudo message kind that stands for the beginning of a disk sync in a simulated protocol.
 pub const SYNC_BEGINS: &str = "disk-sync";
 
 /// The kinds of places in servers.
@@ -25,7 +33,7 @@ pub const PLACES_OF_ROLES: [&str; 2] = ["leader", "follower"];
 pub struct PlaceTrigger {
     /// [`ANY_PLACE`], or a kind, a colon and a name.
     pub place: &'static str,
-    /// Which visit is meant, from 1 on.
+    /// The number of the visit that triggers the fault, from 1.
     pub nth: Option<u16>,
     /// How long the thread is held there.
     pub held: Option<Duration>,
@@ -34,9 +42,10 @@ pub struct PlaceTrigger {
 }
 
 impl PlaceTrigger {
-    /// Returns the trigger of a place, if the text is one.
+    /// Parses the name of a place; `None` if the text does not name one.
     pub fn named(text: &str) -> Option<PlaceTrigger> {
-        // Triggers are copied everywhere, and a process meets few different ones.
+        // Names are interned and leaked, so that triggers can be `Copy`. A process uses only a few different
+        // names.
         static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
         let is_place = match text.split_once(':') {

@@ -1,4 +1,8 @@
-//! What a fault can wait for.
+//! Triggers: the events for which a fault can wait before it is injected.
+//!
+//! In the notation, a trigger follows `@`, as in `kill@new-leader` or `crash@before-sync`. Some triggers are
+//! built in. Others have a name that the user gives them in the *definition*, which describes the system
+//! under test. A *crash point* is a trigger that fires just before a node makes a system call.
 
 use super::PlaceTrigger;
 use crate::{AwaitedEvent, MessageKind};
@@ -15,11 +19,11 @@ pub enum Trigger {
     Started,
     /// A node received a message of this kind.
     Message(MessageKind),
-    /// This trigger of the system's definition has happened at a node: a line in its log, or a system call.
+    /// A custom trigger from the system's definition has fired at a node, on a log line or a system call.
     Log(LogTrigger),
     /// A node is about to make a system call.
     Call(CallTrigger),
-    /// A thread of a node has reached a place.
+    /// A thread of a node has reached a point in its program, such as a function.
     Place(PlaceTrigger),
 }
 
@@ -57,7 +61,7 @@ impl Access {
 pub struct CallTrigger {
     /// The kind of the call.
     pub access: Access,
-    /// Which of the next such calls is meant, from 1 on; `None` for one that the seed chooses.
+    /// The number of the matching call that triggers the fault, from 1; `None` if the seed chooses it.
     pub nth: Option<u16>,
 }
 
@@ -83,7 +87,7 @@ impl fmt::Display for CallTrigger {
     }
 }
 
-/// The calls of nodes for which a fault waits.
+/// The system calls of nodes for which a fault waits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashPoint {
     /// The name of its trigger.
@@ -108,7 +112,7 @@ impl FromStr for LogTrigger {
     }
 }
 
-/// As it follows `@` in the notation of a fault.
+/// Writes the trigger as it follows `@` in the notation of a fault.
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

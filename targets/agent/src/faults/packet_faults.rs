@@ -1,4 +1,8 @@
 //! Faults of the packets that this machine receives from the other nodes.
+//!
+//! Each machine filters its own input with nftables, by source address. So the link from A to B is cut by
+//! dropping the packets from A on B. The *controller* is the machine that runs the test; its packets are
+//! never affected.
 
 use crate::protocol::SourceFaults;
 use linux::net::internal::Silence;
@@ -15,8 +19,11 @@ const TABLE: &str = "tribunal";
 #[derive(Debug)]
 pub struct PacketFaults {
     filter: Option<InputFilter>,
+    /// Set while the node imitates a machine without power.
     silence: Option<Silence>,
+    /// The addresses of the controller.
     protected: Vec<IpAddr>,
+    /// The source addresses for which packets are being counted.
     addresses: BTreeSet<IpAddr>,
 }
 
@@ -113,6 +120,7 @@ fn apply(
     filter.cut(&sources(conditions, |condition| condition.cut))?;
     filter.heal(&sources(conditions, |condition| !condition.cut))?;
 
+    // Addresses with the same impairment are set together, in one call.
     let mut applied: Vec<Impairment> = Vec::new();
     for &SourceFaults { policy, .. } in conditions.values() {
         if !applied.contains(&policy) {

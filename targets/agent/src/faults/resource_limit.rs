@@ -19,10 +19,10 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cgroup in which a limit is set.
 pub enum Group<'a> {
-    /// A new one with this name.
+    /// A new cgroup with this name.
     New(String),
-    /// That of the node's container. The function first gets its settings, to check them or to record how to
-    /// restore them.
+    /// The cgroup of the node's container. Before the limit is set, the function is called with the original
+    /// settings, to check them or to record how to restore them.
     Existing(&'a dyn Fn(&SavedSettings) -> Result<(), CgroupError>),
 }
 
@@ -111,6 +111,7 @@ pub fn remove_leftover_groups() -> Result<(), String> {
     Ok(())
 }
 
+/// Removes a cgroup, and waits up to `KILL_TIMEOUT` for its former members to exit.
 fn remove_group(group: &Path) -> Result<(), String> {
     let members = fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
     cgroup::remove_group(group).map_err(|why| why.to_string())?;
@@ -125,11 +126,12 @@ fn is_running(pid: &str) -> bool {
     pid.parse().ok().and_then(Process::of).is_some()
 }
 
-/// Returns the name of a cgroup of this agent.
-pub fn name(of: &str) -> Result<String, String> {
+/// Returns a name for a cgroup of this agent: the prefix, the PID namespace, the pid, the start time and
+/// `purpose`.
+pub fn name(purpose: &str) -> Result<String, String> {
     let process = Process::of(std::process::id());
     let Process { pid, birth } = process.ok_or("/proc does not show when this process was started")?;
-    Ok(format!("{PREFIX}{}-{pid}-{birth}-{of}", pid_namespace()))
+    Ok(format!("{PREFIX}{}-{pid}-{birth}-{purpose}", pid_namespace()))
 }
 
 /// Returns whether this is the cgroup of an agent of this PID namespace that has ended.

@@ -113,6 +113,7 @@ fn connections() -> io::Result<Vec<Connection>> {
     Ok(text.lines().filter_map(connection).collect())
 }
 
+/// Parses a line of `/proc/net/tcp` or `tcp6`; `None` for the header and for connections that are not in use.
 fn connection(line: &str) -> Option<Connection> {
     let mut fields = line.split_whitespace().skip(1);
     let local = fields.next()?;

@@ -1,4 +1,7 @@
 //! The interface between the engine of a run and Tribunal's own clusters.
+//!
+//! The *released* trait [`crate::Cluster`] is public API. The trait here extends it with what only the
+//! built-in clusters provide, such as newer kinds of faults, and evidence as data.
 
 use super::NamedFaults;
 use crate::{ClusterEvent, HarnessError};
@@ -37,7 +40,7 @@ pub trait Cluster: crate::Cluster {
         None
     }
 
-    /// Returns what there is to know if an orchestrator runs the nodes.
+    /// Returns the details of the deployment if an orchestrator, such as Kubernetes, runs the nodes.
     fn orchestration(&self) -> Option<Orchestration> {
         None
     }

@@ -1,4 +1,7 @@
-//! Lets the engine run a cluster that has only the released methods.
+//! An adapter for clusters that implement only the *released* (public) trait [`crate::Cluster`].
+//!
+//! The engine needs the internal trait. The adapter converts faults and events between the two forms, and
+//! forwards all other methods unchanged.
 
 use super::Reported;
 use crate::{Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage};

@@ -27,8 +27,8 @@ pub fn set(group: &Path, name: &str, value: &str) -> Result<(), CgroupError> {
 }
 
 fn set_in(namespace: &str, group: &Path, name: &str, value: &str) -> io::Result<()> {
-    let path = text(group.as_os_str())?;
-    let name = text(OsStr::new(&format!("{namespace}.{name}")))?;
+    let path = c_string(group.as_os_str())?;
+    let name = c_string(OsStr::new(&format!("{namespace}.{name}")))?;
     // SAFETY: two strings that end with a zero; the pointer and the length are those of `value`.
     let done = unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0) };
     if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
@@ -38,8 +38,8 @@ fn set_in(namespace: &str, group: &Path, name: &str, value: &str) -> io::Result<
 /// that name.
 pub fn get(group: &Path, name: &str) -> Option<String> {
     NAMESPACES.iter().find_map(|kind| {
-        let path = text(group.as_os_str()).ok()?;
-        let name = text(OsStr::new(&format!("{kind}.{name}"))).ok()?;
+        let path = c_string(group.as_os_str()).ok()?;
+        let name = c_string(OsStr::new(&format!("{kind}.{name}"))).ok()?;
         let mut value = vec![0u8; LONGEST];
         // SAFETY: two strings that end with a zero; the kernel writes at most `LONGEST` bytes into a buffer
         // of that size.
@@ -53,7 +53,9 @@ pub fn get(group: &Path, name: &str) -> Option<String> {
 /// name.
 pub fn remove(group: &Path, name: &str) {
     for kind in NAMESPACES {
-        if let (Ok(path), Ok(name)) = (text(group.as_os_str()), text(OsStr::new(&format!("{kind}.{name}")))) {
+        if let (Ok(path), Ok(name)) =
+            (c_string(group.as_os_str()), c_string(OsStr::new(&format!("{kind}.{name}"))))
+        {
             // SAFETY: two strings that end with a zero. It fails if there is no such attribute, which does no
             // harm.
             unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) };
@@ -61,6 +63,6 @@ pub fn remove(group: &Path, name: &str) {
     }
 }
 
-fn text(text: &OsStr) -> io::Result<CString> {
+fn c_string(text: &OsStr) -> io::Result<CString> {
     Ok(CString::new(text.as_bytes())?)
 }

@@ -1,4 +1,8 @@
 //! How much memory this process can use.
+//!
+//! The result is the smaller of `MemAvailable` and the room that is left in the cgroups of the process. The
+//! limit of every ancestor cgroup applies too. The room in a cgroup is its limit minus the memory that the
+//! kernel cannot reclaim. "Version 1" and "version 2" are the two cgroup interfaces, with different files.
 
 use super::hierarchy::{Controller, Hierarchy};
 use std::fs;
@@ -43,6 +47,7 @@ impl MemoryLimits {
         limits.unwrap_or_default()
     }
 
+    /// Collects the limits of `group` and its ancestors, up to the mount point of the hierarchy.
     fn around(mount: &Path, group: &Path) -> MemoryLimits {
         let mut limits = Vec::new();
         for group in group.ancestors().take_while(|group| group.starts_with(mount)) {

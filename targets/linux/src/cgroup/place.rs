@@ -33,7 +33,8 @@ pub fn create_group(
 ) -> Result<PathBuf, CgroupError> {
     let above = from.ancestors().take_while(|above| above.starts_with(&hierarchy.mount));
     let mut parents: Vec<&Path> = above.collect();
-    // The sort is stable: among equals, the nearest comes first.
+    // Prefer parents that already enable the controller. The sort is stable, so among equals the nearest
+    // comes first.
     parents.sort_by_key(|parent| hierarchy.unified && !enables(parent, controller));
     let mut refusals = Vec::new();
     for parent in parents {
@@ -44,9 +45,9 @@ pub fn create_group(
         }
     }
 
-    // Reports the reasons that the user can do something about.
-    if let Some(place) = refusals.iter().position(is_denied) {
-        return Err(refusals.swap_remove(place));
+    // Prefer to report a lack of permission, which the user can fix.
+    if let Some(index) = refusals.iter().position(is_denied) {
+        return Err(refusals.swap_remove(index));
     }
     let why = refusals.iter().map(|why| why.to_string()).collect::<Vec<_>>().join("; ");
     Err(CgroupError::new(format!("create a cgroup for {}", controller.name()), io::Error::other(why)))
@@ -61,6 +62,8 @@ fn unsuitable(parent: &Path, why: &str) -> CgroupError {
     CgroupError::new(format!("create a cgroup in {}", parent.display()), io::Error::other(why.to_owned()))
 }
 
+/// Creates the cgroup `group` in `parent`, and marks it as a group of this program. `unified` is true for
+/// cgroup version 2.
 fn make_in(
     unified: bool,
     controller: Controller,
@@ -106,6 +109,7 @@ fn enable_for_children(controller: Controller, parent: &Path) -> Result<(), Cgro
         return Err(unsuitable(parent, &why));
     }
 
+    // Record the change before making it, so that it can be undone even if this process is killed.
     let noted = attributes::get(parent, ENABLED).unwrap_or_default();
     attributes::set(parent, ENABLED, format!("{noted} {}", controller.name()).trim())?;
     let mut enabled = write(&parent.join("cgroup.subtree_control"), &format!("+{}", controller.name()));

@@ -1,4 +1,8 @@
 //! Checks whether limits work here, with a limit on a process that is started for this purpose.
+//!
+//! The check forks a child that uses CPU time and memory in an endless loop, and moves it to a new cgroup
+//! with the limit. It polls until the limit shows an effect. Then it removes the limit, and verifies that the
+//! child runs again.
 #![expect(
     unsafe_code,
     reason = "a process that only computes, without another program, and its processor time"
@@ -49,7 +53,8 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
         Limit::Cpu { .. } => {
             let before = busy.time();
             let begin = Instant::now();
-            // At first it may use up the rest of the current period.
+            // The process must be throttled, and use less than half of a CPU. That can take a while, because
+            // at first it may use up the rest of the current period.
             soon(|| Ok(applied.stats()?.throttled > 0 && (busy.time() - before) * 2 < begin.elapsed()))?
         }
         // Exceeding the memory limit would invoke the OOM killer, which writes to the kernel log. So this
@@ -68,8 +73,8 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
     };
     applied.release()?;
     let before = busy.time();
-    let free = soon(|| Ok(busy.time() > before))?;
-    if effective && free {
+    let runs_again = soon(|| Ok(busy.time() > before))?;
+    if effective && runs_again {
         return Ok(());
     }
     let what = if effective { "it does not resume afterwards" } else { "the limit has no effect on it" };
@@ -77,6 +82,7 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
     Err(CgroupError::new(doing, io::Error::other(what)))
 }
 
+/// Polls `shows` until it returns true. Returns false after `EFFECT_TIMEOUT`.
 fn soon(mut shows: impl FnMut() -> Result<bool, CgroupError>) -> Result<bool, CgroupError> {
     let deadline = Instant::now() + EFFECT_TIMEOUT;
     while Instant::now() < deadline {

@@ -1,4 +1,9 @@
 //! How far a clock is ahead of the true clock, as a function of the true time.
+//!
+//! The *true* clock is the unchanged clock of the machine. A changed clock shows the true time `now` plus
+//! `ahead + (now - at) * surplus / 2^32`. So `surplus` is a fixed-point number with 32 fractional bits: 0 is
+//! the true rate, and 2^32 is twice that rate. The *stub*, the code that replaces the clock functions in a
+//! process, evaluates the same formula.
 
 use super::ClockError;
 use super::change::{ClockChange, Jump, Shift, TRUE_RATE};
@@ -46,12 +51,15 @@ impl ClockOffset {
         self.slope(now).ahead_after(now - self.at)
     }
 
+    /// Returns the linear offset that applies at the true time `now`.
     fn slope(&self, now: i64) -> LinearOffset {
         if now < self.at { self.before } else { self.after }
     }
 
     /// Returns how far the clock is ahead, and its rate, at the true time `now`, in nanoseconds.
     pub fn shift(&self, now: i64) -> Shift {
+        // Convert the fixed-point surplus to parts per million. Adding 2^31 before the shift rounds to the
+        // nearest.
         let surplus = i128::from(self.slope(now).surplus) * i128::from(TRUE_RATE);
         let rounded = (surplus + (1 << 31)) >> 32;
         let rate = i128::from(TRUE_RATE) + rounded;

@@ -1,6 +1,8 @@
-//! Makes the changed clock of this process that of a whole node. It intercepts the system calls in which its
-//! descendants would meet the true time: waits for a time of day ([`Deadlines`]), and the start of a program
-//! ([`NewPrograms`]).
+//! Extends a change of this process's wall clock to its descendants, which make up a node.
+//!
+//! A seccomp handler intercepts the system calls through which descendants would see the true time: waits for
+//! a time of day ([`Deadlines`]), and the start of a new program ([`NewPrograms`]). While the clock of this
+//! process is true, every call proceeds at once. During a clock fault, the calls go to a separate thread.
 
 use super::deadlines::{self, Deadlines};
 use super::host;
@@ -43,7 +45,8 @@ impl Handler for ClockCalls {
         true
     }
 
-    /// Root loses nothing. Another user's node may need `sudo`.
+    /// The handler justifies `PR_SET_NO_NEW_PRIVS` only for root, which needs no further privileges. The node
+    /// of another user may need `sudo`.
     fn is_essential(&self) -> bool {
         fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
     }
@@ -55,7 +58,8 @@ impl Handler for ClockCalls {
     }
 }
 
-/// Returns whether this process reads the true time of day.
+/// Returns whether this process reads the true time of day: a reading of its own clock must lie between two
+/// readings of the kernel's clock.
 fn is_clock_true() -> bool {
     let before = host::kernel_time();
     let Ok(since_epoch) = SystemTime::now().duration_since(UNIX_EPOCH) else { return false };
@@ -63,6 +67,7 @@ fn is_clock_true() -> bool {
     (before..=host::kernel_time()).contains(&shown)
 }
 
+/// Handles the calls that are intercepted during a clock fault, until the handler is dropped.
 fn serve(calls: &Receiver<Call>) {
     let mut deadlines = Deadlines::default();
     let mut programs = NewPrograms::default();

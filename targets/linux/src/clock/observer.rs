@@ -1,4 +1,8 @@
 //! Observing the clocks of another process without disturbing it.
+//!
+//! A process with changed clocks has a *control page*: memory with the offsets of its clocks, the number of
+//! changes so far, and the last reading of each clock. The observer remembers these readings when it notices
+//! a change. Once they differ, the process has read a changed clock, so the fault has reached it.
 
 use super::host;
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
@@ -52,7 +56,7 @@ impl ClockObserver {
     /// Returns what the clocks of the process show now. `None` if they were changed and neither the process
     /// nor a descendant has read one since, or if it has ended.
     pub fn times(&mut self) -> Option<Times> {
-        // In a world, all processes of a machine have the same clocks.
+        // In a simulated world (machines in virtual time), all processes of a machine have the same clocks.
         let [wall, monotonic] = if crate::world_mark::is_inside() { [0, 0] } else { self.ahead()? };
         Some(Times {
             wall_ns: host::read(libc::CLOCK_REALTIME) + wall,
@@ -78,6 +82,8 @@ impl ClockObserver {
             descendant.ahead_if_read(address)
         });
 
+        // Refresh the list of descendants. Known ones keep their observers, and with them the remembered
+        // readings.
         if ahead.is_none() && self.listed.is_none_or(|listed| listed.elapsed() > LIST_INTERVAL) {
             let tree = crate::process::tree(self.pid.cast_unsigned());
             let mut pids: Vec<i32> = tree.iter().skip(1).map(|process| process.pid.cast_signed()).collect();

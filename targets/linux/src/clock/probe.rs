@@ -1,4 +1,8 @@
 //! Checks whether clock faults work on this machine.
+//!
+//! Clock faults need ptrace(2), access to the memory of other processes, and a vDSO with functions that are
+//! long enough to be patched. This module tests each of these, and explains what forbids tracing: the Yama
+//! security module, a seccomp filter, missing privileges or another tracer.
 #![expect(unsafe_code, reason = "ptrace(2), to see whether it is forbidden")]
 
 use super::{memory, skew};
@@ -20,10 +24,11 @@ pub fn check_support() -> Result<(), String> {
     if error.raw_os_error() != Some(libc::ESRCH) {
         return Err(format!("ptrace is forbidden here ({error}){}", filtered()));
     }
+    // Test the reading of process memory on a variable of this process. Its value does not matter.
     let mut byte = [0];
     let here = 7u8;
-    let own = i32::try_from(std::process::id()).unwrap_or(0);
-    memory::read(own, (&raw const here).addr() as u64, &mut byte).map_err(|error| {
+    let own_pid = i32::try_from(std::process::id()).unwrap_or(0);
+    memory::read(own_pid, (&raw const here).addr() as u64, &mut byte).map_err(|error| {
         format!("the memory of other processes cannot be read here ({error}){}", filtered())
     })?;
     skew::check_vdso().map_err(|why| format!("clock faults do not work with the vDSO of this kernel: {why}"))
@@ -87,6 +92,7 @@ fn filtered() -> &'static str {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mode = status.lines().find_map(|line| line.strip_prefix("Seccomp:")).unwrap_or_default();
     match mode.trim() {
+        // Mode 2 is `SECCOMP_MODE_FILTER`.
         "2" => " by the system call filter (seccomp) of this container: add the capability SYS_PTRACE",
         _ => "",
     }
@@ -109,10 +115,10 @@ fn capable() -> bool {
 /// Returns the error of an attempt to interrupt this process, which it does not trace. That is `ESRCH`,
 /// unless ptrace as such is forbidden.
 fn ptrace_untraced() -> std::io::Error {
-    let own = std::process::id();
+    let own_pid = std::process::id();
     let nothing = std::ptr::null_mut::<libc::c_void>();
     // SAFETY: this request reads and writes no memory of this process.
-    let result = unsafe { libc::ptrace(libc::PTRACE_INTERRUPT, own, nothing, nothing) };
+    let result = unsafe { libc::ptrace(libc::PTRACE_INTERRUPT, own_pid, nothing, nothing) };
     if result == 0 { std::io::Error::other("it traced itself") } else { std::io::Error::last_os_error() }
 }
 

@@ -1,4 +1,13 @@
 //! Changing the clocks of one running process.
+//!
+//! [`Skew::attach`] stops the process with ptrace, and makes it map two pieces of memory: the *stub*, code
+//! that replaces the clock functions of the vDSO, and the *control page*, which holds the offsets that the
+//! stub adds to the true time. It then overwrites the beginning of each clock function with a jump to the
+//! stub (a *patch*).
+//!
+//! Later changes only write to the control page, and do not stop the process. Restoring removes the patches,
+//! unless the monotonic clock is ahead and would jump back. The stub stores the original code, so a later
+//! `Skew` can take over if this program is killed.
 
 use super::control_page::{self, ControlPage};
 use super::error::ClockError;
@@ -24,12 +33,14 @@ pub struct Skew {
     control: ControlPage,
     patches: Vec<Patch>,
     stopped_for: Duration,
+    /// Whether the drop leaves the clocks alone: they are restored already, or belong to an `Heir`.
     restored: bool,
 }
 
 /// A function of the vDSO that was replaced by a jump to the stub.
 #[derive(Debug, Clone, Copy)]
 struct Patch {
+    /// The address of the overwritten code in the process.
     entry: u64,
     original: [u8; JUMP],
     jump: [u8; JUMP],
@@ -130,7 +141,8 @@ impl Drop for Skew {
     }
 }
 
-/// A process that has got the clocks of another one. Unlike a [`Skew`], it keeps them when this is dropped.
+/// A process that inherits the changed clocks of another process, by a copy of its control page. Unlike with
+/// a [`Skew`], the clocks stay changed when this is dropped.
 pub struct Heir {
     skew: Skew,
     source: ControlPage,
@@ -245,12 +257,14 @@ pub fn check_vdso() -> Result<(), String> {
 fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, ClockError> {
     let vdso = Vdso::of(pid)?;
     let functions = entries(&vdso).map_err(|why| ClockError::UnexpectedCode { pid, why })?;
+    // If the first function is already a jump to a stub, reuse that stub. Otherwise install one.
     let first = functions[0].map(|(_, code)| code).unwrap_or_default();
     let InstalledStub { page, control, originals } = match processor::destination(&first) {
         Some(to) => find(pid, to.wrapping_sub(processor::offsets()[0]))?,
         None => install(stopped, pid, &vdso, functions.map(|function| function.map(|(_, code)| code)))?,
     };
 
+    // Each function must begin with either its original code or the jump to the stub.
     let mut patches = Vec::new();
     for (index, function) in functions.into_iter().enumerate() {
         let Some((entry, code)) = function else { continue };
@@ -329,6 +343,7 @@ fn install(
 /// Returns the arguments of mmap(2) for anonymous memory at any address.
 fn mmap_arguments(size: usize, protection: i32, flags: i32) -> [u64; 6] {
     let flags = (flags | libc::MAP_ANONYMOUS).unsigned_abs();
+    // `u64::MAX` is the file descriptor -1.
     [0, size as u64, protection.unsigned_abs().into(), flags.into(), u64::MAX, 0]
 }
 

@@ -2,6 +2,11 @@
 //!
 //! The kernel ties a tracee to the thread that traces it: a [`StoppedProcess`] has its own thread, and when
 //! that ends, for whatever reason, the kernel detaches every tracee.
+//!
+//! While all threads are stopped, the caller can write to the code of the process, single-step threads out of
+//! code that is to be replaced, and make the process execute a system call. For a system call, one thread
+//! (the *worker*) gets new registers, runs until the call returns, and gets its old registers back. Signals
+//! that arrive meanwhile are sent again after the detach.
 #![expect(unsafe_code, reason = "ptrace(2), waitid(2), tgkill(2)")]
 
 use super::error::ClockError;
@@ -17,13 +22,13 @@ use std::time::{Duration, Instant};
 
 /// How long a thread may take to stop. A thread that waits for a device may not stop at all.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long it may take to stop again after it was resumed to work for this program, for example under a
-/// limit of its CPU time. Only a stopped thread can get its own registers back; without them it
+/// How long a thread may take to stop again after a system call or a single step. This is generous, since the
+/// process may have a CPU limit: only a stopped thread can get its registers back, and without them it
 /// crashes.
 const WORK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long another process may trace a thread before that counts as a refusal.
 const OTHER_TRACER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often its state is checked before this thread sleeps between the checks.
+/// How often `wait` polls a thread in a busy loop before it begins to sleep between polls.
 const SPINS: u32 = 50;
 /// Defined in `linux/ptrace.h`, but not in every C library.
 const GETSIGMASK: c_uint = 0x420a;
@@ -68,7 +73,8 @@ pub fn while_stopped<T: Send>(
     pid: i32,
     work: impl FnOnce(&mut StoppedProcess) -> Result<T, ClockError> + Send,
 ) -> Result<(T, Duration), ClockError> {
-    // A thread that is held has another tracer.
+    // Another part of this program may be tracing the process to pause a thread, and a thread can have only
+    // one tracer.
     let _exclusive = preemption::exclusive_tracing();
     thread::scope(|scope| {
         let thread = thread::Builder::new().name("clock skew".to_owned()).spawn_scoped(scope, move || {
@@ -88,8 +94,8 @@ impl StoppedProcess {
     /// Stops every thread. While some still run they may create new ones, so this repeats until there are no
     /// new threads; twice, because the kernel's list may skip one when another ends at that moment.
     fn stop(&mut self) -> Result<(), ClockError> {
-        let mut quiet = 0;
-        while quiet < 2 {
+        let mut rounds_without_new = 0;
+        while rounds_without_new < 2 {
             let known = self.threads.len();
             for id in self.listed()? {
                 if self.threads.iter().all(|thread| thread.id != id) && self.seize(id)? {
@@ -101,11 +107,12 @@ impl StoppedProcess {
                     self.threads.remove(index);
                 }
             }
-            quiet = if self.threads.len() == known { quiet + 1 } else { 0 };
+            rounds_without_new = if self.threads.len() == known { rounds_without_new + 1 } else { 0 };
         }
         if self.threads.is_empty() { Err(self.gone("all its threads ended")) } else { Ok(()) }
     }
 
+    /// Returns the IDs of the threads that `/proc` lists for the process.
     fn listed(&self) -> Result<Vec<i32>, ClockError> {
         let entries = fs::read_dir(format!("/proc/{}/task", self.pid));
         let entries = entries.map_err(|error| self.gone(&error.to_string()))?;
@@ -163,6 +170,7 @@ impl StoppedProcess {
     fn wait(&self, id: i32, limit: Duration) -> Result<Option<Stop>, ClockError> {
         let begun = Instant::now();
         for turn in 0u32.. {
+            // The low byte of the status is the signal, and the next byte is the ptrace event.
             match stopped(id) {
                 Ok(Some(status)) if status >> 8 == EVENT_STOP => return Ok(Some(Stop::Event)),
                 Ok(Some(SYSCALL_STOP)) => return Ok(Some(Stop::Syscall)),
@@ -200,11 +208,12 @@ impl StoppedProcess {
         let id = self.threads[index].id;
         let before = registers(id).map_err(&failed)?;
         let mask = signal_mask(id).map_err(&failed)?;
-        let mut here = before;
-        processor::prepare_system_call(&mut here, at, number, arguments);
+        let mut call_registers = before;
+        processor::prepare_system_call(&mut call_registers, at, number, arguments);
         // No signal handler may run meanwhile: Go, for one, signals its own threads all the time.
         set_signal_mask(id, u64::MAX).map_err(&failed)?;
-        set_registers(id, &here).map_err(&failed)?;
+        set_registers(id, &call_registers).map_err(&failed)?;
+        // The thread stops twice: on entry to the system call, and on exit from it.
         let done = self.resume(index, libc::PTRACE_SYSCALL, Stop::Syscall);
         let done = done.and_then(|()| self.resume(index, libc::PTRACE_SYSCALL, Stop::Syscall));
         let after = done.and_then(|()| registers(id).map_err(&failed));
@@ -219,6 +228,7 @@ impl StoppedProcess {
             ))));
         }
         match processor::system_call_result(&after) {
+            // The kernel returns an error as a negated errno, from -4095 to -1.
             error @ -4095..=-1 => {
                 let number = i32::try_from(-error).expect("at most 4095");
                 Err(failed(io::Error::from_raw_os_error(number)))
@@ -240,7 +250,8 @@ impl StoppedProcess {
         alive.ok_or_else(|| self.gone("all its threads ended"))
     }
 
-    /// Resumes a thread until it stops for this reason; stops for other reasons are handled later.
+    /// Resumes a thread with the ptrace request `how` until it reaches the stop `until`. Other signals are
+    /// deferred, and other stops are skipped.
     fn resume(&mut self, index: usize, how: c_uint, until: Stop) -> Result<(), ClockError> {
         loop {
             let id = self.threads[index].id;
@@ -270,7 +281,8 @@ impl StoppedProcess {
         Ok((0..self.threads.len()).all(|index| !self.is_within(index, &code)))
     }
 
-    /// Returns whether a thread is behind the first and before the last of these bytes.
+    /// Returns whether the instruction pointer of a thread is inside `code`. The first address does not
+    /// count, because a thread there has not executed any of the code yet.
     fn is_within(&self, index: usize, code: &Range<u64>) -> bool {
         let at = registers(self.threads[index].id).map(|registers| processor::address(&registers));
         at.is_ok_and(|at| code.start < at && at < code.end)
@@ -281,8 +293,8 @@ impl StoppedProcess {
         let failed = ClockError::system(self.pid, "single-step it");
         let id = self.threads[index].id;
         let mask = signal_mask(id).map_err(&failed)?;
-        // A step ends with the signal SIGTRAP. If that were blocked, the kernel would reset its handler to
-        // the default.
+        // Block every signal but SIGTRAP, with which a step ends (signal n is bit n - 1). If SIGTRAP were
+        // blocked, the kernel would reset its handler to the default.
         set_signal_mask(id, !(1 << (libc::SIGTRAP - 1))).map_err(&failed)?;
         let stepped = self.resume(index, libc::PTRACE_SINGLESTEP, Stop::Signal(libc::SIGTRAP));
         let unmasked = set_signal_mask(id, mask).map_err(&failed);
@@ -356,8 +368,8 @@ fn registers(id: i32) -> io::Result<user_regs_struct> {
 
 fn set_registers(id: i32, registers: &user_regs_struct) -> io::Result<()> {
     register_set(libc::PTRACE_SETREGSET, id, GENERAL_REGISTERS, &mut { *registers })?;
-    // The thread is not in a system call any more, which the kernel would repeat or finish with these
-    // registers. On x86-64 one of them says so.
+    // Mark the thread as outside any system call, or the kernel would restart or finish the call with these
+    // registers. On x86-64 that mark is one of the general registers; ARM64 has a separate register set.
     #[cfg(target_arch = "aarch64")]
     register_set(libc::PTRACE_SETREGSET, id, SYSTEM_CALL_NUMBER, &mut -1)?;
     Ok(())

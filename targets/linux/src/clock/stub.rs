@@ -17,8 +17,11 @@ use super::processor::{self, FUNCTIONS, JUMP};
 
 /// The offset of the control page's address.
 const CONTROL: usize = 16;
+/// The offset of the original code that the jumps have replaced.
 const SAVED: usize = 24;
+/// The room for the original code of one function, in bytes.
 const SAVED_EACH: usize = JUMP.next_multiple_of(8);
+/// The offset of the stub's machine code.
 const CODE: usize = SAVED + FUNCTIONS.len() * SAVED_EACH;
 
 const _: () = assert!(CODE == 72, "the assembly code has room for exactly this");

@@ -1,4 +1,8 @@
 //! The vDSO, the library that the kernel maps into every process: finding it and its functions.
+//!
+//! The vDSO is an ELF shared library. This module finds it in `/proc/PID/maps`, copies it out of the process,
+//! and looks up functions in its dynamic symbol table. The caller wants to overwrite the beginning of a
+//! function with a jump, so the module also checks that there is room for the jump.
 
 use super::error::ClockError;
 use super::{memory, processor};
@@ -34,8 +38,9 @@ impl Vdso {
     /// # Errors
     /// If the process has ended, has no vDSO, or is not a 64-bit program.
     pub fn of(pid: i32) -> Result<Vdso, ClockError> {
-        // The kernel returns the list page by page, and for a process that is killed meanwhile only the first
-        // pages. A process that has lost its memory by then has an empty list when it is read again.
+        // Read the list of mappings again if the vDSO is missing. The kernel returns the list page by page,
+        // so it is incomplete if the process is killed meanwhile. The second read then finds an empty list,
+        // and reports that the process has ended.
         let mut line = line_in_maps(pid)?;
         if line.is_none() {
             line = line_in_maps(pid)?;
@@ -79,7 +84,8 @@ impl Vdso {
         let target = code.and_then(|code| processor::continuation(*offset, code)).ok_or_else(|| {
             format!("{name} has {size} bytes, {N} would have to be replaced, and it is not a jump to another function")
         })?;
-        // The target has no symbol with its size.
+        // No symbol gives the size of the target. But an aligned function has at least `ALIGNMENT` bytes
+        // before the next one begins.
         let fits = const { N <= ALIGNMENT } && target.is_multiple_of(ALIGNMENT);
         if fits && section.contains(&target) && section.contains(&(target + N - 1)) {
             return Ok(target);
@@ -127,6 +133,7 @@ fn line_in_maps(pid: i32) -> Result<Option<String>, ClockError> {
     Ok(maps.lines().find(|line| line.ends_with("[vdso]")).map(str::to_owned))
 }
 
+/// Parses the address range at the beginning of a line of `/proc/PID/maps`.
 fn range(line: &str) -> Option<Range<u64>> {
     let (from, to) = line.split_once(' ')?.0.split_once('-')?;
     Some(u64::from_str_radix(from, 16).ok()?..u64::from_str_radix(to, 16).ok()?)

@@ -1,4 +1,8 @@
 //! The unsynced data of a file, kept in memory.
+//!
+//! The data is a sorted map of byte ranges (*pieces*). A write replaces what it overlaps, and is merged with
+//! the pieces that it touches: `ab` at offset 0 and `cd` at offset 2 become one piece `abcd`. A read takes
+//! the synced content of the file, and copies the pieces over it.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +10,7 @@ use std::collections::BTreeMap;
 /// overlap or touch: consecutive writes are joined to one piece.
 #[derive(Debug, Default, Clone)]
 pub struct Extents {
+    /// The bytes of each piece, by its offset in the file.
     pieces: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -22,10 +27,10 @@ impl Extents {
             // The two common cases, without copying the piece: appending to it, and overwriting its inside.
             if at == piece.len() {
                 self.clear(offset, end);
-                let joined = self.take_from(end);
+                let following = self.take_from(end);
                 let piece = self.pieces.get_mut(&start).expect("it was just found");
                 piece.extend_from_slice(data);
-                piece.extend(joined);
+                piece.extend(following);
                 return;
             }
             if let Some(inside) = piece.get_mut(at..at + data.len()) {
@@ -76,6 +81,7 @@ impl Extents {
             let before = before.filter(|(start, piece)| *start + piece.len() as u64 > from);
             before.into_iter().chain(self.pieces.range(from..to)).map(|(start, _)| *start).collect()
         };
+        // Remove each overlapping piece, and put back its parts after and before the range.
         for start in touched {
             let mut piece = self.pieces.remove(&start).expect("it was just found");
             let end = start + piece.len() as u64;

@@ -1,4 +1,8 @@
 //! Disk faults, and counts of their effects.
+//!
+//! [`DiskFaults`] makes a simulated disk fail or sync slowly, and [`DiskCounters`] shows whether a request
+//! was affected. [`PowerCut`] reports what a simulated power failure has destroyed. A power cut either loses
+//! all unsynced data, or *tears* it: then a random part survives.
 
 use super::durability::DiskModel;
 use history::internal::{Evidence, FIRST_START_LOSSES};
@@ -44,7 +48,8 @@ impl From<DiskFault> for DiskFaults {
 }
 
 impl DiskFaults {
-    /// Returns the error number with which a write fails, if it does. It `grows` if it needs more space.
+    /// Returns the errno with which a write fails, if it does. `grows` says whether the write needs more
+    /// space.
     pub(super) fn error_of_write(self, grows: bool) -> Option<i32> {
         if self.fail_writes {
             Some(libc::EIO)
@@ -127,7 +132,7 @@ pub struct PowerCut {
     /// without files.
     #[serde(default)]
     pub outside: Vec<PathBuf>,
-    /// Whether that simulator has found that the node needs no disk.
+    /// Whether the simulator has found that the node needs no disk.
     #[serde(default)]
     pub is_stateless: bool,
     /// How old the last lost change at each of these paths was.
@@ -167,7 +172,7 @@ impl PowerCut {
         if is_torn { Some(seed) } else { None }
     }
 
-    /// Records that a change of this age is lost at a path.
+    /// Records that a change of this age is lost at a path. The age of the most recent change is kept.
     pub(super) fn record_age(&mut self, path: &str, age: Duration) {
         self.ages.entry(path.to_owned()).and_modify(|least| *least = age.min(*least)).or_insert(age);
     }
@@ -180,14 +185,15 @@ impl PowerCut {
         self.ages = ages.into_iter().take(KEPT).collect();
     }
 
-    /// Makes it name the files of the first start of its node, which ended this `time` before it.
+    /// Marks the paths at which all lost changes were made during the first start of the node. That start
+    /// ended `time` before the power cut.
     #[must_use]
     pub fn after_first_start(self, time: Duration) -> PowerCut {
         let old = self.ages.iter().filter(|(_, age)| **age >= time);
         PowerCut { of_first_start: old.map(|(path, _)| path.clone()).collect(), ..self }
     }
 
-    /// Describes it for a history.
+    /// Returns the evidence of the power cut for a history.
     pub fn evidence(&self, torn: bool) -> Evidence {
         let cut = self;
         let how = if torn { "torn: " } else { "" };

@@ -1,4 +1,7 @@
 //! Handles of files that do not depend on their names or on later mounts.
+//!
+//! A handle is a file descriptor that was opened with `O_PATH`. Operations that need a path reach the file
+//! through `/proc/self/fd`.
 
 use super::kernel;
 use std::ffi::OsStr;
@@ -74,7 +77,8 @@ impl Handle {
     /// If it belongs to another user, and this process may not even read it.
     pub fn open(&self) -> io::Result<File> {
         match self.open_for_writing() {
-            // A program may write to a file that has become read-only since it was opened.
+            // A program may write to a file that has become read-only since it was opened. So make the file
+            // writable just long enough to open it.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 let permissions = self.metadata()?.permissions();
                 if fs::set_permissions(self.path(), Permissions::from_mode(0o600)).is_err() {
@@ -83,6 +87,7 @@ impl Handle {
                 let opened = self.open_for_writing();
                 fs::set_permissions(self.path(), permissions).and(opened)
             }
+            // Directories and running executables can be opened only for reading.
             Err(error) if matches!(error.raw_os_error(), Some(libc::EISDIR | libc::ETXTBSY)) => {
                 File::open(self.path())
             }

@@ -93,8 +93,8 @@ pub fn mount_id_of(file: &File) -> io::Result<u64> {
 /// # Errors
 /// If the file system refuses.
 pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
-    let one = text(one)?;
-    let other = text(other)?;
+    let one = c_string(one)?;
+    let other = c_string(other)?;
     let here = libc::AT_FDCWD;
     // SAFETY: both paths are strings that end with zero and outlive the call.
     let result = unsafe {
@@ -108,7 +108,7 @@ pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
 /// # Errors
 /// If the file system refuses.
 pub fn make_node(path: &Path, mode: u32, device: u32) -> io::Result<()> {
-    let path = text(path)?;
+    let path = c_string(path)?;
     // SAFETY: the path is a string that ends with zero and outlives the call.
     checked(unsafe { libc::mknod(path.as_ptr(), mode & libc::S_IFMT | 0o600, device.into()) })
 }
@@ -118,7 +118,7 @@ pub fn make_node(path: &Path, mode: u32, device: u32) -> io::Result<()> {
 /// # Errors
 /// If the file system refuses.
 pub fn set_times(path: &Path, accessed: Option<SystemTime>, written: Option<SystemTime>) -> io::Result<()> {
-    let path = text(path)?;
+    let path = c_string(path)?;
     let times = [accessed, written].map(timespec_of);
     // SAFETY: the path is a string that ends with zero, and there are two times.
     checked(unsafe { libc::utimensat(libc::AT_FDCWD, path.as_ptr(), times.as_ptr(), 0) })
@@ -163,8 +163,8 @@ pub fn next_data(file: &File, offset: u64) -> Option<u64> {
 /// # Errors
 /// If the file does not have it.
 pub fn attribute(path: &Path, name: &OsStr) -> io::Result<Vec<u8>> {
-    let path = text(path)?;
-    let name = text(name)?;
+    let path = c_string(path)?;
+    let name = c_string(name)?;
     // SAFETY: path and name are strings that end with zero, and the buffer has this size.
     filled(|buffer, size| unsafe { libc::getxattr(path.as_ptr(), name.as_ptr(), buffer.cast(), size) })
 }
@@ -174,7 +174,7 @@ pub fn attribute(path: &Path, name: &OsStr) -> io::Result<Vec<u8>> {
 /// # Errors
 /// If the file system refuses.
 pub fn attribute_names(path: &Path) -> io::Result<Vec<u8>> {
-    let path = text(path)?;
+    let path = c_string(path)?;
     // SAFETY: the path is a string that ends with zero, and the buffer has this size.
     filled(|buffer, size| unsafe { libc::listxattr(path.as_ptr(), buffer, size) })
 }
@@ -184,8 +184,8 @@ pub fn attribute_names(path: &Path) -> io::Result<Vec<u8>> {
 /// # Errors
 /// If the file system refuses.
 pub fn set_attribute(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
-    let path = text(path)?;
-    let name = text(name)?;
+    let path = c_string(path)?;
+    let name = c_string(name)?;
     // SAFETY: path and name are strings that end with zero, and the value has this length.
     checked(unsafe {
         libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), flags)
@@ -197,21 +197,22 @@ pub fn set_attribute(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io:
 /// # Errors
 /// If the file does not have it.
 pub fn remove_attribute(path: &Path, name: &OsStr) -> io::Result<()> {
-    let path = text(path)?;
-    let name = text(name)?;
+    let path = c_string(path)?;
+    let name = c_string(name)?;
     // SAFETY: path and name are strings that end with zero.
     checked(unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) })
 }
 
 /// Returns what `call` writes to a buffer that is long enough for any path or extended attribute.
 fn filled(call: impl FnOnce(*mut libc::c_char, usize) -> isize) -> io::Result<Vec<u8>> {
+    // 64 KiB is the kernel's limit for an extended attribute (`XATTR_SIZE_MAX`).
     let mut buffer = vec![0_u8; 1 << 16];
     let length = usize::try_from(call(buffer.as_mut_ptr().cast(), buffer.len()));
     buffer.truncate(length.map_err(|_| io::Error::last_os_error())?);
     Ok(buffer)
 }
 
-fn text(path: impl AsRef<OsStr>) -> io::Result<CString> {
+fn c_string(path: impl AsRef<OsStr>) -> io::Result<CString> {
     Ok(CString::new(path.as_ref().as_bytes())?)
 }
 

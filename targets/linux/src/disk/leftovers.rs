@@ -41,8 +41,8 @@ pub fn leftovers() -> Result<Vec<PathBuf>, DiskError> {
     Ok(ended.map(|mount| mount.at).collect())
 }
 
-/// Unmounts the [`leftovers`] as far as this user may, and returns the mount points of the others. One that a
-/// disk in use is mounted over stays.
+/// Unmounts the [`leftovers`] that this user may unmount, and returns the mount points of the remaining ones.
+/// A leftover stays if a disk that is still in use is mounted at the same path.
 ///
 /// # Errors
 /// If the list of mounts cannot be read.
@@ -132,6 +132,7 @@ impl Mount {
         let pid_namespace = server.next()?.parse().ok()?;
         let pid = server.next()?.parse().ok()?;
         let birth = server.next()?.parse().ok()?;
+        // The mount point is the fifth field.
         Some(Mount { at: unescaped(mount.split(' ').nth(4)?), pid_namespace, server: Process { pid, birth } })
     }
 }
@@ -150,7 +151,8 @@ fn mounts(list: &Path) -> Result<Vec<Mount>, DiskError> {
     Ok(text.lines().filter_map(Mount::of).collect())
 }
 
-/// The kernel writes spaces, tabs, newlines and backslashes as three octal digits.
+/// Decodes a path in `mountinfo`, where the kernel escapes spaces, tabs, newlines and backslashes as a
+/// backslash and three octal digits.
 fn unescaped(text: &str) -> PathBuf {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
