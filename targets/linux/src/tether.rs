@@ -18,6 +18,7 @@ const WAIT_AND_KILL: &str = "trap '' HUP INT QUIT TERM USR1 USR2; read -r line; 
 #[derive(Debug)]
 pub struct Tether {
     shell: Child,
+    /// The write end of the pipe on which the shell waits. Closing it kills the group.
     line: Option<PipeWriter>,
 }
 

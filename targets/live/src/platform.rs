@@ -1,4 +1,9 @@
 //! The interfaces of the platforms that nodes run on, and of the hosts of one cluster.
+//!
+//! A [`Platform`] is a kind of target, such as `--on docker`. It sets up the [`Hosts`] of one run, which
+//! start each node as a [`ChildProcess`] and provide the network between the nodes. Hosts in the simulator
+//! also offer a [`Simulation`], and those in Kubernetes an [`Orchestrator`]. Most methods have defaults, so a
+//! platform overrides only what differs.
 
 use crate::control::local_control::LocalControl;
 use crate::control::namespaces::NamespaceRequest;
@@ -230,7 +235,7 @@ pub trait Hosts: Send + Sync {
         Ok(())
     }
 
-    /// Returns what decides about all threads and packets of the nodes, if something does.
+    /// Returns the simulator that controls all threads and packets of the nodes; `None` for real hosts.
     #[doc(hidden)]
     fn simulation(&self) -> Option<&dyn Simulation> {
         None
@@ -242,7 +247,8 @@ pub trait Hosts: Send + Sync {
         None
     }
 
-    /// Returns what starts and replaces the processes of the nodes, if that is not this program.
+    /// Returns the orchestrator that starts and replaces the processes of the nodes; `None` if this program
+    /// does that.
     #[doc(hidden)]
     fn orchestrator(&self) -> Option<&dyn Orchestrator> {
         None
@@ -305,10 +311,12 @@ pub trait Hosts: Send + Sync {
     }
 }
 
-/// What a simulator does itself, and real hosts need mechanisms for or cannot do.
+/// The faults and observations that the simulator provides directly. Real hosts need other mechanisms for
+/// them, or do not have them.
 pub trait Simulation {
-    /// Resets the connections of a node with these ends: all, or those that it has accepted, at any port or
-    /// at one. Returns their number.
+    /// Resets the connections between a node and `others`, and returns their number. With `accepted_at`, only
+    /// those that the node has accepted are reset: `Some(None)` at any port, and `Some(Some(port))` at that
+    /// port.
     fn reset_connections(
         &self,
         node: NodeId,
@@ -322,7 +330,8 @@ pub trait Simulation {
     /// Begins the fault of requests or connections with this number.
     fn tamper(&self, number: u64, rule: Rule) -> Result<(), String>;
 
-    /// Returns what that fault has affected since the last call. With `ends`, it also ends the fault.
+    /// Returns what the fault with this number has affected since the last call. With `ends`, it also ends
+    /// the fault.
     fn take_hits(&self, number: u64, ends: bool) -> Vec<Hit>;
 
     /// Delays single threads of the nodes at random moments during this time.
@@ -346,15 +355,16 @@ pub trait Simulation {
     /// Makes all later random choices with `rng`.
     fn reseed(&self, rng: Rng);
 
-    /// Stops nodes for a moment at these system calls, in place of others.
+    /// Sets the crash points: the system calls at which nodes are stopped for a moment. They replace the
+    /// earlier ones.
     fn await_calls(&self, points: Vec<CrashPoint>);
 
     /// Returns the calls at which nodes were stopped since this was last called.
     fn take_reached(&self) -> Vec<Reached>;
 }
 
-/// What starts and replaces the processes of nodes by itself, on other machines. [`Hosts::spawn`] only takes
-/// such a process over.
+/// A system, such as Kubernetes, that starts and replaces the processes of nodes by itself, on other
+/// machines. [`Hosts::spawn`] only takes such a process over.
 pub trait Orchestrator {
     /// Returns whether a node has a process that was not taken over yet.
     fn has_new_process(&self, node: NodeId) -> bool;

@@ -63,7 +63,9 @@ struct Version {
     protocol: u8,
     /// The number of the address type in the program `nft`.
     kind: u32,
+    /// The length of an address in bytes.
     length: u32,
+    /// The offset of the source address in the IP header.
     sender: u32,
 }
 
@@ -185,8 +187,8 @@ impl InputFilter {
             addresses.iter().copied().filter(|address| self.impaired.contains(address)).collect();
         self.table.remove(&keys(DETOUR, &old), &format!("stop impairing {} addresses", old.len()))?;
         for address in &old {
-            let did = self.impairer.as_ref().map(|impairer| impairer.stop_impairing(*address));
-            *self.carried.entry(*address).or_default() += did.unwrap_or_default();
+            let counts = self.impairer.as_ref().map(|impairer| impairer.stop_impairing(*address));
+            *self.carried.entry(*address).or_default() += counts.unwrap_or_default();
         }
         self.impaired.retain(|address| !old.contains(address));
         Ok(())

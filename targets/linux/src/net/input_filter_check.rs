@@ -82,8 +82,8 @@ struct Wire {
 impl Wire {
     fn on_loopback_of(network: &Namespace) -> io::Result<Wire> {
         let [_, high, middle, low] = std::process::id().to_be_bytes();
-        // All of 127.0.0.0/8 belongs to the loopback device; other programs use the half below 127.64, if
-        // any.
+        // All of 127.0.0.0/8 belongs to the loopback device. Other programs rarely use addresses from
+        // 127.64.0.0 on, and the PID keeps simultaneous checks apart.
         let source = IpAddr::from(Ipv4Addr::new(127, 64 | high, middle, low));
         let opened = network
             .inside(|| Ok((UdpSocket::bind((source, 0))?, UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?)))

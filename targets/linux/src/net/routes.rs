@@ -33,16 +33,16 @@ mod rule {
     pub const UNREACHABLE: u8 = 7;
 }
 
-/// Adds the routes to the calling thread's network namespace. `card` is the index of its interface.
+/// Adds the routes to the calling thread's network namespace. `interface` is an interface index.
 ///
 /// # Errors
 /// If the kernel refuses.
-pub(super) fn add(card: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
+pub(super) fn add(interface: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
     let socket = Socket::open(libc::NETLINK_ROUTE);
     let mut socket = socket.map_err(|error| NetError::new("open a netlink socket for routes", error))?;
 
     let mut groups = route(GROUPS.1, libc::RT_SCOPE_LINK, "add a route for multicast");
-    groups.put(libc::RTA_DST, &GROUPS.0.octets()).native(libc::RTA_OIF, card);
+    groups.put(libc::RTA_DST, &GROUPS.0.octets()).native(libc::RTA_OIF, interface);
     socket.request_all(vec![groups])?;
 
     match socket.request_all(rules(&fs::read_to_string("/etc/resolv.conf").unwrap_or_default())) {
@@ -56,13 +56,14 @@ pub(super) fn add(card: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
     }
 
     let mut default = route(0, libc::RT_SCOPE_UNIVERSE, "add the default route");
-    default.put(libc::RTA_GATEWAY, &gateway.octets()).native(libc::RTA_OIF, card);
+    default.put(libc::RTA_GATEWAY, &gateway.octets()).native(libc::RTA_OIF, interface);
     socket.request_all(vec![default])
 }
 
 /// Returns the requests for the rules. `resolver` is the text of resolv.conf(5).
 fn rules(resolver: &str) -> Vec<Message> {
-    // The numbers are just before that of the main table, so that rules which a node adds come first.
+    // The priorities are just before that of the main table (32,766), so that rules which a node adds come
+    // first.
     let mut known = routing_rule(32_760, 0, libc::RT_TABLE_MAIN, rule::TO_TABLE);
     known.native(rule::SUPPRESS_PREFIX_LENGTH, 0);
     let mut connections = routing_rule(32_761, 0, 0, rule::UNREACHABLE);
@@ -81,6 +82,8 @@ fn rules(resolver: &str) -> Vec<Message> {
 
 /// Returns a request with a `struct fib_rule_hdr`, for a destination with this prefix length.
 fn routing_rule(priority: u32, bits: u8, table: u8, action: u8) -> Message {
+    // The fields are the family, the prefix lengths of destination and source, the TOS, the table, two
+    // reserved bytes, the action, and four bytes of flags.
     let fixed = [IPV4, bits, 0, 0, table, 0, 0, action, 0, 0, 0, 0];
     let mut message = Message::new(libc::RTM_NEWRULE, CREATE, &fixed, "add a routing rule");
     message.native(rule::PRIORITY, priority);
@@ -89,6 +92,8 @@ fn routing_rule(priority: u32, bits: u8, table: u8, action: u8) -> Message {
 
 /// Returns a request with a `struct rtmsg`, for a destination with this prefix length.
 fn route(bits: u8, scope: u8, operation: &str) -> Message {
+    // The fields are the family, the prefix lengths of destination and source, the TOS, the table, the
+    // protocol, the scope, the type, and four bytes of flags.
     let fixed =
         [IPV4, bits, 0, 0, libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, scope, libc::RTN_UNICAST, 0, 0, 0, 0];
     Message::new(libc::RTM_NEWROUTE, CREATE, &fixed, operation)

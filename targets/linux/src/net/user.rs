@@ -104,7 +104,7 @@ fn attempt() -> Result<(), String> {
     Links::here().and_then(|mut links| links.up("lo")).map_err(|refused: NetError| refused.to_string())
 }
 
-/// Tries it in a forked process, and returns why it failed, if it did.
+/// Runs `attempt` in a forked process, and returns why it failed, if it did.
 fn attempt_in_child() -> io::Result<Option<String>> {
     let (mut reader, mut writer) = pipe()?;
     // SAFETY: this process has a single thread, so its copy may run any code.

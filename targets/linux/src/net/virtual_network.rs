@@ -3,6 +3,10 @@
 //! The bridge and this process's own address on it are in a separate network namespace, the hub. Only file
 //! descriptors of this process keep the hub and the machines' namespaces alive: nothing is created in the
 //! host's network, and when this process ends, however suddenly, the kernel removes everything.
+//!
+//! A link is one direction between two machines. To cut a link, an nftables table on the bridge drops its
+//! frames. To impair a link (delay, lose or change its frames), the table drops them too, and a thread of
+//! this process, the impairer, delivers copies instead.
 
 use super::bridge_filter::{BridgeFilter, PortPair, PortPairSet};
 use super::impaired::frame_impairer::{self, FrameImpairer, start_impairer};
@@ -62,8 +66,10 @@ pub struct Machine {
     pub ipv4: Ipv4Addr,
     /// The machine's IPv6 address; `None` if this kernel has no IPv6.
     pub ipv6: Option<Ipv6Addr>,
+    /// The interface index of the machine's port on the bridge.
     port: u32,
     mac: Mac,
+    /// A socket inside the machine, from which probes are sent.
     probe: UdpSocket,
 }
 
@@ -85,12 +91,12 @@ impl VirtualNetwork {
             links.create_bridge(BRIDGE_NAME, mac(MAX_MACHINES + 1))?;
             links.disable_link_local_address(BRIDGE_NAME)?;
             links.up(BRIDGE_NAME)?;
-            let ours = addresses(0);
-            links.add_address(BRIDGE_NAME, ours.ipv4.into(), IPV4_PREFIX)?;
+            let hub_addresses = addresses(0);
+            links.add_address(BRIDGE_NAME, hub_addresses.ipv4.into(), IPV4_PREFIX)?;
             // If the hub gets no IPv6 address, the machines would not get one either.
-            let six = links.add_address(BRIDGE_NAME, ours.ipv6.into(), IPV6_PREFIX).is_ok();
+            let has_ipv6 = links.add_address(BRIDGE_NAME, hub_addresses.ipv6.into(), IPV6_PREFIX).is_ok();
             let bridge = links.index(BRIDGE_NAME)?;
-            let made = (0..machines).map(|place| Machine::create(&mut links, bridge, place, six));
+            let made = (0..machines).map(|index| Machine::create(&mut links, bridge, index, has_ipv6));
             let machines = made.collect::<Result<Vec<Machine>, NetError>>()?;
             fill_neighbour_tables(&mut links, &machines)?;
             await_links(&machines).map_err(|error| NetError::new("open a socket on the bridge", error))?;
@@ -212,8 +218,8 @@ impl VirtualNetwork {
     /// the effect of a fault; more than one if the fault affects only some frames.
     pub fn probe(&self, pairs: &[MachinePair]) {
         for (from, to) in pairs {
-            let some_suffer = self.impaired.get(&(*from, *to)).is_some_and(spares_some);
-            for _ in 0..if some_suffer { PROBES.div_ceil(pairs.len()) } else { 1 } {
+            let affects_only_some = self.impaired.get(&(*from, *to)).is_some_and(spares_some);
+            for _ in 0..if affects_only_some { PROBES.div_ceil(pairs.len()) } else { 1 } {
                 // The counters show whether it was sent and what happened to it.
                 let _unsent =
                     self.machines[*from].probe.send_to(b"probe", (self.machines[*to].ipv4, DISCARD));
@@ -253,8 +259,8 @@ impl VirtualNetwork {
         if let Some(impairer) = &self.impairer {
             impairer.change(|traffic, _| {
                 for (from, to) in pairs {
-                    let dice = seed ^ ((*from as u64) << 32 | *to as u64);
-                    traffic.switch.impair((*from, *to), impairment, cut.contains(&(*from, *to)), dice);
+                    let link_seed = seed ^ ((*from as u64) << 32 | *to as u64);
+                    traffic.switch.impair((*from, *to), impairment, cut.contains(&(*from, *to)), link_seed);
                 }
             });
         }
@@ -298,19 +304,19 @@ impl VirtualNetwork {
 
 impl Machine {
     /// Creates the machine with this index; `links` are the hub's.
-    fn create(links: &mut Links, bridge: u32, place: usize, six: bool) -> Result<Machine, NetError> {
+    fn create(links: &mut Links, bridge: u32, index: usize, has_ipv6: bool) -> Result<Machine, NetError> {
         let network =
             Namespace::create().map_err(|error| NetError::new("create a network namespace", error))?;
-        let name = format!("n{}", place + 1);
-        let here = End { name: &name, mac: mac(MAX_MACHINES + 2 + place) };
-        let there = End { name: CARD, mac: mac(place) };
+        let name = format!("n{}", index + 1);
+        let here = End { name: &name, mac: mac(MAX_MACHINES + 2 + index) };
+        let there = End { name: CARD, mac: mac(index) };
         links.create_veth_pair(here, bridge, there, &network)?;
         links.disable_link_local_address(&name)?;
         offload::disable_offloads(&name)?;
         links.up(&name)?;
         let port = links.index(&name)?;
 
-        let Addresses { ipv4, ipv6 } = addresses(place + 1);
+        let Addresses { ipv4, ipv6 } = addresses(index + 1);
         let probe = within(&network, || {
             let mut links = Links::here()?;
             links.up("lo")?;
@@ -319,7 +325,7 @@ impl Machine {
             links.up(CARD)?;
             links.add_address(CARD, ipv4.into(), IPV4_PREFIX)?;
             routes::add(links.index(CARD)?, addresses(0).ipv4)?;
-            if six {
+            if has_ipv6 {
                 links.add_address(CARD, ipv6.into(), IPV6_PREFIX)?;
             }
             let probe = UdpSocket::bind((ipv4, 0)).and_then(|probe| {
@@ -331,7 +337,7 @@ impl Machine {
         Ok(Machine {
             network: Arc::new(network),
             ipv4,
-            ipv6: if six { Some(ipv6) } else { None },
+            ipv6: if has_ipv6 { Some(ipv6) } else { None },
             port,
             mac: there.mac,
             probe,
@@ -348,11 +354,11 @@ impl Machine {
 /// neighbour solicitations: any number of machines, in any number of simultaneous runs, can communicate with
 /// the kernel's default limits, and no such request is mistaken for traffic of the tested system.
 fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), NetError> {
-    let ours = addresses(0);
+    let hub_addresses = addresses(0);
     let hub_mac = mac(MAX_MACHINES + 1);
-    let mut all = vec![(IpAddr::V4(ours.ipv4), hub_mac)];
+    let mut all = vec![(IpAddr::V4(hub_addresses.ipv4), hub_mac)];
     if machines.iter().any(|machine| machine.ipv6.is_some()) {
-        all.push((IpAddr::V6(ours.ipv6), hub_mac));
+        all.push((IpAddr::V6(hub_addresses.ipv6), hub_mac));
     }
 
     let cards = machines.iter().flat_map(|machine| machine.addresses().map(|address| (address, machine.mac)));
@@ -425,7 +431,8 @@ fn addresses(number: usize) -> Addresses {
     Addresses { ipv4, ipv6: Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, last) }
 }
 
-/// Returns the MAC address of the interface with this number: locally administered, and recognisable.
+/// Returns the locally administered MAC address of the interface with this number. The machines' interfaces
+/// are numbered from 0, the bridge is `MAX_MACHINES + 1`, and its ports follow.
 fn mac(number: usize) -> Mac {
     let [high, low] = u16::try_from(number).expect("there are at most two thousand cards").to_be_bytes();
     [0x02, 0x77, 0, 0, high, low]

@@ -27,8 +27,8 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// While [`pause`] pauses a machine, a register has this value. The next one has the machine's time in
-/// nanoseconds, as it was [`PAUSE_NS`] before.
+/// While [`pause`] pauses a machine, a register has this value, which is "tribunal" in ASCII. The next
+/// register has the machine's time in nanoseconds, as it was [`PAUSE_NS`] before.
 pub const PAUSE_MARK: u64 = 0x7472_6962_756e_616c;
 /// The item of `fw_cfg` with the list of files.
 const DIRECTORY: u16 = 0x19;
@@ -58,6 +58,7 @@ pub fn host_file(name: &str) -> io::Result<Option<Vec<u8>>> {
     for _ in 0..u32::from_be_bytes(count) {
         let mut entry = [0; ENTRY];
         files.read(&mut entry);
+        // The first four bytes are the size, and the next two are the item, both big-endian.
         let [a, b, c, d, e, f, _, _, text @ ..] = entry;
         if text.split(|byte| *byte == 0).next() == Some(name.as_bytes()) {
             found = Some((u32::from_be_bytes([a, b, c, d]), u16::from_be_bytes([e, f])));

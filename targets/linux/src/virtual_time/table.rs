@@ -1,7 +1,14 @@
-//! One row for each system call of Linux. The filter, the dispatch, the names in reports and a page of the
-//! manual follow from it.
+//! The table of all Linux system calls on x86-64, with what the simulator does about each.
 //!
-//! A new call takes a row, a handler, and a program in `tests/programs` that compares it with the kernel.
+//! A call "stops" if the seccomp filter hands it to the supervisor. Otherwise the kernel executes it
+//! directly. The filter, the dispatch to handlers, the names in reports and a page of the manual are all
+//! derived from this table.
+//!
+//! A row has a number, a name and a [`Policy`], followed by modifiers that set the fields of [`Row`]. The
+//! numbers in modifiers are indexes of arguments: `.only(WithBits(2, PROT_WRITE))` stops a call only if its
+//! third argument has that bit.
+//!
+//! A new call needs a row, a handler, and a program in `tests/programs` that compares it with the kernel.
 
 use super::calls::files::{attributes, changes, listings, mappings, names, opening, status, syncs};
 use super::calls::sockets::{self, batches, options};
@@ -21,14 +28,15 @@ use Stops::{WithBits, WithValues, WithoutBits};
 /// What becomes of a call.
 #[derive(Clone, Copy)]
 pub enum Policy {
+    /// The call stops, and this function handles it.
     Handled(fn(&mut Call<'_>) -> Outcome),
     /// The kernel executes it without a stop. The text says why that repeats exactly.
     Kernel(
         #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the manual"))] &'static str,
     ),
-    /// It fails with `ENOSYS`, and the run names it. Programs have another way.
+    /// The call fails with `ENOSYS`, and the run reports its use. Programs have a fallback for it.
     Absent,
-    /// The kernel executes it, and the run names it.
+    /// The kernel executes the call, and the run reports its use, because the result may not repeat.
     Undecided,
 }
 
@@ -37,8 +45,8 @@ pub struct Row {
     /// Empty for a number that has no row.
     pub name: &'static str,
     pub policy: Policy,
-    /// Whether other threads can notice it. Only such calls are chances for a change of threads, so that the
-    /// order does not depend on how many files a program opens while it starts.
+    /// Whether other threads can observe the call. The scheduler may switch threads only at such calls, so
+    /// that the order of threads does not depend on how many files a program opens while it starts.
     pub is_visible: bool,
     /// Whether it makes no descriptor ready, so that none need be polled after it.
     pub is_quiet: bool,
@@ -83,7 +91,7 @@ impl Row {
         Row { is_quiet: true, ..self }
     }
 
-    /// With other arguments, the kernel executes it without a stop.
+    /// Restricts the stops to some arguments. With other arguments, the kernel executes the call directly.
     const fn only(self, stops: Stops) -> Row {
         Row { stops, ..self }
     }

@@ -1,4 +1,4 @@
-//! The control of imaginary nodes, for tests of repairs that fail.
+//! A mock [`NodeControl`] without real nodes, for tests of repairs that fail.
 
 use super::node_control::NodeControl;
 use super::transport::Transport;
@@ -19,7 +19,8 @@ pub struct RefusingControl {
 }
 
 impl RefusingControl {
-    /// Returns a control that accepts every request, also as the interface that is tested with it.
+    /// Returns two handles of a control that accepts every request: one for the test to steer it, and one for
+    /// the code under test.
     pub fn new() -> (Arc<RefusingControl>, Arc<dyn NodeControl>) {
         let control = Arc::new(RefusingControl::default());
         (Arc::clone(&control), control)

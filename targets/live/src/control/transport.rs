@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 use std::io;
 use std::path::Path;
 
-/// The way to the hosts of nodes.
+/// Carries requests to the hosts of nodes. Every transport implements [`NodeControl`].
 pub trait Transport: Send + Sync {
     /// Executes a request on a node's host. `data` is the node's data directory on this machine, if the
     /// request needs it.

@@ -92,6 +92,8 @@ impl ClockOffsets {
         i64::try_from(most).unwrap_or(i64::MAX)
     }
 
+    /// Returns how far a clock with this shift is ahead at the time `then`, which may lie before
+    /// `self.since`.
     fn at(&self, shift: Shift, then: Instant) -> i64 {
         let since = nanoseconds(then.saturating_duration_since(self.since));
         let until = nanoseconds(self.since.saturating_duration_since(then));
@@ -193,7 +195,8 @@ impl ClockFaults {
     }
 }
 
-/// The clocks were read at some time between `begin` and now.
+/// Adds a time to the clocks before and after a change. They were read between `begin` and now, so the
+/// midpoint is used, with half of the interval as the uncertainty.
 fn change(begin: Instant, (old, new): ClocksBeforeAfter) -> AppliedClockChange {
     let uncertainty = begin.elapsed() / 2;
     let since = begin + uncertainty;
@@ -217,7 +220,7 @@ pub struct SkewedNode {
     change: AppliedClockChange,
     /// What its clocks showed before the change.
     before: Option<ClockSample>,
-    /// What they showed before the next fault could change them again.
+    /// What its clocks showed right after the change, before the next fault could change them again.
     after: Option<ClockSample>,
     faults: Arc<ClockFaults>,
     /// Which change of the node's clocks this is.
@@ -227,9 +230,9 @@ pub struct SkewedNode {
 /// Changes the clocks of these nodes: they jump by `jump_ms`, and then run at `rate_ppm` (1,000,000 is the
 /// true rate).
 pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate_ppm: u32) -> PendingResult {
-    // The kernel compares deadlines with the true monotonic clock. If that of a program drifted, each wait on
-    // a condition variable would be wrong by all that it has gained, even after the repair. The reference
-    // node waits for durations.
+    // The kernel compares deadlines with the true monotonic clock. If a program's monotonic clock drifted,
+    // each wait on a condition variable would be wrong by the accumulated drift, even after the repair. The
+    // reference node is not affected, because it waits for durations.
     let may_wait_for_deadlines = injector.cluster.system.starts_other_programs();
     let monotonic_rate_ppm = if may_wait_for_deadlines { TRUE_RATE } else { rate_ppm };
     if may_wait_for_deadlines && injector.cluster.hosts.simulation().is_none() {
@@ -295,7 +298,8 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     Box::pin(observe_all(restored, seen, doubts))
 }
 
-/// Reads the clocks of a node. A busy one may miss a request, and no later reading can replace this one.
+/// Reads the clocks of a node, with up to three attempts: a busy node may miss a request, and no reading
+/// after the change can replace this one.
 async fn read_before_change(node: &Arc<Node>, pid: Pid) -> Option<ClockSample> {
     for _ in 0..3 {
         let sample = node.read_clocks(pid).await;

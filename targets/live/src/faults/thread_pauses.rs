@@ -1,4 +1,7 @@
-//! Pauses one thread of a node. The fault counts as installed when a thread stands still.
+//! The fault that pauses one thread of a node, which only the simulator offers.
+//!
+//! The simulator holds one of the next threads that make a system call. The fault counts as installed once
+//! such a thread is observed on at least one node. A repair resumes all paused threads.
 
 use super::{Injector, Mechanism, PendingResult, Watched, at_once, conclusion, notes};
 use crate::platform::Platform;
@@ -31,6 +34,7 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         let mut idle = Vec::new();
         let mut watched = Watched::default();
         for node in fault.nodes {
+            // `watched.0` is the time spent waiting so far. All nodes share one timeout.
             while paused_thread(&injector, node).is_none() && watched.0 < OBSERVATION_TIMEOUT {
                 watched.pause(Duration::from_millis(10)).await;
             }

@@ -61,6 +61,7 @@ impl Switch {
     /// which it travels: a broadcast travels on several.
     pub fn admit(&mut self, now: Instant, from: usize, frame: &[u8]) {
         let Some(to) = frame.first_chunk::<6>().filter(|to| **to != GROUP_REPORTS) else { return };
+        // The lowest bit of the first byte marks a multicast or broadcast MAC address.
         let broadcast = to[0] & 1 == 1;
         for ((_, port), link) in self.links.range_mut((from, 0)..=(from, usize::MAX)) {
             if broadcast || self.macs.get(*port) == Some(to) {

@@ -3,6 +3,10 @@
 //!
 //! A container has an address on each of its networks, for IPv4 and IPv6. A link is cut or impaired for all
 //! of them, including those that the engine does not report.
+//!
+//! Each container has an [`InputFilter`], which is lost with its network namespace. So this module records
+//! the faults and the counts of each link, and installs the faults again when a restarted container is
+//! registered. Until then, the peers from which it is cut off drop its replies.
 
 use super::process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
@@ -147,6 +151,8 @@ impl ContainerNetwork {
             network.inside(|| Ok::<_, io::Error>((Probe::open()?, local_addresses()?)))??;
 
         let mut state = self.state();
+        // Extend the peers' filters to the node's new addresses, and install the faults of its incoming
+        // links.
         self.add_addresses(&mut state, node, current).map_err(io::Error::other)?;
         let peers = state.addresses.iter().filter(|(peer, _)| **peer != node);
         let peers: Vec<IpAddr> = peers.flat_map(|(_, addresses)| addresses).copied().collect();
@@ -283,8 +289,8 @@ impl ContainerNetwork {
         }
     }
 
-    /// Waits until every path of these links, which were just cut, has dropped a packet. Links between nodes
-    /// that are not both running are left out.
+    /// Waits until every path of these links, which were just cut, has dropped a packet. Only links with
+    /// several paths (pairs of addresses) between two running nodes are checked.
     fn verify_cut(&self, state: &mut State, links: &[Link]) -> Result<(), String> {
         let mut unconfirmed = Vec::new();
         for link in links.iter().filter(|link| state.is_running(link.from) && state.is_running(link.to)) {
@@ -468,6 +474,7 @@ impl Network for ContainerNetwork {
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
+        // Work out what changes. Cuts and repairs are grouped by the receiving node, which has the filter.
         let mut cut = BTreeMap::<NodeId, Vec<Link>>::new();
         let mut repaired = BTreeMap::<NodeId, Vec<Link>>::new();
         let mut impairments = Vec::new();

@@ -17,7 +17,7 @@ fn change(
     file: Option<File>,
     execute: impl FnOnce(&Call<'_>) -> Result<u64, i32>,
 ) -> Outcome {
-    // These calls are traceless.
+    // These calls are traceless: their stops must not affect the order or the time of threads.
     call.thread.streak = call.streak;
     execute(call)?;
 

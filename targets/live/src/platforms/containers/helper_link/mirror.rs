@@ -1,6 +1,9 @@
-//! Lets programs of this machine reach containers that are in another network. Each place there, such as the
-//! container of a node, has a number and gets a loopback address, whose ports lead to its own through the
-//! helper.
+//! Lets programs of this machine reach containers in another network, by port forwarding.
+//!
+//! A place is a destination in that network, such as the container of a node. Each place has a number, and
+//! gets the loopback address `127.x.y.NUMBER`, where `x.y` identifies the run. A thread accepts the
+//! connections at each opened port of that address, and forwards them through the helper to the current
+//! address of the place.
 
 use super::Helper;
 use super::streams::{Streams, reset_on_close};
@@ -28,8 +31,10 @@ pub struct Mirror {
 impl Mirror {
     pub fn new(helper: &Helper) -> Mirror {
         static RUNS: AtomicU16 = AtomicU16::new(0);
-        // Runs at the same time should differ, and none may get 127.0.0.1.
+        // Simultaneous runs should get different addresses. Adding 257 changes both bytes.
         let number = (std::process::id() as u16).wrapping_add(RUNS.fetch_add(257, Ordering::Relaxed));
+        // The second byte of the addresses is kept from 128 to 254, so that none is 127.0.0.1 or the
+        // broadcast address.
         let network = (number | 0x8000).min(0xfeff).to_be_bytes();
         Mirror {
             streams: Arc::clone(&helper.shared.streams),
@@ -39,7 +44,7 @@ impl Mirror {
         }
     }
 
-    /// Leads new connections for a place to this address. Without one they are reset.
+    /// Forwards new connections for a place to this address. With `None`, they are reset.
     pub fn lead(&self, place: u8, to: Option<IpAddr>) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         match to {
@@ -58,8 +63,8 @@ impl Mirror {
             }
         }
 
-        // A program that listens on all addresses would get what is meant for the place. TCP never connects
-        // to a multicast address.
+        // If a port is in use, a local program that listens on all addresses would get the connections for
+        // the place. So commands get a multicast address instead, to which TCP never connects.
         if let Some((port, _)) = failures.iter().find(|(_, kind)| *kind == ErrorKind::AddrInUse) {
             let nowhere = Ipv4Addr::new(224, 0, 0, place);
             let reason = format!("at any port, because the port {port} is in use on this machine");
