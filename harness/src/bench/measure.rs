@@ -1,4 +1,8 @@
 //! Measures one row of `tribunal bench checkers` in a process of its own.
+//!
+//! A *row* is one benchmark: a history, or a folder of histories, and a checker. Reading and checking are
+//! timed separately. For a consistency model, a complete `tribunal check` process is measured, too. The
+//! verdicts are compared with the known ones.
 
 use super::corpus::{self, KnownFile, RecordedHistory};
 use super::rows::{Benchmark, CheckerChoice, HistorySource};
@@ -112,6 +116,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     };
     let checked = checked(&*checker, &histories);
 
+    // Compare the verdicts of the checker and of `tribunal check` with the known verdicts.
     let mut wrong = Vec::new();
     let mut undecided = 0;
     for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
@@ -184,6 +189,7 @@ fn check(
     let output = command.output().map_err(check_failed)?;
     let seconds = began.elapsed().as_secs_f64();
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(check_failed)?;
+    // Linux reports `ru_maxrss` in KiB.
     let memory = u64::try_from(usage.max_rss()).unwrap_or(0) << 10;
 
     let verdicts: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(verdict_in).collect();
@@ -308,7 +314,7 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
         }
         checked.seconds = checked.seconds.min(began.elapsed().as_secs_f64());
         checked.cpu_seconds = checked.cpu_seconds.min(cpu_time() - used);
-        checked.memory = checked.memory.max(status("VmHWM").saturating_sub(before));
+        checked.memory = checked.memory.max(status_bytes("VmHWM").saturating_sub(before));
         if begun.elapsed() > REPEAT_TIME {
             break;
         }
@@ -320,11 +326,11 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
 fn reset_peak_memory() -> u64 {
     // This value resets `VmHWM` (proc_pid_clear_refs(5)).
     let _ = fs::write("/proc/self/clear_refs", "5");
-    status("VmRSS")
+    status_bytes("VmRSS")
 }
 
 /// Returns a value of `/proc/self/status`, in bytes.
-fn status(what: &str) -> u64 {
+fn status_bytes(what: &str) -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with(what));
     line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok()).map_or(0, |kib: u64| kib << 10)

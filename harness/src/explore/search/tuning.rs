@@ -1,5 +1,8 @@
 //! The shares and lengths of a search. The hidden option `--tuning` changes them, as in
 //! `holds=0,rare_counts=[20]`, so that the worth of each can be measured.
+//!
+//! A place is a point in a program at which a fault can be injected. A hold pauses one thread at a place. The
+//! strategies are in the module `strategies`.
 
 use serde::Deserialize;
 use std::str::FromStr;
@@ -30,7 +33,7 @@ pub struct Tuning {
     pub rare_counts: Vec<u64>,
     /// The lengths of long holds, in milliseconds.
     pub long_lengths: Vec<u64>,
-    /// A run that only repeats a finding counts as so many in the time of its scenario.
+    /// The factor on the duration that is charged for a run whose anomaly has no new symptom.
     pub cost_of_repeats: f64,
 }
 
@@ -61,6 +64,7 @@ impl FromStr for Tuning {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Tuning, String> {
+        // In braces, the text is an inline table of TOML.
         let value: toml::Value =
             format!("{{{text}}}").parse().map_err(|why: toml::de::Error| why.to_string())?;
         value.try_into().map_err(|why: toml::de::Error| why.to_string())

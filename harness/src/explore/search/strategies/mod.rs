@@ -1,5 +1,9 @@
-//! The ways to choose strikes. Each has its own random stream, so that one can be left out without changing
-//! the draws of the others.
+//! The strategies by which a search chooses the strikes of a run.
+//!
+//! A strike is a single fault at a place, that is, at a point in a program. A hold is a strike that pauses
+//! one thread there. Each strategy takes part in a share of the runs, and adds its strikes to the `Draft` of
+//! the run. Each has its own random stream, so that one can be left out without changing the draws of the
+//! others.
 
 mod custom_faults;
 mod graceful_stops;
@@ -16,9 +20,10 @@ use history::Rng;
 
 pub(super) struct Strategy {
     pub name: &'static str,
-    /// Returns the share of the runs in which it takes part.
+    /// Returns the share of the runs in which the strategy takes part.
     pub share: fn(&Tuning) -> f64,
-    /// Whether it adds so many stops that it must stay out of runs with other plans for their nodes.
+    /// Whether the strategy stops nodes so often that it must stay out of runs in which an earlier strategy
+    /// needs calm nodes.
     pub stops_often: bool,
     pub add_strikes: fn(&mut Draft<'_>, &mut Rng),
 }
