@@ -632,7 +632,7 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
         let Some(Running { cluster, .. }) = &self.running else { return Duration::ZERO };
         cluster.calm.watch_closely(closely);
         // The result allows for the time that a node takes to respond, which is longer for a real one.
-        if cluster.hosts.simulation().is_some() { 2 * CLOSE_INTERVAL } else { 15 * CLOSE_INTERVAL }
+        if cluster.hosts.simulation().is_some() { 2 * CLOSE_INTERVAL } else { 30 * CLOSE_INTERVAL }
     }
 
     fn has_pending_faults(&self) -> bool {

@@ -22,6 +22,9 @@ use workloads::api::is_api;
 use workloads::own::NONE;
 use workloads::{Schedule, Workload};
 
+/// The most clients that a scenario gets for its calls in the background, unless `--concurrency` is given.
+const MAX_SCENARIO_CLIENTS: u32 = 100;
+
 impl Assembly {
     /// Validates a test, and lets its seed choose what is left open. Each step needs the results of those
     /// before it, and their order decides which of several mistakes is reported.
@@ -47,7 +50,13 @@ impl Assembly {
         let spec = &test.spec;
         let nodes = faults::number_of_nodes(spec, &rng);
         setup::check_numbers(spec, nodes)?;
-        let concurrency = setup::concurrency(spec.concurrency(), nodes)?;
+        let mut concurrency = setup::concurrency(spec.concurrency(), nodes)?;
+        if let Some(scenario) = &scenario
+            && spec.concurrency.is_none()
+            && !scenario.has_load
+        {
+            concurrency = concurrency.max(scenario.clients(nodes).min(MAX_SCENARIO_CLIENTS));
+        }
         setup::check_retry(spec, &system)?;
         let bug = match &spec.bug {
             Some(name) => Some(setup::bug(name, system.name())?),

@@ -25,6 +25,22 @@ impl Scenario {
         })
     }
 
+    /// Returns how many clients it needs at most in a cluster of this size: one for each call in the
+    /// background, and one more.
+    pub fn clients(&self, nodes: u16) -> u32 {
+        let mut clients: u32 = 1;
+        for line in self.lines.iter().filter(|line| line.in_background) {
+            let Step::Call { to, times, .. } = &line.step else { continue };
+            let receivers = match to {
+                Target::Nodes(words) if words.iter().any(|word| word == ALL) => u32::from(nodes),
+                Target::Nodes(words) => words.len() as u32,
+                Target::Leader { .. } => 1,
+            };
+            clients = clients.saturating_add(receivers * times);
+        }
+        clients
+    }
+
     /// Returns the kinds of its built-in calls.
     pub fn call_kinds(&self) -> BTreeSet<CallKind> {
         self.calls().filter(|(_, call)| !call.is_own()).map(|(_, call)| call.kind()).collect()
@@ -137,7 +153,11 @@ impl<'c> StepChecker<'c> {
                 }
                 self.names.insert(name);
             }
-            Step::Call { to: Target::Leader, .. } => self.check_leader()?,
+            Step::Call { to: Target::Leader { of, except }, .. } => {
+                self.check_nodes(of)?;
+                self.check_nodes(except)?;
+                self.check_leader()?;
+            }
             Step::Call { to: Target::Nodes(nodes), .. } | Step::Start(nodes) | Step::Resume(nodes) => {
                 self.check_nodes(nodes)?
             }

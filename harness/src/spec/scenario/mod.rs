@@ -11,7 +11,7 @@ mod parse;
 #[cfg(test)]
 mod tests;
 
-pub use calls::{CallTemplate, Expectation, Expected};
+pub use calls::{CallTemplate, Expectation};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
 
 use cluster::HarnessError;
@@ -157,8 +157,11 @@ pub enum Pick {
 /// The receivers of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// The node that leads when the call is sent.
-    Leader,
+    /// The node that leads when an attempt is sent, among the nodes `of` except for the nodes `except`.
+    Leader {
+        of: Nodes,
+        except: Nodes,
+    },
     Nodes(Nodes),
 }
 

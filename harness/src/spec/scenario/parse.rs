@@ -204,11 +204,23 @@ fn parse_nodes(text: &str) -> Result<Nodes, String> {
     Err(format!("{:?} are no nodes; join their names with +, as in `old+n3`", text.trim()))
 }
 
-/// Parses what follows `NAME =`: `[leader|one] [[of] NODES] [except NODES]`.
 fn parse_name(name: &str, choice: &str) -> Result<Step, String> {
     if KEYWORDS.contains(&name) || RESERVED.contains(&name) {
         return Err(format!("{name:?} has a meaning already; choose another name"));
     }
+    let Choice { pick, of, except } = parse_choice(choice)?;
+    Ok(Step::Name { name: name.to_owned(), pick, of, except })
+}
+
+/// Some of the nodes `of`, except for the nodes `except`.
+struct Choice {
+    pick: Pick,
+    of: Nodes,
+    except: Nodes,
+}
+
+/// Parses `[leader|one] [[of] NODES] [except NODES]`.
+fn parse_choice(choice: &str) -> Result<Choice, String> {
     let (chosen, except) = match choice.split_once(" except ") {
         Some((chosen, except)) => (chosen.trim(), parse_nodes(except)?),
         None => (choice, Vec::new()),
@@ -226,11 +238,14 @@ fn parse_name(name: &str, choice: &str) -> Result<Step, String> {
         None if rest.is_empty() => vec![ALL.to_owned()],
         None => return Err(format!("after `{first}` come `of NODES`, `except NODES`, or both")),
     };
-    Ok(Step::Name { name: name.to_owned(), pick, of, except })
+    Ok(Choice { pick, of, except })
 }
 
 fn parse_call(to: &str, text: &str) -> Result<Step, String> {
-    let to = if to == "leader" { Target::Leader } else { Target::Nodes(parse_nodes(to)?) };
+    let to = match parse_choice(to)? {
+        Choice { pick: Pick::Leader, of, except } => Target::Leader { of, except },
+        _ => Target::Nodes(parse_nodes(to)?),
+    };
 
     let (call, expectation) = if let Some((call, outcome)) = split_outside_quotes(text, "->") {
         let outcome = outcome.trim();

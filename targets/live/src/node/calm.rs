@@ -11,18 +11,22 @@ use tokio::time::{Instant, timeout};
 const UNREST: Duration = Duration::from_secs(3);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
-/// How often a status is requested while the leaders are watched closely.
-pub const CLOSE_INTERVAL: Duration = Duration::from_millis(10);
+/// The shortest time between two requests of a status while the leaders are watched closely.
+pub const CLOSE_INTERVAL: Duration = Duration::from_millis(5);
+/// The interval grows to the time watched so far, divided by this. So the number of requests during an
+/// election hardly depends on the timeouts of the system.
+const REQUESTS_PER_WATCH: u32 = 30;
 
 #[derive(Clone)]
 pub struct Calm {
     began: watch::Sender<Instant>,
-    is_watched_closely: watch::Sender<bool>,
+    /// Since when the leaders are watched closely; `None` if they are not.
+    watched_since: watch::Sender<Option<Instant>>,
 }
 
 impl Calm {
     pub fn begin() -> Calm {
-        Calm { began: watch::Sender::new(Instant::now()), is_watched_closely: watch::Sender::new(false) }
+        Calm { began: watch::Sender::new(Instant::now()), watched_since: watch::Sender::new(None) }
     }
 
     /// Ends the current calm period and begins a new one, after a fault, a repair, or a change of a status.
@@ -32,23 +36,26 @@ impl Calm {
 
     /// Begins or ends a time in which a change of a status must be noticed at once.
     pub fn watch_closely(&self, closely: bool) {
-        self.is_watched_closely.send_replace(closely);
+        self.watched_since.send_replace(if closely { Some(Instant::now()) } else { None });
         self.end();
     }
 
     /// Waits for the usual time between two requests of a status, or less if it is watched closely.
     pub async fn await_interval(&self, usual: Duration) {
-        let mut is_watched_closely = self.is_watched_closely.subscribe();
-        let interval = if *is_watched_closely.borrow() { CLOSE_INTERVAL } else { usual };
+        let mut watched_since = self.watched_since.subscribe();
+        let interval = match *watched_since.borrow() {
+            Some(since) => (since.elapsed() / REQUESTS_PER_WATCH).max(CLOSE_INTERVAL).min(usual),
+            None => usual,
+        };
         let watch_begins =
-            async { while is_watched_closely.changed().await.is_ok() && !*is_watched_closely.borrow() {} };
+            async { while watched_since.changed().await.is_ok() && watched_since.borrow().is_none() {} };
         let _watched_or_over = timeout(interval, watch_begins).await;
     }
 
     /// Waits for a third of the time by which the calm period exceeds [`UNREST`], but at most for
     /// [`LONGEST_PAUSE`]. Returns early if the calm period ends.
     pub async fn pause(&self) {
-        if *self.is_watched_closely.borrow() {
+        if self.watched_since.borrow().is_some() {
             return;
         }
         let mut began = self.began.subscribe();

@@ -11,8 +11,10 @@ use std::sync::mpsc::{self, Sender, SyncSender};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-/// For how long a result on demand is used again.
-const RESULT_LIFETIME: Duration = Duration::from_millis(400);
+/// For how long a result on demand is used again. A scenario must notice a new leader within milliseconds.
+const RESULT_LIFETIME: Duration = Duration::from_millis(4);
+/// The same for a probe that is a command, because each start of a program costs much CPU time.
+const COMMAND_RESULT_LIFETIME: Duration = Duration::from_millis(100);
 /// How long a request of the status waits for a new result.
 const RESULT_TIMEOUT: Duration = Duration::from_millis(50);
 
@@ -23,11 +25,13 @@ pub struct Leadership {
     demand: Option<SyncSender<Sender<()>>>,
     /// When the last probe on demand was started.
     demanded: Instant,
+    result_lifetime: Duration,
 }
 
 impl Leadership {
     /// Probes once now, and then at every `interval`. Without an interval, later probes run on demand.
     pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
+        let result_lifetime = if probe.command.is_some() { COMMAND_RESULT_LIFETIME } else { RESULT_LIFETIME };
         let leads = Arc::new(AtomicBool::new(false));
         let (demand, demands) = mpsc::sync_channel(0);
         let result = Arc::clone(&leads);
@@ -46,12 +50,12 @@ impl Leadership {
             },
         });
         let demand = if interval.is_none() { Some(demand) } else { None };
-        Leadership { leads, demand, demanded: Instant::now() }
+        Leadership { leads, demand, demanded: Instant::now(), result_lifetime }
     }
 
     pub fn leads(&mut self) -> bool {
         if let Some(demand) = &self.demand
-            && self.demanded.elapsed() >= RESULT_LIFETIME
+            && self.demanded.elapsed() >= self.result_lifetime
         {
             let (done, end) = mpsc::channel();
             if demand.try_send(done).is_ok() {

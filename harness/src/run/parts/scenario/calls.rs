@@ -80,10 +80,10 @@ impl<'r> Calls<'r> {
     ) -> Poll {
         let Step::Call { to, call, times, .. } = &line.step else { return Poll::Done };
         let nodes = match to {
-            Target::Leader => state.cluster.nodes(),
+            Target::Leader { of, except } => names.resolve_except(of, except, state),
             Target::Nodes(words) => names.resolve(words, state),
         };
-        let receivers = if *to == Target::Leader { 1 } else { nodes.len() };
+        let receivers = if matches!(to, Target::Leader { .. }) { 1 } else { nodes.len() };
 
         while progress.done < receivers * *times as usize {
             if progress.is_open {
@@ -98,7 +98,7 @@ impl<'r> Calls<'r> {
             }
 
             let node = match to {
-                Target::Leader => names.leader_among(&nodes, now, state),
+                Target::Leader { .. } => names.leader_among(&nodes, now, state),
                 Target::Nodes(_) => Some(nodes[progress.done % receivers]),
             };
             let Some(node) = node else { return Poll::Waiting(now + LOOK_INTERVAL, "there was no leader") };

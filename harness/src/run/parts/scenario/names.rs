@@ -41,6 +41,14 @@ impl<'r> Names<'r> {
         nodes.into_iter().collect()
     }
 
+    /// Returns the nodes `of`, without the nodes `except`.
+    pub fn resolve_except(&self, of: &Nodes, except: &Nodes, state: &State<'_>) -> Vec<NodeId> {
+        let excepted = self.resolve(except, state);
+        let mut nodes = self.resolve(of, state);
+        nodes.retain(|node| !excepted.contains(node));
+        nodes
+    }
+
     /// Gives a name to some of the nodes `of`.
     #[expect(clippy::too_many_arguments, reason = "they are the parts of the step")]
     pub fn give(
@@ -53,9 +61,7 @@ impl<'r> Names<'r> {
         state: &State<'_>,
         rng: &mut Rng,
     ) -> Poll {
-        let excepted = self.resolve(except, state);
-        let mut nodes = self.resolve(of, state);
-        nodes.retain(|node| !excepted.contains(node));
+        let mut nodes = self.resolve_except(of, except, state);
         if nodes.is_empty() {
             return Poll::Stuck(format!("no node is left in a cluster of {}", state.cluster.nodes().len()));
         }
