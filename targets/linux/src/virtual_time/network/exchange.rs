@@ -13,8 +13,8 @@ use std::fs::File;
 use std::io::ErrorKind;
 
 impl Network {
-    /// Returns how many bytes a connection takes directly, past its channel. They must not overtake the bytes
-    /// in the channel.
+    /// Returns how many bytes [`Network::write`] may add to the send buffer, bypassing the channel. That is 0
+    /// while the channel still has input, which the new bytes must not overtake.
     pub fn room(&mut self, id: SocketId) -> usize {
         if self.socket(id).and_then(Socket::stream).is_some_and(|stream| stream.has_input) {
             self.serve(id);
@@ -41,7 +41,8 @@ impl Network {
         }
     }
 
-    /// Returns a connection after it has taken all that its program has written, also without room for it.
+    /// Moves all input from the channel into the send buffer, even beyond the size of the buffer. Returns the
+    /// connection.
     pub fn take_all_input(&mut self, id: SocketId) -> Option<&mut Connection> {
         let Socket { role: Role::Stream(stream), channel: Some(channel), .. } = self.sockets.get_mut(&id)?
         else {
@@ -52,7 +53,8 @@ impl Network {
         Some(&mut stream.connection)
     }
 
-    /// Returns a stream after it has taken back what is unread in the program's end of its channel.
+    /// Moves the output that the program has not read yet from the channel back into the receive buffer.
+    /// Returns the stream.
     pub fn take_back_output(&mut self, id: SocketId, of_program: &File) -> Option<&mut Stream> {
         let (Role::Stream(stream) | Role::Ended(stream)) = &mut self.sockets.get_mut(&id)?.role else {
             return None;
@@ -71,6 +73,7 @@ impl Network {
         Some(stream)
     }
 
+    /// Serves each connection whose send buffer was written directly, so that its segments leave.
     pub fn flush(&mut self) {
         while let Some(id) = self.written.pop_first() {
             self.serve(id);
@@ -86,7 +89,7 @@ impl Network {
         self.deliver();
     }
 
-    /// Lets the sockets that programs have closed take effect within their machines.
+    /// Notices the sockets that programs have closed, and tells their peers on the same machine at once.
     pub fn settle(&mut self) {
         self.collect();
         self.deliver();
@@ -212,6 +215,7 @@ fn give_output(stream: &mut Stream, channel: &mut Channel) -> bool {
         return false;
     }
 
+    // An urgent byte (`MSG_OOB`) is sent alone, after the ordinary bytes that precede it.
     loop {
         let sent = match (connection.unread.as_slices().0, connection.before_urgent()) {
             ([], _) => 0,
