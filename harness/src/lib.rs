@@ -9,11 +9,12 @@
 //! use tribunal::{Target, Test, Verdict};
 //!
 //! # let store = tempfile::tempdir().unwrap();
-//! let test = Test::new("raft").on(Target::sim()).nemesis("partition,kill").time_limit(Duration::from_secs(3));
+//! let test = Test::new("raft").on(Target::sim()).nemesis("partition,kill");
+//! let test = test.time_limit(Duration::from_secs(3));
 //! # let test = test.with(|spec| spec.store = store.path().to_owned());
 //! test.clone().seed(1).run()?.assert_valid();
 //!
-//! // With a known bug, some seed shows an anomaly. Its smallest run has only a few operations.
+//! // With a planted bug, some seed shows an anomaly. Its smallest run has only a few operations.
 //! let broken = test.with(|spec| spec.bug = Some("stale-local-reads".into()));
 //! let failed = broken.sweep(1..=4)?.expect("the bug is found");
 //! let smallest = failed.shrink()?;
@@ -22,11 +23,13 @@
 //! # Ok::<(), tribunal::HarnessError>(())
 //! ```
 //!
-//! | To | Use | In `harness/examples/` |
-//! |---|---|---|
-//! | test real processes | [`Test::new`] with a system or a definition | `partitions.rs` |
-//! | bring operations, a client and rules of your own | [`Test::own_workload`], [`Test::own_client`] | `own_workload.rs` |
-//! | simulate a protocol of your own | [`Test::of_protocol`], [`Test::sweep`], [`RunResult::shrink`] | `own_protocol.rs` |
+//! `harness/examples/` has a program for each use:
+//!
+//! * `partitions.rs` tests real processes: [`Test::new`] with a system or a definition.
+//! * `own_workload.rs` brings custom operations, a client and rules: [`Test::own_workload`] and
+//!   [`Test::own_client`].
+//! * `own_protocol.rs` simulates a custom protocol: [`Test::of_protocol`], [`Test::sweep`] and
+//!   [`RunResult::shrink`].
 //!
 //! Each run leaves the same directory and report page as the program. The library prints nothing and handles
 //! no signals.

@@ -201,8 +201,9 @@ mod tests {
     }
 
     /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
-    const LINES: [&str; 10] = [
+    const LINES: [&str; 11] = [
         "raft",
+        "raft --scenario old-leader-reads",
         "raft --on docker --compose compose.yaml --step 7:request:lose --services a,b --suite-interval 3s --suite-baseline 9;1,2;t -- true",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",

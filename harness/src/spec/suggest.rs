@@ -32,11 +32,15 @@ pub fn closest<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> Opt
         return Some(meant);
     }
 
-    let similarity = known.into_iter().map(|name| (strsim::jaro(&typed, &name.to_lowercase()), name));
+    let similarity = known.iter().map(|name| (strsim::jaro(&typed, &name.to_lowercase()), *name));
     let best = similarity
         .filter(|(similarity, _)| *similarity > MIN_SIMILARITY)
         .max_by(|(one, _), (other, _)| one.total_cmp(other));
-    best.map(|(_, name)| name)
+    match best {
+        Some((_, name)) => Some(name),
+        // Jaro's measure misses two swapped letters in a word of three.
+        None => known.into_iter().find(|name| typed.len() == 3 && strsim::osa_distance(&typed, name) == 1),
+    }
 }
 
 /// Returns a hint for an error about the unknown name `typed`, such as ` (did you mean "raft"?)`; an empty

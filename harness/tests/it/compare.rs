@@ -252,8 +252,9 @@ fn a_simulated_comparison_is_the_same_with_any_number_of_jobs() {
         let systems = "raft multipaxos --scenarios no-fault,leader-crash --runs 2";
         let mut rows = compare(&format!("{systems} --jobs {jobs} -- --rate 20 --nodes 3"), store.path());
         for cell in rows.iter_mut().flatten() {
-            // The name of a run directory has the time of day.
+            // Both name the run directory, whose name has the time of day.
             assert!(cell["run"].take().is_string(), "{cell}");
+            assert!(cell["command"].take().is_string(), "{cell}");
             assert_eq!(cell["verdicts"], json!(["valid", "valid"]), "{cell}");
         }
         rows

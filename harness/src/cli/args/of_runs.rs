@@ -245,9 +245,10 @@ const KUBERNETES: &str = "Kubernetes";
 fn image(text: &str) -> Result<String, &'static str> {
     let name = text.trim();
     let is_name = !name.is_empty() && !name.contains(char::is_whitespace) && !name.ends_with(".tar");
-    is_name
-        .then(|| name.to_owned())
-        .ok_or("name an image that the nodes can pull, such as registry.example/tribunal:1")
+    if !is_name {
+        return Err("name an image that the nodes can pull, such as registry.example/tribunal:1");
+    }
+    Ok(name.to_owned())
 }
 
 /// Arguments of `tribunal merge`.

@@ -163,8 +163,9 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub plan: Option<PathBuf>,
-    /// Take the steps of a scenario instead of random calls and faults: a file (see
-    /// docs/reference/scenarios.md), or the name of a classic one
+    /// Follow a scenario in place of random calls and faults; `classic` runs all
+    ///
+    /// The value is a file (see docs/reference/scenarios.md), or a name from `tribunal list scenarios`.
     #[arg(long, value_name = "FILE", help_heading = "Faults")]
     pub scenario: Option<PathBuf>,
     /// Average duration of a fault, and of the pause before the next fault of its kind [default: 5s]

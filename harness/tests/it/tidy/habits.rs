@@ -28,12 +28,9 @@ struct Habits {
 impl Habits {
     fn new() -> Habits {
         Habits {
-            forbidden: FORBIDDEN
-                .iter()
-                .map(|(pattern, remedy)| (Regex::new(pattern).unwrap(), *remedy))
-                .collect(),
-            bound_closure: Regex::new(BOUND_CLOSURE).unwrap(),
-            test_module: Regex::new(r"#\[cfg\(test\)\]\s*mod \w+ \{").unwrap(),
+            forbidden: FORBIDDEN.iter().map(|(pattern, remedy)| (ascii_regex(pattern), *remedy)).collect(),
+            bound_closure: ascii_regex(BOUND_CLOSURE),
+            test_module: ascii_regex(r"#\[cfg\(test\)\]\s*mod \w+ \{"),
         }
     }
 
@@ -53,6 +50,15 @@ impl Habits {
         }
         found
     }
+}
+
+/// Compiles a pattern with the ASCII forms of its classes, because `regex` is built without Unicode tables.
+fn ascii_regex(pattern: &str) -> Regex {
+    let mut pattern = pattern.to_owned();
+    for class in [r"\b", r"\w", r"\s"] {
+        pattern = pattern.replace(class, &format!("(?-u:{class})"));
+    }
+    Regex::new(&pattern).unwrap()
 }
 
 fn line_at(text: &str, offset: usize) -> usize {
