@@ -124,7 +124,9 @@ fn built_in_workload() {
 #[test]
 #[ignore = "real: needs Python"]
 fn built_in_workload_on_real_processes() {
-    let line = format!("test service.toml --on local --seed 1 --timeout 5s {RESTART} {REGISTER}");
+    // With few keys, chance may overwrite each of them before it is read again, and leave no evidence.
+    let workload = "--workload atomic --rate 100 --keys 40";
+    let line = format!("test service.toml --on local --seed 1 --timeout 5s {RESTART} {workload}");
     check_row(&project(), &[&line], ["miscounts", "read-only"]);
 }
 
