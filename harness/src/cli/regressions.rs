@@ -18,6 +18,8 @@ use serde::Serialize;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 /// The file for CI systems, in the store.
 const JUNIT: &str = "regressions.xml";
@@ -30,6 +32,9 @@ pub struct Outcome {
     text: String,
     /// The run with an anomaly.
     run: Option<String>,
+    /// The explanations of its anomalies.
+    #[serde(skip)]
+    details: Option<String>,
     #[serde(skip)]
     pub exit: Exit,
 }
@@ -65,11 +70,11 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
 
 impl Outcome {
     fn undecided(text: String) -> Outcome {
-        Outcome { status: "undecided", text, run: None, exit: Exit::Unknown }
+        Outcome { status: "undecided", text, run: None, details: None, exit: Exit::Unknown }
     }
 
     fn error(error: &HarnessError) -> Outcome {
-        Outcome { status: "error", text: error.to_string(), run: None, exit: Exit::Harness }
+        Outcome { status: "error", text: error.to_string(), run: None, details: None, exit: Exit::Harness }
     }
 
     /// Runs a regression test. `code` describes the version of the system that the test runs.
@@ -90,15 +95,15 @@ impl Outcome {
                 if !longer_by.is_zero() {
                     text += &format!(", also with faults that last {:.0} s longer", longer_by.as_secs_f64());
                 }
-                Outcome { status: "fixed", text, run: None, exit: Exit::Valid }
+                Outcome { status: "fixed", text, run: None, details: None, exit: Exit::Valid }
             }
             Status::Undecided(why) => Outcome::undecided(format!("the anomaly did not occur, but {why}")),
             Status::Failed(mut run) => {
                 if let Err(error) = run.write() {
                     terminal::warn(&error.to_string());
                 }
-                let mut anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
-                let which = if anomalies.any(|anomaly| anomaly.name == regression.anomaly) {
+                let anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
+                let which = if anomalies.clone().any(|anomaly| anomaly.name == regression.anomaly) {
                     "still there"
                 } else {
                     "another anomaly"
@@ -106,20 +111,28 @@ impl Outcome {
                 let path = &run.run_directory.path;
                 let reason = run.reason().unwrap_or_default();
                 let text = format!("{which}: {reason}; see {}", path.join(results::PAGE).display());
-                Outcome { status: "failed", text, run: Some(path.display().to_string()), exit: Exit::Invalid }
+                let details = Some(format!("{text}\n\n{}", results::explanations(anomalies)));
+                Outcome {
+                    status: "failed",
+                    text,
+                    run: Some(path.display().to_string()),
+                    details,
+                    exit: Exit::Invalid,
+                }
             }
         })
     }
 
-    /// Returns the test case for the file with this name.
-    fn junit_case(&self, file: &str) -> Case {
+    /// Returns the test case for the file with this name, whose test has taken so many seconds.
+    fn junit_case(&self, file: &str, seconds: f64) -> Case {
         let message = self.text.clone();
+        let details = Some(self.details.clone().unwrap_or_else(|| message.clone()));
         let outcome = match self.status {
             "fixed" => junit::Outcome::Passed,
-            "failed" => junit::Outcome::Failure { message, details: None },
-            _ => junit::Outcome::Error { message, details: None },
+            "failed" => junit::Outcome::Failure { message, details },
+            _ => junit::Outcome::Error { message, details },
         };
-        Case::new("regressions", file, outcome)
+        Case { seconds: Some(seconds), ..Case::new("regressions", file, outcome) }
     }
 
     /// Prints the outcome of this file.
@@ -130,16 +143,34 @@ impl Outcome {
 }
 
 /// Runs `test` for each file, and writes the results for CI systems into `store`. Returns the exit code of
-/// the worst.
+/// the worst. After Ctrl-C or SIGTERM, the remaining files are undecided.
 pub fn run_all(
     bugs: &[PathBuf],
     store: &Path,
     mut test: impl FnMut(&Path) -> Result<Outcome, HarnessError>,
 ) -> Exit {
+    let stop = match signals::stop_flag() {
+        Ok(stop) => stop,
+        Err(error) => return terminal::fail(&error, Exit::Harness),
+    };
     let mut outcomes = Vec::new();
+    let mut cases = Vec::new();
     for file in bugs {
-        let outcome = test(file).unwrap_or_else(|error| Outcome::error(&error));
+        let begun = Instant::now();
+        let outcome = if stop.load(Ordering::Relaxed) {
+            Outcome::undecided("it was not run, because the replay was interrupted".to_owned())
+        } else {
+            match test(file) {
+                Ok(outcome) => outcome,
+                // The signal may be the cause of the error.
+                Err(error) if stop.load(Ordering::Relaxed) => {
+                    Outcome::undecided(format!("it was interrupted: {error}"))
+                }
+                Err(error) => Outcome::error(&error),
+            }
+        };
         outcome.print(file);
+        cases.push(outcome.junit_case(&file.display().to_string(), begun.elapsed().as_secs_f64()));
         outcomes.push((file.display().to_string(), outcome));
     }
 
@@ -158,8 +189,8 @@ pub fn run_all(
     );
 
     let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.combine(outcome.exit));
-    let cases = outcomes.iter().map(|(file, outcome)| outcome.junit_case(file)).collect();
-    let suite = Suite { name: "regressions".to_owned(), seconds: None, cases };
+    let seconds = cases.iter().map(|case| case.seconds).sum();
+    let suite = Suite { name: "regressions".to_owned(), seconds, cases };
     let document = junit::document(&[suite], Layout::LinePerCase);
     match fs::create_dir_all(store).and_then(|()| files::replace(store, JUNIT, document)) {
         Ok(()) => exit,

@@ -16,6 +16,8 @@ pub struct Case {
     pub classname: String,
     pub name: String,
     pub outcome: Outcome,
+    /// The duration, if it was measured.
+    pub seconds: Option<f64>,
     /// The text of its `<system-out>`.
     pub output: Option<String>,
 }
@@ -77,7 +79,7 @@ impl Suite {
 impl Case {
     /// Creates a case without output.
     pub fn new(classname: &str, name: &str, outcome: Outcome) -> Case {
-        Case { classname: classname.to_owned(), name: name.to_owned(), outcome, output: None }
+        Case { classname: classname.to_owned(), name: name.to_owned(), outcome, seconds: None, output: None }
     }
 
     fn write(&self, xml: &mut String, layout: Layout) {
@@ -102,6 +104,9 @@ impl Case {
             escaped(&self.classname),
             escaped(&self.name)
         );
+        if let Some(seconds) = self.seconds {
+            let _ = write!(xml, r#" time="{seconds:.3}""#);
+        }
         let _ = match layout {
             Layout::LinePerCase => writeln!(xml, ">{}</testcase>", children.concat()),
             Layout::LinePerElement if children.is_empty() => writeln!(xml, "/>"),

@@ -16,7 +16,7 @@ use crate::spec::command;
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use crate::store::{clocks, files};
-use checkers::{Report, Verdict};
+use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
@@ -70,15 +70,18 @@ fn outcome_of(report: &Report) -> Outcome {
     match report.verdict {
         Verdict::Valid => Outcome::Passed,
         Verdict::Unknown => Outcome::Error { message, details: None },
-        Verdict::Invalid => {
-            let mut explanations = Vec::new();
-            for anomaly in &report.anomalies {
-                let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
-                explanations.push(format!("{}{key}\n{}", anomaly.name, anomaly.story));
-            }
-            Outcome::Failure { message, details: Some(explanations.join("\n\n")) }
-        }
+        Verdict::Invalid => Outcome::Failure { message, details: Some(explanations(&report.anomalies)) },
     }
+}
+
+/// Returns the names and the explanations of anomalies, as the text of a failed test case.
+pub(crate) fn explanations<'a>(anomalies: impl IntoIterator<Item = &'a Anomaly>) -> String {
+    let mut explanations = Vec::new();
+    for anomaly in anomalies {
+        let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
+        explanations.push(format!("{}{key}\n{}", anomaly.name, anomaly.story));
+    }
+    explanations.join("\n\n")
 }
 
 /// Returns the suite whose only test case is an error of the harness.

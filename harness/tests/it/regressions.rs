@@ -2,7 +2,9 @@
 
 use crate::applications::Project;
 use crate::search::{IN_C, sets};
-use crate::test_program::json_file;
+use crate::test_program::{json_file, terminate};
+use std::io::{BufRead, BufReader, Read};
+use std::process::Stdio;
 
 const LOST_DECISION: &str = "test two-phase --bug decision-not-logged --on sim --nodes 3 --rate 30 --time-limit 3s \
                              --black-box --plan plan.json";
@@ -61,7 +63,22 @@ fn a_lost_decision_is_explained_by_its_crash_and_becomes_a_regression_test() {
     assert!(project.read("store/latest/history.jsonl").matches("\"call\"").count() <= 10);
     project.shell("mkdir bugs; cp store/latest/bug.tribunal bugs/decision.tribunal");
     assert!(project.expect(1, "replay bugs").out.contains("still there"));
-    assert!(project.read("store/regressions.xml").contains("<failure"));
+    let junit = project.read("store/regressions.xml");
+    assert!(junit.contains("decision.tribunal\" time=\"") && junit.contains("</failure>"), "{junit}");
+    assert!(junit.contains("\n\nAC1"), "it has the explanation: {junit}");
+
+    // SIGTERM ends the test of the first file, and the next one does not begin.
+    project.shell(
+        "mkdir twice; cp bugs/decision.tribunal twice/1.tribunal; cp twice/1.tribunal twice/2.tribunal",
+    );
+    let mut replay = project.command("replay twice --no-bug").stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(replay.stdout.take().unwrap());
+    let mut said = String::new();
+    output.read_line(&mut said).unwrap();
+    terminate(&replay);
+    output.read_to_string(&mut said).unwrap();
+    assert_eq!(replay.wait().unwrap().code(), Some(2), "{said}");
+    assert!(said.contains("2.tribunal: it was not run") && said.contains("2 undecided"), "{said}");
 
     // A damaged file neither passes nor keeps the others from running.
     project.write("bugs/broken.tribunal", "nothing");
@@ -147,7 +164,7 @@ fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_a
     let mut test = project.command("test raft --on sim --seed 4 --bug reads-without-quorum");
     assert_eq!(test.env_remove("TRIBUNAL_NEARBY_FAULTS").output().unwrap().status.code(), Some(1));
     let diagram = project.read("store/latest/sequence.txt");
-    assert!(diagram.contains("cut "), "{diagram}");
+    assert!(diagram.contains("partition:"), "{diagram}");
 
     // A busy machine may end the search early. The page then calls its faults nearby ones.
     let needed = project.path("store/latest/needed-faults.json");
