@@ -229,20 +229,45 @@ impl Reach {
         *self == Reach::default()
     }
 
-    /// Returns a label and a text for each fault, for the other events, and for what never happened.
+    /// Returns a label and a text for each fault, for the other events, and for the events that never
+    /// happened.
     pub fn rows(&self) -> Vec<(String, String)> {
         let mut rows = Vec::new();
-        let mut never = Vec::new();
         for (fault, counts) in &self.faults {
             rows.push((fault.clone(), listed(counts)));
-            never.extend(unreached(counts).map(|kind| format!("{fault} of a {kind}")));
         }
         rows.push(("events".to_owned(), listed(&self.events)));
-        never.extend(unreached(&self.events).cloned());
+        let never: Vec<&str> = unreached(&self.events).collect();
         rows.push(("never".to_owned(), never.join(", ")));
         rows.retain(|(_, text)| !text.is_empty());
         rows
     }
+
+    /// Says which faults never hit which kinds of nodes, and whether the leader never changed. Returns `None`
+    /// if nothing of that is missing.
+    pub fn gaps(&self) -> Option<String> {
+        let mut faults_by_kinds = BTreeMap::<Vec<String>, Vec<&str>>::new();
+        for (fault, counts) in &self.faults {
+            let kinds: Vec<String> = unreached(counts).map(with_article).collect();
+            if !kinds.is_empty() {
+                faults_by_kinds.entry(kinds).or_default().push(fault);
+            }
+        }
+
+        let mut gaps = Vec::new();
+        for (kinds, faults) in faults_by_kinds {
+            gaps.push(format!("{} never hit {}", faults.join(", "), kinds.join(" or ")));
+        }
+        if self.events.get(LEADER_CHANGES) == Some(&0) {
+            gaps.push("the leader never changed".to_owned());
+        }
+        if gaps.is_empty() { None } else { Some(gaps.join("; ")) }
+    }
+}
+
+/// Returns a kind of nodes as the object of a sentence. The name of a role needs no article.
+fn with_article(kind: &str) -> String {
+    if ["leader", "follower", "node"].contains(&kind) { format!("a {kind}") } else { kind.to_owned() }
 }
 
 fn add_counts(sum: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
@@ -260,8 +285,8 @@ fn listed(counts: &BTreeMap<String, u64>) -> String {
 }
 
 /// Returns the names whose count is zero.
-fn unreached(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &String> {
-    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name)
+fn unreached(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &str> {
+    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.as_str())
 }
 
 /// Returns the nodes that a fault hits. A partition hits those that cannot exchange messages with a majority,
@@ -328,15 +353,16 @@ mod tests {
         let mut reach = Reach::of(&history, &setting);
         reach.add(&reach.clone());
         let rows: Vec<String> = reach.rows().iter().map(|(label, text)| format!("{label}: {text}")).collect();
-        let never = "never: compact of a follower, compact of a leader, partition of a follower, pause of a follower, \
-             pause of a leader, step-down of a leader, several leaders at once";
+        let gaps = "partition never hit a follower; compact, pause never hit a follower or a leader; \
+                    step-down never hit a leader";
+        assert_eq!(reach.gaps().as_deref(), Some(gaps));
         assert_eq!(
             rows,
             [
                 "kill: follower 2, leader 2",
                 "partition: leader 2, @new-leader 2",
                 "events: changes of leader 2",
-                never
+                "never: several leaders at once"
             ]
         );
     }

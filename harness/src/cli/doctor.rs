@@ -99,22 +99,38 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
 
     for Support { host, fault, result } in &rows {
         let fault = fault.name();
-        let why = result.as_ref().err().map(String::as_str);
+        let why = result.as_ref().err();
         terminal::data(
             || json!({"target": name, "host": host, "fault": fault, "supported": why.is_none(), "why": why}),
         );
-
-        let place = match host {
-            Some(host) => format!("{name} {host:10}"),
-            None => format!("{name:7}"),
-        };
-        let answer = if why.is_none() { "yes" } else { "no" };
-        let _ = writeln!(page, "{place} {fault:10} {answer:7} {}", why.unwrap_or_default());
+    }
+    for of_host in rows.chunk_by(|one, next| one.host == next.host) {
+        let first = &of_host[0];
+        let has_one_reason = first.result.is_err() && of_host.iter().all(|row| row.result == first.result);
+        if has_one_reason && of_host.len() > 1 {
+            add_row(name, "all", first, page);
+        } else {
+            for row in of_host {
+                add_row(name, row.fault.name(), row, page);
+            }
+        }
     }
 
     // A host that cannot be reached supports no fault at all.
     let mut hosts = rows.iter().filter_map(|row| row.host.as_ref());
     hosts.all(|host| supports_any_fault(&rows, host))
+}
+
+fn add_row(target: &str, faults: &str, row: &Support, page: &mut String) {
+    let place = match &row.host {
+        Some(host) => format!("{target} {host:10}"),
+        None => format!("{target:7}"),
+    };
+    let (answer, why) = match &row.result {
+        Ok(()) => ("yes", ""),
+        Err(why) => ("no", why.as_str()),
+    };
+    let _ = writeln!(page, "{place} {faults:10} {answer:7} {why}");
 }
 
 fn supports_any_fault(rows: &[Support], host: &str) -> bool {

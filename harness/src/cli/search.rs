@@ -7,6 +7,7 @@ use super::terminal;
 use crate::explore::search::coverage::{self, Coverage};
 use crate::explore::search::{Ledger, Record, corpus};
 use crate::explore::sweep::directory;
+use crate::explore::sweep::report::lines_for_systems;
 use crate::explore::sweep::results::{self, TestLine};
 use crate::store::files;
 use cluster::HarnessError;
@@ -20,6 +21,14 @@ pub const TIME_BUDGET: Duration = Duration::from_secs(10 * 60);
 /// The directory of a corpus.
 pub struct Corpus {
     directory: PathBuf,
+}
+
+/// What the searches of a corpus have reached, as text.
+pub struct Reached {
+    /// A few lines for the terminal.
+    pub summary: String,
+    /// The text for the report.
+    pub details: String,
 }
 
 impl Corpus {
@@ -47,19 +56,26 @@ impl Corpus {
     }
 
     /// Adds these searches to the corpus, and writes a coverage page for the systems in `results` into the
-    /// directory of the first search. Returns the summary to print.
-    pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<String, HarnessError> {
+    /// directory of the first search.
+    pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<Reached, HarnessError> {
         for search in searches {
             self.add(search)?;
         }
         let ledger = Ledger::of(&corpus::read(&self.directory, |_| {})?);
         let systems: BTreeSet<_> = results.iter().map(|line| &line.subject.system).collect();
-        let systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();
+        let mut systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();
+        // A system without places comes first, so that the summary names it.
+        systems.sort_by_key(Coverage::has_places);
+        let summaries: Vec<String> = systems.iter().map(Coverage::summary).collect();
         let text: String = systems.iter().map(Coverage::text).collect();
 
         let page = searches[0].join(coverage::PAGE);
         files::replace(&searches[0], coverage::PAGE, coverage::page(&systems))
             .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
-        Ok(format!("{text}\npage:       {}\ncorpus:     {}\n", page.display(), self.directory.display()))
+        let place = format!("places:     {}\n", page.display());
+        Ok(Reached {
+            summary: lines_for_systems("searched:", &summaries) + &place,
+            details: format!("{text}\n{place}corpus:     {}\n", self.directory.display()),
+        })
     }
 }

@@ -304,13 +304,17 @@ fn publish(
         (&line.learned[..], shrunk.filter_map(|shrunk| shrunk.strike.as_deref()).collect())
     });
     triage.places = crate::explore::search::contributions::table(runs);
-    if let Ok(Some(coverage)) = &coverage {
-        triage.places.push_str(coverage);
+    let mut searched = "";
+    if let Ok(Some(reached)) = &coverage {
+        triage.places.push_str(&reached.details);
+        searched = &reached.summary;
     }
 
     let report = Report::new(results, triage);
-    let page = report.text() + &results::reached(results) + &detection::table(results);
-    terminal::print(&format!("{page}{}", triage.places));
+    let page = report.text() + &detection::table(results);
+    // An empty line ends the findings and the table of planted bugs.
+    let gap = if page.contains("\n\n") { "\n" } else { "" };
+    terminal::print(&format!("{page}{gap}{searched}"));
     match write_files(&report, conclusion, &triage.places, &parts[0]) {
         Ok(lines) => terminal::print(&lines),
         Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
@@ -335,7 +339,7 @@ fn publish(
         let (name, _) = state.words();
         (format!("known, {name}"), Exit::Valid, entry.reason.clone())
     });
-    github::publish_groups(new.chain(known), &page);
+    github::publish_groups(new.chain(known), &(page + &results::reached(results)));
 
     coverage?;
     Ok(())
@@ -369,9 +373,5 @@ fn write_files(
         sweep.join(NEW).display(),
         known::FILE
     );
-    Ok(format!(
-        "\nreport:     {}\n{}",
-        sweep.join(PAGE).display(),
-        if entries.is_empty() { "" } else { &next }
-    ))
+    Ok(format!("report:     {}\n{}", sweep.join(PAGE).display(), if entries.is_empty() { "" } else { &next }))
 }

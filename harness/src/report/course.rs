@@ -7,6 +7,7 @@
 //! A *hit* is a single network request that a fault has affected. A *hold* is a fault that stops a thread at
 //! a place in its program for a while.
 
+use super::fault_words;
 use crate::check::analyze::Analysis;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::signs::shortened;
@@ -205,7 +206,9 @@ impl<'s> Sources<'s> {
             return Vec::new();
         };
         let faults = self.analysis.faults.iter().filter(|attempt| requested.contains(&attempt.at));
-        faults.map(|attempt| format!("{:.110} (from {})", attempt.fault, attempt.at)).collect()
+        faults
+            .map(|attempt| format!("{:.110} (from {})", fault_words::of_fault(&attempt.fault), attempt.at))
+            .collect()
     }
 
     /// Returns the faults and the hit requests of a period.
@@ -250,7 +253,7 @@ impl<'s> Sources<'s> {
         let mut kinds = BTreeSet::new();
         let mut shown = Vec::new();
         for Candidate { moment, .. } in candidates {
-            let kind = moment.text.split(' ').next().map(str::to_owned);
+            let kind = moment.text.split([' ', ':']).next().map(str::to_owned);
             let is_first_of_kind = kinds.insert(kind);
             if is_first_of_kind || moment.distance_to(&focus) < NEAR || ops.is_empty() {
                 shown.push(moment);
@@ -460,7 +463,7 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
     }
 
     let is_hold = fault.label() == HOLD;
-    let mut text = fault.fault.clone();
+    let mut text = fault_words::of_fault(&fault.fault);
     if !is_hold && let Some(trigger) = &fault.moment {
         text += &format!(", at {}", trigger.trim_start_matches("received:"));
     }

@@ -3,7 +3,9 @@
 pub mod anomaly_plots;
 pub mod count;
 pub mod course;
+mod failed_suite;
 pub mod fault_coverage;
+pub(crate) mod fault_words;
 pub mod junit;
 pub mod markup;
 pub mod page;

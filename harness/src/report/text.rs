@@ -1,12 +1,12 @@
 //! The configuration and the result of a run or a check, as text.
 
-use crate::check::analyze::Analysis;
+use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::check_file::CheckedFile;
 use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
 use crate::report::count::counted;
-use crate::report::fault_coverage;
-use crate::report::results;
+use crate::report::failed_suite::{self, Failure};
+use crate::report::{fault_coverage, fault_words, results};
 use crate::spec::command;
 use crate::spec::rules::OF_COMMAND;
 use crate::store::run_directory::TestFile;
@@ -21,6 +21,8 @@ use std::path::Path;
 const SHOWN_ANOMALIES: usize = 3;
 /// The number of events that are printed for one anomaly.
 const SHOWN_EVENTS: usize = 24;
+/// The number of injections and repairs that are printed for a failed suite.
+const SHOWN_FAULTS_OF_SUITE: usize = 4;
 /// The number of characters that are printed of one event; histories have the rest.
 const SHOWN_CHARACTERS: usize = 400;
 /// The line width of explanations.
@@ -118,7 +120,9 @@ pub fn summary_of_other_check(analysis: &Analysis, file: &TestFile, path: &Path,
 }
 
 fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
-    let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
+    let has_fixed_operations = file.spec().is_some_and(|spec| spec.operations.is_some());
+    let suffix = fault_coverage::verdict_suffix(analysis, file);
+    let mut page = summary_text(analysis, &suffix, has_fixed_operations);
     page += &fault_coverage::reasons(analysis, file);
     if let Some(line) = extension(analysis, file) {
         page += &line;
@@ -150,7 +154,7 @@ pub fn headline(name: &str, analysis: &Analysis) -> String {
 
 /// Returns the result of `tribunal check --workload` for a history without a `test.json`.
 pub fn analysis(analysis: &Analysis) -> String {
-    summary_text(analysis, "")
+    summary_text(analysis, "", false)
 }
 
 /// Returns the result of checking the file `name` against models: one line, then the explanation of each
@@ -212,7 +216,7 @@ fn checker_name(report: &Report) -> String {
 }
 
 /// Returns the counts, a line for each checker, the first anomalies, and the verdict with `after_verdict`.
-fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
+fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: bool) -> String {
     let tally = &analysis.tally;
     let mut page = String::new();
     let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
@@ -234,13 +238,17 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
         let _ = writeln!(page, "            {torn}");
     }
     // The report of `claims` lists what the run has and has not shown. It gets no line as a checker.
-    let (of_claims, of_checkers): (Vec<&Report>, Vec<&Report>) =
+    let (of_claims, mut of_checkers): (Vec<&Report>, Vec<&Report>) =
         analysis.reports.iter().partition(|report| report.checker == claims::NAME);
+    // A shrunk run is short on purpose.
+    if has_fixed_operations && analysis.verdict == Verdict::Invalid {
+        of_checkers.retain(|report| !asks_for_longer_run(report));
+    }
     let width = of_checkers.iter().map(|report| checker_name(report).len()).max().unwrap_or(0);
     for report in &of_checkers {
         let verdict = report.verdict.to_string();
-        let _ =
-            writeln!(page, "checker:    {:width$}  {verdict:7}  {}", checker_name(report), report.summary);
+        let summary = fault_words::of_summary(&report.summary);
+        let _ = writeln!(page, "checker:    {:width$}  {verdict:7}  {summary}", checker_name(report));
     }
     // The remarks of the checker `own_model` limit what the verdict means.
     for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
@@ -258,11 +266,43 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
 
     page.push('\n');
     for report in &analysis.reports {
-        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]);
+        match report.anomalies.first().and_then(Failure::of) {
+            Some(failure) => push_failed_suite(&mut page, &failure, &report.anomalies, analysis),
+            None => push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]),
+        }
     }
     let verdict = analysis.verdict.to_string().to_uppercase();
     let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
     page
+}
+
+fn asks_for_longer_run(report: &Report) -> bool {
+    report.verdict == Verdict::Unknown && report.summary.contains("raise --time-limit")
+}
+
+/// Adds the first of the failures of a suite with its last faults, and the names of the other failures.
+fn push_failed_suite(page: &mut String, first: &Failure<'_>, anomalies: &[Anomaly], analysis: &Analysis) {
+    let _ = writeln!(page, "{}\n", anomalies[0].name);
+    push_wrapped(page, first.heading);
+    for line in &first.traceback {
+        let _ = writeln!(page, "{line}");
+    }
+    for line in &first.logs {
+        let _ = writeln!(page, "  {line}");
+    }
+
+    let events = events_of(&anomalies[0], analysis);
+    let (earlier, last) = events.split_at(events.len().saturating_sub(SHOWN_FAULTS_OF_SUITE));
+    let faults: Vec<String> =
+        last.iter().map(|event| format!("{} {}", event.at, fault_words::of_event(&event.event))).collect();
+    if !faults.is_empty() {
+        let label = if earlier.is_empty() { "Faults" } else { "Last faults" };
+        let _ = writeln!(page, "  {label}: {}", faults.join("; "));
+    }
+    if let Some(line) = failed_suite::others(&anomalies[1..]) {
+        let _ = writeln!(page, "  {line}");
+    }
+    page.push('\n');
 }
 
 /// Adds a line for each measure of a report that has one of these names.
@@ -292,14 +332,11 @@ fn fault_summary(page: &mut String, analysis: &Analysis) {
     let doubtful: Vec<&FaultAttempt> =
         analysis.faults.iter().filter(|attempt| attempt.result == "doubtful").collect();
     for FaultAttempt { at, fault, evidence, .. } in doubtful.iter().take(SHOWN_ANOMALIES) {
-        let _ = writeln!(page, "doubtful:   {at} {fault}: {evidence}");
+        let _ = writeln!(page, "doubtful:   {at} {}: {evidence}", fault_words::of_fault(fault));
     }
     if doubtful.len() > SHOWN_ANOMALIES {
-        let _ = writeln!(
-            page,
-            "            … and {} more doubtful faults in verdict.json",
-            doubtful.len() - SHOWN_ANOMALIES
-        );
+        let more = counted(doubtful.len() - SHOWN_ANOMALIES, "more doubtful fault", "more doubtful faults");
+        let _ = writeln!(page, "            … and {more} in verdict.json");
     }
 }
 
@@ -344,11 +381,12 @@ fn push_anomalies(page: &mut String, report: &Report, analysis: &Analysis, limit
     }
     // Only a run has a digest, and a verdict.json.
     let rest = if analysis.digest.is_empty() {
-        "are described if you add `--explain DIR`"
+        "add `--explain DIR` to see all"
     } else {
-        "are in verdict.json; `tribunal check RUN --explain DIR` describes them"
+        "see verdict.json, or `tribunal check RUN --explain DIR`"
     };
-    let _ = writeln!(page, "… {} more findings of the checker {} {rest}\n", others.len(), report.checker);
+    let more = counted(others.len(), "more anomaly", "more anomalies");
+    let _ = writeln!(page, "… and {more} of {:?}; {rest}\n", checker_name(report));
 }
 
 /// Adds a paragraph, wrapped to `WIDTH`.
@@ -359,24 +397,30 @@ fn push_wrapped(page: &mut String, text: &str) {
     let _ = writeln!(page, "{}", textwrap::indent(&lines, "  "));
 }
 
-fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {
+fn events_of<'a>(anomaly: &Anomaly, analysis: &'a Analysis) -> Vec<&'a AnomalyEvent> {
     let mut shown = Vec::new();
     for index in &anomaly.events {
         if let Ok(position) = analysis.anomaly_events.binary_search_by_key(index, |event| event.index) {
             shown.push(&analysis.anomaly_events[position]);
         }
     }
+    shown
+}
+
+fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {
+    let shown = events_of(anomaly, analysis);
 
     // Files without times, or with a mere count for them, have all events at the beginning.
     let beginning = history::Time::ZERO.to_string();
     let has_times = analysis.anomaly_events.iter().any(|event| event.at != beginning);
     for event in shown.iter().take(SHOWN_EVENTS) {
-        let text = shortened(event.event.to_string());
+        let text = shortened(fault_words::of_event(&event.event));
         let time = if has_times { format!("{:>9}  ", event.at) } else { String::new() };
         let _ = writeln!(page, "  {:>7}  {time}{text}", EventNumber(event.index).number());
     }
     if shown.len() > SHOWN_EVENTS {
-        let _ = writeln!(page, "  … and {} more events", shown.len() - SHOWN_EVENTS);
+        let _ =
+            writeln!(page, "  … and {}", counted(shown.len() - SHOWN_EVENTS, "more event", "more events"));
     }
     if !shown.is_empty() {
         let _ = writeln!(page);

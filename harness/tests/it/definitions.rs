@@ -64,5 +64,6 @@ fn the_doctor_fails_if_a_host_does_not_answer() {
     fs::write(example.path("hosts"), format!("{closed}\n")).unwrap();
     let hosts = example.path("hosts").display().to_string();
     let ended = run(&["doctor", "--on", "ssh", "--hosts", &hosts, "--ssh-config", "none"], &example.store());
-    assert!(ended.code == Some(2) && ended.out.contains("partition  no"), "{}", ended.transcript());
+    assert!(ended.code == Some(2) && ended.out.contains(" all        no "), "{}", ended.transcript());
+    assert_eq!(ended.out.matches(" no  ").count(), 1, "the reason is given once: {}", ended.out);
 }

@@ -16,6 +16,14 @@ use tempfile::TempDir;
 const VARYING: [(&str, &str); 2] =
     [(r"[0-9]{8}T[0-9]{6}\.[0-9]{3}", "DATE"), (r" +[0-9.]+ [kM]B(?-u:\b)", " SIZE")];
 
+/// Patterns of what also differs between versions of Python and between machines, and their replacements.
+const VARYING_WITH_PYTHON: [(&str, &str); 4] = [
+    (r"[0-9]+\.[0-9]{3}s", "TIME"),
+    (r"digest [0-9a-f]+", "digest DIGEST"),
+    (r#"File "[^"]*/"#, "File \""),
+    (r"(?m)^environment: .*\n", ""),
+];
+
 /// Compares a file with this text, or replaces it if `UPDATE_GOLDENFILES` is 1. The path is relative to
 /// `tests`.
 pub fn compare(file: &str, text: &str) {
@@ -32,6 +40,7 @@ fn output_of(line: &str, directory: &Path) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(directory).env_clear();
     shell.envs([("PATH", path.as_str()), ("COLUMNS", "120"), ("STALE_READ", &stale_read::test().join(" "))]);
+    shell.env("GOLDEN", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden"));
     let ended = ProgramResult::of(shell.output().expect("there is a shell"));
     match ended.code.expect("it is not killed") {
         0 => ended.out,
@@ -40,6 +49,12 @@ fn output_of(line: &str, directory: &Path) -> String {
 }
 
 fn check_session(name: &str) {
+    check_short_session(name, usize::MAX, &[]);
+}
+
+/// Checks a session in which no command may print more than `max_lines`, not counting its exit code.
+/// `varying` has further patterns like [`VARYING`].
+fn check_short_session(name: &str, max_lines: usize, varying: &[(&str, &str)]) {
     let file = format!("golden/{name}.txt");
     let stored = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(&file));
     let directory = TempDir::new().expect("there is a temporary directory");
@@ -48,9 +63,13 @@ fn check_session(name: &str) {
     let commands: Vec<String> =
         lines.map(|line| format!("$ {line}\n{}", output_of(line, directory.path()))).collect();
     assert!(!commands.is_empty(), "{file} has no commands");
+    for command in &commands {
+        let printed = command.lines().skip(1).filter(|line| !line.starts_with("[exit "));
+        assert!(printed.count() <= max_lines, "it prints more than {max_lines} lines:\n{command}");
+    }
     let mut session = commands.join("\n");
-    for (pattern, replacement) in VARYING {
-        session = Regex::new(pattern).expect("it is valid").replace_all(&session, replacement).into_owned();
+    for (pattern, replacement) in VARYING.iter().chain(varying) {
+        session = Regex::new(pattern).expect("it is valid").replace_all(&session, *replacement).into_owned();
     }
     compare(&file, &session);
 }
@@ -78,4 +97,15 @@ fn checks_of_histories() {
 #[test]
 fn sweeps_and_comparisons() {
     check_session("sweep");
+}
+
+#[test]
+fn a_valid_sweep_or_search_prints_at_most_twelve_lines() {
+    check_short_session("valid", 12, &[]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_failed_suite_prints_at_most_forty_lines_with_the_error_of_the_server() {
+    check_short_session("suite", 40, &VARYING_WITH_PYTHON);
 }

@@ -43,14 +43,20 @@ fn after<'t>(text: &'t str, label: &str) -> &'t str {
         .unwrap_or_else(|| panic!("{label}: {text}"))
 }
 
+/// Returns the page that the summary of a search names.
+fn report(project: &Project, summary: &str) -> String {
+    project.read(after(summary, "report:"))
+}
+
 #[test]
 fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damage() {
     let project = Project::votes("");
     let search = |options: &str| {
         project.expect(0, &format!("search raft --jobs 1 {options} -- --nodes 3 --rate 20 --time-limit 4s"))
     };
-    let strikes =
-        |out: &str| -> u32 { after(out, "an action, in").split(' ').next().unwrap().parse().unwrap() };
+    let strikes = |out: &str| -> u32 {
+        after(&report(&project, out), "an action, in").split(' ').next().unwrap().parse().unwrap()
+    };
     let parts =
         [1, 2].map(|part| strikes(&search(&format!("--seeds 12 --shard {part}/2 --corpus {part}")).out));
     assert!(parts.iter().all(|count| *count > 0), "{parts:?}");
@@ -70,7 +76,8 @@ fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damag
     );
     let merged = project.expect(0, &format!("merge {first} {second} --corpus both")).out;
     assert!(
-        strikes(&merged) == parts[0] + parts[1] && after(&merged, "struck:").contains("leader"),
+        strikes(&merged) == parts[0] + parts[1]
+            && after(&report(&project, &merged), "struck:").contains("leader"),
         "{merged}"
     );
     assert!(
@@ -228,7 +235,8 @@ fn a_search_finds_a_race_in_a_stripped_server_and_its_run_repeats_without_the_su
     let replayed = project.expect(1, &format!("replay {}", after(&summary, "stored in:")));
     assert!(replayed.out.contains("the history is the same, event for event"), "{}", replayed.out);
     assert!(
-        after(&summary, "struck:").contains("sync") && project.path(after(&summary, "page:")).is_file(),
+        after(&report(&project, &summary), "struck:").contains("sync")
+            && project.path(after(&summary, "places:")).is_file(),
         "{summary}"
     );
 }

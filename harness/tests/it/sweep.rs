@@ -58,7 +58,12 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
         &file("first", "new-findings.toml").replace("\"\"", "'<b>'").replace("# run", "run"),
     );
     let known = sweep(0, "known", "--bug stale-local-reads --seeds 4-9 --fail-fast");
-    assert!(known.contains("6 runs") && known.contains("<b>: still there"), "{known}");
+    assert!(file("first", "findings.xml").contains("The smallest run has "));
+    assert!(
+        known.contains("6 runs: 0 valid, 0 invalid, 0 unknown, 0 errors, 6 known\n")
+            && known.contains("<b>: still there"),
+        "{known}"
+    );
     let related = sweep(0, "related", "--bug stale-local-reads --workload set-full --seeds 3");
     assert!(
         related.contains("; also as set-full: stale element") && !known.contains("also as"),

@@ -1,6 +1,7 @@
 //! Progress on a terminal: one line on standard error that is redrawn.
 
 use crate::check::tally::Tally;
+use crate::report::fault_words;
 use crate::run::Reporter;
 use history::{Phase, Time};
 use std::io::{IsTerminal, Write, stderr};
@@ -88,7 +89,8 @@ impl Progress {
             }
             Some(phase) => phase.to_string(),
         };
-        let active_faults: Vec<&str> = tally.active_faults.values().map(String::as_str).collect();
+        let active_faults: Vec<String> =
+            tally.active_faults.values().map(|fault| fault_words::of_fault(fault)).collect();
         let active_faults =
             if active_faults.is_empty() { "no faults".to_owned() } else { active_faults.join("; ") };
         format!(

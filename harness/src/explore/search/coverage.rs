@@ -89,10 +89,35 @@ impl Coverage {
         coverage
     }
 
+    /// Returns whether any run has reached a place. Otherwise the search was only a sweep.
+    pub fn has_places(&self) -> bool {
+        !self.kinds.is_empty()
+    }
+
+    /// Says in one sentence how much of the system has run and was struck.
+    pub fn summary(&self) -> String {
+        let Coverage { system, kinds, modules, .. } = self;
+        if !self.has_places() {
+            return format!("no place in {system} was reached, so no run had strikes");
+        }
+        let struck: usize = kinds.iter().map(|kind| kind.struck).sum();
+        let places: usize = kinds.iter().map(|kind| kind.reached).sum();
+        let mut text =
+            format!("in {system}, faults have struck {struck} of {}", counted(places, "place", "places"));
+
+        let reached: usize = modules.iter().map(|module| module.reached).sum();
+        let all: usize = modules.iter().map(|module| module.all).sum();
+        if all > 0 {
+            let _ = write!(text, ", and {reached} of {} run", counted(all, "function has", "functions have"));
+        }
+        text
+    }
+
+    /// Returns the details for the report of the search.
     pub fn text(&self) -> String {
         let Coverage { system, kinds, modules, pairs, tries } = self;
-        if kinds.is_empty() {
-            return format!("\nno place in {system} was reached, so no run had strikes\n");
+        if !self.has_places() {
+            return format!("\n{}\n", self.summary());
         }
         let kinds: Vec<_> = kinds
             .iter()

@@ -108,6 +108,8 @@ struct Shared {
     left: VecDeque<NumberedTest>,
     done: usize,
     invalid: usize,
+    /// The number of tests that have shown only known findings.
+    known: usize,
     /// The number of tests that have ended with an error of the harness.
     errors: usize,
     /// The number of anomalies of each combination, which is a test without its seed.
@@ -157,10 +159,12 @@ impl Shared {
             _ => String::new(),
         };
 
+        let known = report::known_runs(self.known);
+
         // Only its time ends a search.
         if sweep.guidance.is_some() {
             return format!(
-                "{} in {} s, {} invalid{left}",
+                "{} in {} s, {} invalid{known}{left}",
                 counted(self.done, "test", "tests"),
                 begun.elapsed().as_secs(),
                 self.invalid
@@ -168,7 +172,7 @@ impl Shared {
         }
 
         format!(
-            "{} of {}, {} invalid, {rate:.1}/s{left}",
+            "{} of {}, {} invalid{known}, {rate:.1}/s{left}",
             self.done,
             counted(sweep.left.len(), "test", "tests"),
             self.invalid
@@ -254,6 +258,7 @@ impl Sweep {
             left: self.left.clone(),
             done: 0,
             invalid: 0,
+            known: 0,
             errors: 0,
             anomalies: BTreeMap::new(),
             failure: None,
@@ -389,7 +394,9 @@ impl Sweep {
                 if line.verdict == Conclusion::Error {
                     state.errors += 1;
                 }
-                if line.verdict == Conclusion::Invalid && !self.known.excuses(&line) {
+                if self.known.excuses(&line) {
+                    state.known += 1;
+                } else if line.verdict == Conclusion::Invalid {
                     state.invalid += 1;
                     state.count(&line);
                 }
@@ -554,7 +561,7 @@ mod tests {
 
         let left = VecDeque::new();
         let anomalies = BTreeMap::new();
-        let mut state = Shared { left, done: 0, invalid: 0, errors: 0, anomalies, failure: None };
+        let mut state = Shared { left, done: 0, invalid: 0, known: 0, errors: 0, anomalies, failure: None };
         for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
             let line = TestLine { verdict, ..line.clone() };
             sweep.finish(&mut state, NumberedTest { number, words: test.clone() }, Ok(line), true);

@@ -24,8 +24,8 @@ use std::path::Path;
 /// How many findings, and how many further symptoms of each, a page has.
 const MAX_FINDINGS: usize = 200;
 const MAX_SYMPTOMS: usize = 8;
-/// How many excused failures of a suite are named.
-const MAX_EXCUSED: usize = 5;
+/// How many lines the terminal gets for something that each system has.
+const LINES_FOR_SYSTEMS: usize = 2;
 
 /// Returns the address of the page of a run, if it has one.
 type Link<'l> = &'l dyn Fn(&Path) -> Option<String>;
@@ -37,6 +37,27 @@ struct Tally {
     violated: usize,
     /// The runs in which a rule had no verdict, or an assertion was not met.
     open: usize,
+}
+
+/// A failure of a suite that `--expect recovery` has excused.
+#[derive(Serialize)]
+struct Excused<'r> {
+    failure: &'r str,
+    runs: usize,
+    /// The folder with the outputs of the first of these runs.
+    folder: Option<String>,
+}
+
+/// What the verdict of a sweep covers, in sentences.
+#[derive(Default, Serialize)]
+struct Scope {
+    shown: Vec<String>,
+    /// The missing evidence that does not prevent a pass.
+    not_shown: Vec<String>,
+    /// The missing evidence that prevents a pass.
+    incomplete: Vec<String>,
+    /// The kinds of nodes that faults never hit.
+    not_tested: Vec<String>,
 }
 
 /// The results of a sweep, sorted into new and known findings.
@@ -52,14 +73,18 @@ impl<'r> Report<'r> {
         Report { results, triage, findings: triage.findings(results), known: triage.states(results) }
     }
 
+    /// Counts the runs by their verdicts. An invalid run that has only known findings counts as known.
     fn counts(&self) -> String {
+        let (known, others): (Vec<_>, Vec<_>) =
+            self.results.iter().partition(|line| self.triage.known.excuses(line));
         let [valid, invalid, unknown, errors] =
             [Conclusion::Valid, Conclusion::Invalid, Conclusion::Unknown, Conclusion::Error]
-                .map(|verdict| self.results.iter().filter(|line| line.verdict == verdict).count());
+                .map(|verdict| others.iter().filter(|line| line.verdict == verdict).count());
         format!(
-            "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}",
+            "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}{}",
             counted(self.results.len(), "run", "runs"),
-            counted(errors, "error", "errors")
+            counted(errors, "error", "errors"),
+            known_runs(known.len())
         )
     }
 
@@ -90,38 +115,64 @@ impl<'r> Report<'r> {
         invalid.filter(move |line| entry.explains_any_symptom(line))
     }
 
-    /// Names the failures that `--expect recovery` has excused. The rarest come first, because any outage
+    /// Returns the failures that `--expect recovery` has excused. The rarest come first, because any outage
     /// causes the frequent ones.
-    fn excused_failures(&self) -> Vec<String> {
+    fn excused_failures(&self) -> Vec<Excused<'r>> {
         let mut runs = BTreeMap::<&str, Vec<&TestLine>>::new();
         for line in self.results {
             for failure in &line.signs.excused {
                 runs.entry(failure).or_default().push(line);
             }
         }
-        let mut failures: Vec<_> = runs.into_iter().collect();
-        failures.sort_by_key(|(_, runs)| runs.len());
-
-        let mut warnings = Vec::new();
-        for (failure, runs) in failures.iter().take(MAX_EXCUSED) {
-            let mut text =
-                format!("--expect recovery excuses {failure} in {}", counted(runs.len(), "run", "runs"));
-            if let Some(run) = runs.iter().filter_map(|line| line.run.as_ref()).min() {
-                let _ = write!(text, "; look for wrong results in {}", run.join(SUITE_FOLDER).display());
-            }
-            warnings.push(text);
+        let mut failures = Vec::new();
+        for (failure, runs) in runs {
+            let first = runs.iter().filter_map(|line| line.run.as_ref()).min();
+            let folder = first.map(|run| run.join(SUITE_FOLDER).display().to_string());
+            failures.push(Excused { failure, runs: runs.len(), folder });
         }
-        if failures.len() > MAX_EXCUSED {
-            let more = counted(failures.len() - MAX_EXCUSED, "more failure", "more failures");
-            warnings.push(format!("--expect recovery excuses {more}; see `excused` in {}", results::FILE));
-        }
-        warnings
+        failures.sort_by_key(|excused| excused.runs);
+        failures
     }
 
-    /// Returns the reasons to doubt that `--expect recovery` and the known findings hide no bug.
+    /// Names the rarest excused failure, and counts the others.
+    fn remark_on_excused(&self) -> Option<String> {
+        let failures = self.excused_failures();
+        let (Excused { failure, runs, folder }, others) = failures.split_first()?;
+        let mut text = format!("--expect recovery excuses {failure} in {}", counted(*runs, "run", "runs"));
+        if !others.is_empty() {
+            let _ = write!(
+                text,
+                ", and {} in the report",
+                counted(others.len(), "more failure", "more failures")
+            );
+        }
+        if let Some(folder) = folder {
+            let _ = write!(text, "; look for wrong results in {folder}");
+        }
+        Some(text)
+    }
+
+    /// Returns what the runs have shown and what they have not, each once. An anomaly needs no evidence.
+    fn scope(&self) -> Scope {
+        let mut scope = Scope { not_tested: results::gaps(self.results), ..Scope::default() };
+        let has_new_finding = self.new_findings().next().is_some();
+        for claim in results::claims(self.results, &self.triage.known).0 {
+            let (texts, text) = match claim.support {
+                Support::Shown(_) if has_new_finding => continue,
+                Support::Shown(evidence) => (&mut scope.shown, format!("{}: {evidence}", claim.statement)),
+                Support::Dropped(why) => (&mut scope.not_shown, why),
+                Support::Missing(why) => (&mut scope.incomplete, why),
+            };
+            if !texts.contains(&text) {
+                texts.push(text);
+            }
+        }
+        scope
+    }
+
+    /// Returns the reasons to doubt that the known findings hide no bug.
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.excused_failures();
-        warnings.extend_from_slice(&self.triage.excesses);
+        let mut warnings = self.triage.excesses.clone();
         for (entry, state) in &self.known {
             let is_untried = matches!(state, State::StillThere(_)) && entry.run.is_some();
             if is_untried && let Some(State::NotSeen(why)) = self.triage.retried_state(entry) {
@@ -148,22 +199,20 @@ impl<'r> Report<'r> {
         finding.entry(fair_sample).text() + &remark(finding)
     }
 
+    /// Returns the summary for the terminal. The page has the details.
     pub fn text(&self) -> String {
         let mut text = self.counts() + "\n";
-        let has_new_finding = self.new_findings().next().is_some();
-        for claim in results::claims(self.results, &self.triage.known).0 {
-            match claim.support {
-                Support::Shown(_) if has_new_finding => {}
-                Support::Shown(evidence) => {
-                    let _ = writeln!(text, "shown:      {}: {evidence}", claim.statement);
-                }
-                Support::Dropped(why) => {
-                    let _ = writeln!(text, "not shown:  {why}");
-                }
-                Support::Missing(why) => {
-                    let _ = writeln!(text, "incomplete: {why}");
-                }
-            }
+        let Scope { shown, not_shown, incomplete, not_tested } = self.scope();
+        text += &lines_for_systems("shown:", &shown);
+        for why in not_shown {
+            let _ = writeln!(text, "not shown:  {why}");
+        }
+        for why in incomplete {
+            let _ = writeln!(text, "incomplete: {why}");
+        }
+        text += &lines_for_systems("not tested:", &not_tested);
+        if let Some(remark) = self.remark_on_excused() {
+            let _ = writeln!(text, "excused:    {remark}");
         }
         for (entry, state) in &self.known {
             let (name, evidence) = self.words(entry, state);
@@ -222,7 +271,7 @@ impl<'r> Report<'r> {
 
         let (new, undecided) = self.new_and_undecided();
         for finding in new.iter().take(MAX_FINDINGS) {
-            let details = Some(results::reproduce_command(&finding.runs));
+            let details = Some(explanation(finding));
             let outcome = Outcome::Failure { message: self.frequency(finding), details };
             cases.push(Case::new("new", &finding.name(), outcome));
         }
@@ -275,6 +324,8 @@ impl<'r> Report<'r> {
             file => known::FILE,
             known,
             warnings => self.warnings(),
+            scope => self.scope(),
+            excused => self.excused_failures().iter().take(MAX_FINDINGS).collect::<Vec<_>>(),
             rules => self.rules().into_iter().collect::<Vec<_>>(),
             assertions => self.assertions().into_iter().collect::<Vec<_>>(),
             reached => results::reached(self.results),
@@ -284,7 +335,7 @@ impl<'r> Report<'r> {
     /// Returns the values for as many of these findings as a page has.
     fn values_of_findings(&self, findings: &[Finding<'_>], link: Link<'_>) -> Vec<Value> {
         let mut values = Vec::new();
-        for finding @ Finding { runs, symptoms, smallest } in findings.iter().take(MAX_FINDINGS) {
+        for finding @ Finding { runs, smallest, .. } in findings.iter().take(MAX_FINDINGS) {
             let smallest = smallest.as_ref().map(|Smallest { shrunk, .. }| {
                 context! {
                     size => shrunk.size,
@@ -300,7 +351,7 @@ impl<'r> Report<'r> {
                 command => results::reproduce_command(runs),
                 count => runs.len(),
                 frequency => self.frequency(finding),
-                sentence => runs.iter().find_map(|line| line.signs.symptoms.get(symptoms[0])),
+                sentence => sentence(finding),
                 link => runs[0].run.as_deref().and_then(link),
                 smallest,
             });
@@ -342,6 +393,35 @@ impl<'r> Report<'r> {
         }
         tallies
     }
+}
+
+/// Returns what a count of runs appends for those with only known findings.
+pub(super) fn known_runs(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(", {count} known") }
+}
+
+/// Returns a labelled line for each system's text. Of many systems, only the first gets a line.
+pub fn lines_for_systems(label: &str, texts: &[String]) -> String {
+    if texts.len() <= LINES_FOR_SYSTEMS {
+        return texts.iter().map(|text| format!("{label:12}{text}\n")).collect();
+    }
+    format!("{label:12}{}\n{:12}… and {} more systems in the report\n", texts[0], "", texts.len() - 1)
+}
+
+/// Returns the beginning of the explanation of a finding's main symptom.
+fn sentence<'r>(finding: &Finding<'r>) -> Option<&'r String> {
+    finding.runs.iter().find_map(|line| line.signs.symptoms.get(finding.symptoms[0]))
+}
+
+/// Returns what went wrong in a finding, what happens in its smallest run, and the command that repeats it.
+fn explanation(finding: &Finding<'_>) -> String {
+    let mut lines: Vec<String> = sentence(finding).into_iter().cloned().collect();
+    if let Some(Smallest { shrunk, .. }) = &finding.smallest {
+        lines.push(format!("The smallest run has {}:", shrunk.size));
+        lines.extend(shrunk.story.iter().map(|line| format!("  {line}")));
+    }
+    lines.push(results::reproduce_command(&finding.runs));
+    lines.join("\n")
 }
 
 /// Returns the further symptoms of a new finding.

@@ -375,14 +375,25 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
     format!("tribunal {}", command::quote_for_shell(&words))
 }
 
-/// Returns what the tests of each system have reached together, as text. Those with a known bug do not count.
-pub fn reached(results: &[TestLine]) -> String {
+/// Returns what the tests of each system have reached together. Tests with a planted bug do not count.
+fn reach_of_systems(results: &[TestLine]) -> BTreeMap<&str, Reach> {
     let mut systems: BTreeMap<&str, Reach> = BTreeMap::new();
     for line in results.iter().filter(|line| line.subject.bug.is_none() && !line.reach.is_empty()) {
         systems.entry(&line.subject.system).or_default().add(&line.reach);
     }
+    systems
+}
+
+/// Returns a sentence for each system in which faults have missed some kinds of nodes.
+pub fn gaps(results: &[TestLine]) -> Vec<String> {
+    let systems = reach_of_systems(results);
+    systems.iter().filter_map(|(system, reach)| Some(format!("in {system}, {}", reach.gaps()?))).collect()
+}
+
+/// Returns the table of what the tests of each system have reached.
+pub fn reached(results: &[TestLine]) -> String {
     let mut page = String::new();
-    for (system, reach) in systems {
+    for (system, reach) in reach_of_systems(results) {
         let _ = writeln!(page, "\nreached in {system}:");
         for (label, text) in reach.rows() {
             let _ = writeln!(page, "  {:11} {text}", label + ":");
@@ -446,17 +457,36 @@ mod tests {
     }
 
     #[test]
-    fn the_rarest_excused_failures_are_named_and_the_others_counted() {
+    fn the_rarest_excused_failure_is_named_and_the_others_are_counted() {
         let results = ["a b c d e rare", "a b c d e", ""].map(|failures| {
             let mut line = line(1, "valid", "");
             line.signs.excused = failures.split_whitespace().map(str::to_owned).collect();
             line
         });
         let page = summary(&results);
-        let named: Vec<_> = page.lines().filter_map(|it| Some(it.split_once(" excuses ")?.1)).collect();
-        assert_eq!(named[..2], ["rare in 1 run", "a in 2 runs"]);
-        assert_eq!(named[5..], ["1 more failure; see `excused` in results.jsonl"]);
+        let named: Vec<_> = page.lines().filter_map(|line| Some(line.split_once(" excuses ")?.1)).collect();
+        assert_eq!(named, ["rare in 1 run, and 5 more failures in the report"]);
         assert_eq!(conclusion(&results), Conclusion::Valid);
+    }
+
+    #[test]
+    fn many_systems_share_few_lines_and_the_page_has_all() {
+        let results = ["a", "b", "c", "d", "e"].map(|system| {
+            let mut line =
+                TestLine::of(["test", system, "--seed", "1"].map(str::to_owned).into(), "valid", "");
+            line.signs.tested = [("kill".to_owned(), true), ("crash".to_owned(), false)].into();
+            line.reach.faults.insert("kill".to_owned(), [("leader".to_owned(), 0)].into());
+            line
+        });
+        let text = summary(&results);
+        assert_eq!(text.lines().count(), 6, "{text}");
+        assert!(text.contains("not shown:  no run has compared data across a crash"), "{text}");
+        assert!(text.contains("not tested: in a, kill never hit a leader\n"), "{text}");
+        let page = super::super::report::Report::new(&results, &Default::default()).html(&|_| None, "");
+        assert!(
+            page.contains("in e, kill never hit a leader") && page.contains("tested e: kill 1"),
+            "{page}"
+        );
     }
 
     #[test]

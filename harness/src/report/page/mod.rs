@@ -15,6 +15,7 @@ use super::sequence::Sequence;
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::course::Sources;
+use crate::report::fault_words;
 use crate::report::markup::escaped;
 use crate::store::cause::Cause;
 use crate::store::node_logs::{self, LogLine};
@@ -256,7 +257,7 @@ fn seconds(time: Time) -> f64 {
 fn fault(attempt: &FaultAttempt) -> Value {
     json!({
         "kind": attempt.label(),
-        "fault": attempt.fault,
+        "fault": fault_words::of_fault(&attempt.fault),
         "from": seconds(attempt.at),
         "to": attempt.until.map(seconds),
         "result": attempt.result,
@@ -364,7 +365,10 @@ fn rows(
         }
         if let Ok(index) = analysis.anomaly_events.binary_search_by_key(&event, |event| event.index) {
             let AnomalyEvent { at, event: text, .. } = &analysis.anomaly_events[index];
-            rows.push((event, json!([EventNumber(event).number(), at, "", shortened(text), ""])));
+            rows.push((
+                event,
+                json!([EventNumber(event).number(), at, "", shortened(&fault_words::of_event(text)), ""]),
+            ));
         }
     }
     rows.sort_by_key(|(event, _)| *event);

@@ -1,6 +1,7 @@
 //! What the nodes were doing during an anomaly: their roles, terms, faults and last log lines.
 
 use crate::check::fault_results::FaultAttempt;
+use crate::report::fault_words;
 use crate::store::node_logs::LogLine;
 use crate::store::observations::Observations;
 use checkers::Anomaly;
@@ -114,7 +115,8 @@ impl Involved {
             let overlaps = fault.at <= self.to && fault.until.is_none_or(|until| until >= self.from);
             if overlaps && fault.result != "skipped" && fault.victims.contains(&node) {
                 let doubt = if fault.result == "doubtful" { " (doubtful)" } else { "" };
-                lines.push(self.during(&format!("{}{doubt}", fault.fault), fault.at, fault.until));
+                let words = fault_words::of_fault(&fault.fault);
+                lines.push(self.during(&format!("{words}{doubt}"), fault.at, fault.until));
             }
         }
         last_few(lines)

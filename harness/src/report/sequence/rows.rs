@@ -9,6 +9,7 @@ use super::subject::{Served, Subject};
 use super::{CLIENTS, Row, RowKind, cut};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::course::Sources;
+use crate::report::fault_words;
 use cluster::internal::{Activity, Traced};
 use history::{FaultKind, NodeId, Time};
 use std::collections::BTreeSet;
@@ -198,7 +199,7 @@ fn rows_of_faults(
             }
         } else if is_needed || fault.kind == FaultKind::Partition && has_loss(rows, &(fault.at..until)) {
             let end = fault.until.map(|until| format!(", until {until}")).unwrap_or_default();
-            let text = format!("{}{end}", cut(&fault.fault, 110));
+            let text = format!("{}{end}", cut(fault_words::of_fault(&fault.fault), 110));
             added.push(Row::new(fault.at, RowKind::Fault, Vec::new(), text));
         }
     }

@@ -11,6 +11,7 @@
 use super::super::answers::{self, Answer};
 use super::super::clock::Period;
 use super::super::look::{self, Look};
+use super::super::recovery::logs::Log;
 use super::super::suite::failures::{UNNAMED, as_shown};
 use super::super::suite::log::{self, FailedPass, RecoveryPass, SuiteLog};
 use super::super::suite::{self, Pass, ending};
@@ -265,6 +266,7 @@ impl Watch {
         if let Some(runs) = &self.runs {
             runs.begin();
         }
+        let logs: Vec<Log<'_>> = Log::all(&self.directory).into_iter().map(Log::at_end).collect();
         let begin = self.clock.now();
         let (finished, answer) = self.run_observed(limit);
         let end = self.clock.now();
@@ -283,7 +285,7 @@ impl Watch {
             Err(why) => Look::Blind(why),
         };
         let period = Period { begin, end };
-        let failed = match look {
+        let mut failed = match look {
             Look::Holds => None,
             Look::Violated(output) => self.failed_pass(looks, &output, period),
             Look::Blind(_) if is_late && self.is_failure(looks, true) => {
@@ -297,6 +299,10 @@ impl Watch {
                 None
             }
         };
+
+        if let Some(pass) = &mut failed {
+            pass.node_errors = logs.iter().filter_map(Log::last_error).collect();
+        }
 
         let has_passed = failed.is_none() && looks.error.is_none();
         if let Some(runs) = &self.runs {

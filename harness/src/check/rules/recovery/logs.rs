@@ -5,8 +5,10 @@
 use crate::store::files;
 use crate::store::node_logs::sizes::{LogSizes, folder};
 use history::{NodeId, Time};
+use regex::Regex;
 use std::io::{Seek, SeekFrom};
 use std::path::Path;
+use std::sync::LazyLock;
 
 /// How many bytes at the end of a log are read.
 const TAIL: u64 = 64 << 10;
@@ -67,6 +69,26 @@ fn names_count(words: &[&str], at: usize) -> bool {
 impl<'r> Log<'r> {
     pub fn of(run: &'r Path, node: NodeId) -> Log<'r> {
         Log { run, node, from: 0 }
+    }
+
+    /// Returns the log of each node of a run.
+    pub fn all(run: &'r Path) -> Vec<Log<'r>> {
+        let folders = files::optional(files::list(run, "nodes")).unwrap_or_default();
+        let nodes = folders.iter().filter_map(|folder| folder.file_name()?.to_str()?.parse().ok());
+        nodes.map(|node| Log::of(run, node)).collect()
+    }
+
+    /// Returns its node with its last error. An exception or a line with the level of an error comes before
+    /// a line that only mentions a failure, as the source lines of a traceback and access logs do.
+    pub fn last_error(&self) -> Option<(NodeId, String)> {
+        static ERROR: LazyLock<Regex> = LazyLock::new(|| {
+            let pattern = r"(?-u)(Error|Exception): |\b(ERROR|FATAL|PANIC|CRITICAL|panic|panicked)\b";
+            Regex::new(pattern).expect("the pattern is constant")
+        });
+        let lines = self.lines();
+        let stated = lines.iter().find(|line| ERROR.is_match(line));
+        let line = stated.or_else(|| lines.iter().find(|line| is_failure(line)))?;
+        Some((self.node, line.clone()))
     }
 
     /// Returns the part of the log that will be written from now on.
@@ -137,6 +159,19 @@ impl<'r> Log<'r> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_error_is_the_exception_since_the_log_was_at_its_end() {
+        let run = tempfile::tempdir().unwrap();
+        let path = run.path().join("nodes/n1/node.log");
+        std::fs::create_dir_all(run.path().join("nodes/n1")).unwrap();
+        std::fs::write(&path, "ERROR old\n").unwrap();
+        let log = Log::all(run.path()).remove(0).at_end();
+        assert_eq!(log.last_error(), None);
+
+        std::fs::write(&path, "ERROR old\nKeyError: 'ann'\nGET / 500 Internal Server Error\nok\n").unwrap();
+        assert_eq!(log.last_error(), Some((NodeId(1), "KeyError: 'ann'".to_owned())));
+    }
 
     #[test]
     fn statistics_about_failures_are_no_failures() {

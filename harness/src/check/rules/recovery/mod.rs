@@ -5,7 +5,7 @@
 //! then watched until they end or [`PATIENCE`] is over.
 
 mod exits;
-mod logs;
+pub(super) mod logs;
 mod probes;
 
 pub use exits::late_exits;

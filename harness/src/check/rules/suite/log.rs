@@ -18,7 +18,7 @@ use crate::spec::suite::{Baseline, Ending};
 use crate::store::files;
 use checkers::own_model::{NOT_RECOVERED, RECOVERED};
 use checkers::{Anomaly, Report, Verdict};
-use history::{History, Time};
+use history::{History, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,9 +32,13 @@ pub const EXECUTED: &str = "tests";
 /// How the explanation of each failure of a command begins.
 pub const OF_SUITE: &str = "The command ran from";
 /// What precedes the last line of the command's output in such an explanation.
-const LAST_LINE: &str = "Its last line: ";
+pub const LAST_LINE: &str = "Its last line: ";
 /// The largest number of characters that are kept of that line.
 const LONGEST_LAST_LINE: usize = 1_000;
+/// How each line of such an explanation begins that quotes the log of a node.
+pub const OF_NODE_LOG: &str = "Meanwhile, ";
+/// The largest number of nodes whose logs are quoted.
+const QUOTED_NODES: usize = 3;
 /// The two values of `WHEN` in the name of an anomaly.
 const DURING: &str = "during a fault";
 const AFTER: &str = "after the repair";
@@ -92,6 +96,9 @@ pub struct FailedPass {
     pub failures: Vec<Failure>,
     #[serde(default)]
     pub ending: Ending,
+    /// The last error that each node has logged during the pass.
+    #[serde(default)]
+    pub node_errors: Vec<(NodeId, String)>,
 }
 
 impl FailedPass {
@@ -108,6 +115,7 @@ impl FailedPass {
             file: None,
             failures: failures::read(output),
             ending,
+            node_errors: Vec::new(),
         }
     }
 
@@ -129,8 +137,11 @@ impl FailedPass {
         let FailedPass { begin, end, status, last_line, .. } = self;
         let file =
             self.file.as_ref().map(|file| format!(" Its whole output is in {file} in the run directory."));
+        let quoted = self.node_errors.iter().take(QUOTED_NODES);
+        let logs: String =
+            quoted.map(|(node, line)| format!("{OF_NODE_LOG}{node} logged: {line}\n")).collect();
         let story = format!(
-            "{OF_SUITE} {begin} to {end}, and ended with {status}. {sequel}{}\n{}\n{LAST_LINE}{last_line}",
+            "{OF_SUITE} {begin} to {end}, and ended with {status}. {sequel}{}\n{}\n{logs}{LAST_LINE}{last_line}",
             file.unwrap_or_default(),
             textwrap::indent(&failure.traceback, "    ")
         );
