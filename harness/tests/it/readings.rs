@@ -162,6 +162,15 @@ fn a_guess_is_never_the_cause_of_an_invalid_verdict() {
     expect(&wiped, "", 2, &["--map function.wipe=ignore"]);
     expect(&wiped, "--map function.wipe=delete", 0, &[]);
     expect(edn("0 write 1; 0 compact nil; 1 read nil > 1"), "", 0, &["left out: 2 records"]);
+    let chore = "{:process 1 :type :info :f :prepare}\n".repeat(2);
+    let ignore = "--map function.prepare=ignore";
+    expect(
+        chore.clone() + &edn("0 write 7; 1 read nil > 7"),
+        ignore,
+        0,
+        &["left out: 2 records", "!excerpt"],
+    );
+    expect(chore + &edn("0 write 7; 0 write 8; 1 read nil > 7"), ignore, 1, &["stale"]);
     let cut = "{:process 9 :type :ok :f :write :value 3}\n";
     expect(cut.to_owned() + &edn("0 write 4; 0 read nil > 3"), "", 1, &["excerpt", "stale"]);
     expect(cut.to_owned() + &edn("0 read nil > 2"), "", 2, &["before the excerpt"]);

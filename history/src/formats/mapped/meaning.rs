@@ -100,11 +100,18 @@ pub(super) fn entries<'s>(
         let why = format!("the record has no :{}", fields.path(Role::Type).unwrap_or_default());
         return Err(ReadError::Garbled { line, why });
     }
+    let are_all_named = names.of_rows.iter().all(Option::is_some);
     for (entry, number) in entries.iter_mut().zip(names.of_rows) {
         if let Some(number) = number {
             entry.function = functions[number].name;
             entry.is_final = functions[number].is_final;
         }
+    }
+
+    // Records that are left out need not form operations: Jepsen records a chore of a client as `:info` twice.
+    // But a completion without a function is left out only by being paired with its invocation.
+    if are_all_named && entries.iter().any(|entry| !entry.function.is_empty()) {
+        entries.retain(|entry| !entry.function.is_empty());
     }
 
     if !fields.has(Role::Function) && !entries.iter().any(|entry| has_nested_list(fields, entry.row)) {
