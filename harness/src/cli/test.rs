@@ -46,7 +46,7 @@ fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessErro
 
 /// Prints what a test would do to its cluster. Returns the exit code of the test if that would be refused.
 fn preview(args: TestArgs) -> Exit {
-    let preview = spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&setup::system(&spec)?));
+    let preview = spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&|| setup::system(&spec)));
     let (text, refusal) = match preview {
         Ok(preview) => preview,
         Err(error) => return terminal::fail(&error, Exit::Usage),

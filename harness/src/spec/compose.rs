@@ -74,9 +74,13 @@ pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
             return found;
         }
     }
-    let needs_manifests = on.backend().forms() == [Form::Manifests] && !Path::new(system).exists();
-    if needs_manifests || !is_file(system) {
+    let needs_manifests = on.backend().forms() == [Form::Manifests];
+    if (needs_manifests && !Path::new(system).exists()) || !is_file(system) {
         return of_manifests(system);
+    }
+    // Reading a Compose file can pull its images, which even a dry run would do before it is refused.
+    if needs_manifests {
+        Form::Compose.require_of(on.backend())?;
     }
     of_file(spec)
 }

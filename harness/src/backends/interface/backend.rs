@@ -84,12 +84,16 @@ pub trait Backend {
         None
     }
 
-    /// Describes what a run of this system would create and change, without doing it. Returns the
-    /// description, and the error that would keep the run from starting, if any.
+    /// Describes what a run of a system would create and change, without doing it. Returns the description,
+    /// and the error that would keep the run from starting, if any. Only a target with a dry run calls
+    /// `read_system`, because reading a Compose file can pull its images.
     ///
     /// # Errors
     /// If the target has no dry run, or the dry run fails.
-    fn preview(&self, _system: &SystemSpec) -> Result<(String, Option<HarnessError>), HarnessError> {
+    fn preview(
+        &self,
+        _read_system: &dyn Fn() -> Result<SystemSpec, HarnessError>,
+    ) -> Result<(String, Option<HarnessError>), HarnessError> {
         let why = format!("it requires --on kubernetes, but this run uses --on {}", self.name());
         Err(HarnessError::new("use --dry-run", why))
     }

@@ -39,8 +39,11 @@ impl Backend for KubernetesOptions {
         cluster(self.platform(request)?, request)
     }
 
-    fn preview(&self, system: &SystemSpec) -> Result<(String, Option<HarnessError>), HarnessError> {
-        let request = Request::new(system.clone(), 1, 0, PathBuf::new());
+    fn preview(
+        &self,
+        read_system: &dyn Fn() -> Result<SystemSpec, HarnessError>,
+    ) -> Result<(String, Option<HarnessError>), HarnessError> {
+        let request = Request::new(read_system()?, 1, 0, PathBuf::new());
         self.platform(&request)?.preview().map(|Preview { text, refusal }| (text, refusal))
     }
 
