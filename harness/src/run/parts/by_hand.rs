@@ -425,6 +425,11 @@ impl ByHand {
 
     /// Draws the intent for one item of a list.
     fn intent(&mut self, item: &str) -> Result<Intent, String> {
+        if item.split([':', '@']).next().is_some_and(|name| name.trim().eq_ignore_ascii_case(HEAL)) {
+            return Err(format!(
+                "{item}: `{HEAL}` repairs all faults, so it takes no nodes and no further faults; use `tribunal fault {HEAL}`"
+            ));
+        }
         let ByHand { spec, system, support, rng, .. } = self;
         let planner = FaultPlanner { spec, system, nodes: spec.nodes.unwrap_or_default(), support };
         planner.intent(item, rng)

@@ -127,6 +127,7 @@ fn a_cluster_is_up_until_a_signal_and_is_checked_then() {
     wait_until("it listens", || project.path("store/latest/faults.socket").exists());
     assert!(project.expect(0, "fault Pause:web1").out.starts_with("pause web1: installed"));
     project.expect(2, "fault pause:web1");
+    assert!(project.expect(254, "fault heal:web1").err.contains("`heal` repairs all faults"));
     terminate(&up);
     assert_eq!(up.wait().unwrap().code(), Some(0));
 }
