@@ -13,7 +13,7 @@
 //! # let test = test.with(|spec| spec.store = store.path().to_owned());
 //! test.clone().seed(1).run()?.assert_valid();
 //!
-//! // With a known bug, some seed shows an anomaly. Its smallest run has only a few operations.
+//! // With a planted bug, some seed shows an anomaly. Its smallest run has only a few operations.
 //! let broken = test.with(|spec| spec.bug = Some("stale-local-reads".into()));
 //! let failed = broken.sweep(1..=4)?.expect("the bug is found");
 //! let smallest = failed.shrink()?;

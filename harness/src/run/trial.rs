@@ -19,7 +19,7 @@ pub struct Trial {
     pub protocol: &'static str,
     /// The seed of all randomness. The same configuration with the same seed gives the same history.
     pub seed: u64,
-    /// The known bug that is enabled in the protocol, if any.
+    /// The planted bug that is enabled in the protocol, if any.
     pub bug: Option<Bug>,
     /// When nodes take snapshots, and how many log entries they keep.
     pub compaction: Compaction,

@@ -1,4 +1,4 @@
-//! Every known bug of the protocols is found, and the runs are valid without it.
+//! Every planted bug of the protocols is found, and the runs are valid without it.
 
 use crate::simulated::each_seed;
 use checkers::Verdict;

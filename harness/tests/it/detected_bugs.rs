@@ -10,7 +10,7 @@ use std::time::Duration;
 use tribunal::trial::Trial;
 use workloads::{Settings, WORKLOADS};
 
-/// A known bug that the checkers of a workload find.
+/// A planted bug that the checkers of a workload find.
 pub struct DetectedBug {
     /// The name of the workload.
     pub workload: &'static str,

@@ -1,5 +1,5 @@
-//! For each known bug one short run that shows it. `tests/seeds/bugs.tsv` lists these runs, and `just renew`
-//! searches for them.
+//! For each planted bug one short run that shows it. `tests/seeds/bugs.tsv` lists these runs, and
+//! `just renew` searches for them.
 
 use crate::bugs::{VISIBLE_TO_CLIENTS, first_violation, test_for_bug_in};
 use crate::detected_bugs::DETECTED_BUGS;

@@ -18,7 +18,7 @@ pub struct NodeArgs {
     /// Protocol that the node runs, such as raft or paxos (see `tribunal list systems`)
     #[cfg_attr(feature = "clap", arg(long, default_value = "raft"))]
     pub protocol: String,
-    /// Known bug to enable in the protocol, to test Tribunal itself (see `tribunal list bugs`)
+    /// Planted bug to enable in the protocol, to test Tribunal itself (see `tribunal list bugs`)
     #[cfg_attr(feature = "clap", arg(long, alias = "flaw"))]
     pub bug: Option<String>,
     /// Data directory of the node, for its write-ahead log

@@ -74,7 +74,7 @@ pub struct Sweep {
     specs: plan::Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
-    /// The lowest seed that has shown each anomaly of each combination with a known bug.
+    /// The lowest seed that has shown each anomaly of each combination with a planted bug.
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
     /// The guide, if the sweep is a search.
     guidance: Option<Guidance>,

@@ -62,7 +62,7 @@ pub struct TestLine {
 pub struct Subject {
     /// The system under test; empty in the files of older versions.
     pub system: String,
-    /// The known bug that was enabled in it.
+    /// The planted bug that was enabled in it.
     pub bug: Option<String>,
     /// The seed.
     pub seed: Option<u64>,
@@ -375,7 +375,8 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
     format!("tribunal {}", command::quote_for_shell(&words))
 }
 
-/// Returns what the tests of each system have reached together, as text. Those with a known bug do not count.
+/// Returns what the tests of each system have reached together, as text. Those with a planted bug do not
+/// count.
 pub fn reached(results: &[TestLine]) -> String {
     let mut systems: BTreeMap<&str, Reach> = BTreeMap::new();
     for line in results.iter().filter(|line| line.subject.bug.is_none() && !line.reach.is_empty()) {
