@@ -1,6 +1,6 @@
 //! `tribunal generate`: shell completions and manual pages, for packages.
 
-use crate::cli::args::command;
+use crate::cli::args::{command, test_options};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use clap_complete::Shell;
@@ -23,7 +23,7 @@ pub fn generate(directory: &Path) -> Exit {
 fn write(directory: &Path) -> io::Result<()> {
     std::fs::create_dir_all(directory)?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-        clap_complete::generate_to(shell, &mut command(), "tribunal", directory)?;
+        clap_complete::generate_to(shell, &mut test_options::listed_in(command()), "tribunal", directory)?;
     }
     clap_mangen::generate_to(command(), directory)
 }

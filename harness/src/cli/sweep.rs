@@ -7,7 +7,7 @@
 //! A finding is a group of runs with the same anomaly. Known findings are those that the user has accepted in
 //! a file.
 
-use super::args::{CorpusArgs, KnownArgs, MergeArgs, MoreSweepArgs, SweepArgs};
+use super::args::{CorpusArgs, KnownArgs, MergeArgs, MoreSweepArgs, SweepArgs, typed};
 use super::consent::User;
 use super::exit::Exit;
 use super::search::{self, Corpus};
@@ -63,7 +63,16 @@ struct Prepared {
 fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) -> Options {
     let expect = more.expect.iter().map(|level| format!("--expect={level}"));
     let services = more.services.iter().map(|name| format!("--services={name}"));
-    let given: Vec<_> = expect.chain(services).chain(args.options.clone()).collect();
+    let mut given: Vec<_> = expect.chain(services).collect();
+    // Without a Job, only the tests can use a cluster.
+    if let (Some(context), None) = (&more.kube_context, &more.kubernetes) {
+        given.push(format!("--kube-context={context}"));
+    }
+    given.extend(args.options.clone());
+    if more.crash_points {
+        // The normal form joins the user's --nemesis with the crash points.
+        given = typed::of_test(&plan::with_crash_points(&given));
+    }
 
     let plan = PlanOptions {
         suite: args.suite.clone(),
@@ -71,7 +80,7 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) 
         systems: args.systems.clone(),
         workloads: args.workload.clone(),
         bugs: args.bug.clone(),
-        test_options: if more.crash_points { plan::with_crash_points(&given) } else { given },
+        test_options: given,
         no_swarm: more.no_swarm,
         shard: args.shard.clone(),
         max_anomalies: args.max_anomalies,
@@ -127,7 +136,35 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
     Ok((plan, options.records()?))
 }
 
+/// Refuses the options that the tests would ignore, as they do if a file or an earlier sweep describes them.
+fn refuse_ignored_test_options(options: &Options) -> Result<(), HarnessError> {
+    let uses_cluster =
+        options.job.image.is_some() || plan::target(&options.plan.test_options) == Some("kubernetes");
+    if options.job.context.is_some() && !uses_cluster {
+        return Err(HarnessError::new(
+            "use --kube-context",
+            "it requires --on kubernetes or --kubernetes IMAGE",
+        ));
+    }
+
+    let given = match options.plan.test_options.first().and_then(|word| word.split('=').next()) {
+        None => return Ok(()),
+        Some("--") => "a command after --",
+        Some(flag) => flag,
+    };
+    if options.job.resume.is_some() {
+        let why = "the tests keep the options with which they began; leave it out, or start anew";
+        return Err(HarnessError::new(format!("use {given} with --resume"), why));
+    }
+    if let Some(file) = &options.plan.suite {
+        let why = "that file describes the tests; add it to their `options` there";
+        return Err(HarnessError::new(format!("use {given} with {}", file.display()), why));
+    }
+    Ok(())
+}
+
 fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepared, HarnessError> {
+    refuse_ignored_test_options(options)?;
     let (plan, records) = plan_of(options, trusted)?;
     let submission = Submission::of(&options.job, &plan, &CommandLine)?;
     let known = Known::read(known.file.as_deref())?;
@@ -374,4 +411,32 @@ fn write_files(
         sweep.join(PAGE).display(),
         if entries.is_empty() { "" } else { &next }
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Command, commands};
+
+    fn test_options(line: &str) -> String {
+        let words =
+            typed::normalized(["tribunal", "sweep"].into_iter().chain(line.split(' ')).map(Into::into));
+        let Command::Sweep { args, more, .. } = commands::parse(words).unwrap() else { unreachable!() };
+        options(&args, &more, None).plan.test_options.join(" ")
+    }
+
+    #[test]
+    fn the_context_of_kubectl_is_that_of_the_job_or_else_that_of_the_tests() {
+        assert_eq!(test_options("a --on kubernetes --kube-context b"), "--kube-context=b --on kubernetes");
+        assert_eq!(test_options("a --kubernetes image --kube-context b --on sim"), "--on sim");
+    }
+
+    #[test]
+    fn given_faults_join_the_crash_points() {
+        assert_eq!(
+            test_options("a --crash-points --nemesis pause --rate 9"),
+            "--on sim --nemesis-interval 2s --time-limit 20s --nemesis \
+             crash@before-write,crash@before-sync,crash@before-rename,crash@before-send,sparse,pause --rate 9"
+        );
+    }
 }

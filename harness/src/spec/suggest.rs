@@ -4,7 +4,7 @@
 const MIN_SIMILARITY: f64 = 0.7;
 
 /// Words of the field, each with Tribunal's name for the same thing, which is spelt quite differently.
-const SYNONYMS: [(&str, &str); 16] = [
+const SYNONYMS: [(&str, &str); 18] = [
     ("skew", "clock"),
     ("clock-skew", "clock"),
     ("drift", "clock"),
@@ -21,6 +21,8 @@ const SYNONYMS: [(&str, &str); 16] = [
     ("power-loss", "crash"),
     ("linearizability", "register"),
     ("transactions", "append"),
+    ("clients", "concurrency"),
+    ("duration", "time-limit"),
 ];
 
 /// Returns the one of the `known` names that is most similar to a misspelt one; `None` if none is similar

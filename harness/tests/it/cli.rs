@@ -204,7 +204,12 @@ fn options_without_effect_on_the_target_are_refused() {
         (&["clean", "--ssh-config", "none"], "it requires --hosts FILE"),
         (&["compare", "raft", "--", "--store", "elsewhere"], "Write --store DIR before the `--`"),
         (&["compare", "raft", "--", "--ssh-port", "2222"], "it requires --on ssh"),
-        (&["sweep", "--suite", "suite.toml", "--", "--swarm"], "cannot be used with"),
+        (&["sweep", "--suite", "suite.toml", "--", "--swarm"], "cannot use --swarm with suite.toml"),
+        (&["sweep", "--combinations", "all.toml", "--on=sim"], "cannot use --on with all.toml"),
+        (&["search", "--resume", "earlier", "--rate", "5"], "cannot use --rate with --resume"),
+        (&["sweep", "--resume", "earlier", "--", "pytest"], "cannot use a command after -- with --resume"),
+        (&["sweep", "raft", "--kube-context", "staging"], "it requires --on kubernetes"),
+        (&["sweep", "raft", "--seed", "7"], "Choose the seeds with --seeds"),
         (&["sweep", "--suite", "suite.toml", "--seeds", "5"], "cannot be used with"),
     ] {
         refused(args, 254, what);
@@ -212,6 +217,18 @@ fn options_without_effect_on_the_target_are_refused() {
     refused(&["test", "Rafd"], 254, "did you mean \"raft\"?");
     refused(&["test", "cassandra"], 254, "tribunal init DIR");
     refused(&["test", "etcd", "--on", "sim", "--black-box"], 254, "it applies to protocols");
+}
+
+#[test]
+fn a_dry_run_of_a_compose_file_is_refused_before_the_file_is_read() {
+    let args = ["test", "--compose", "/nonexistent/compose.yaml", "--dry-run"];
+    refused(&args, 254, "cannot use --dry-run: it requires --on kubernetes");
+
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("compose.yaml");
+    fs::write(&file, "services: nothing that can be read").unwrap();
+    let args = ["test", "--compose", file.to_str().unwrap(), "--dry-run", "--on", "kubernetes"];
+    refused(&args, 254, "cannot run a Compose file on kubernetes");
 }
 
 #[test]

@@ -195,19 +195,42 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
 }
 
 #[test]
-fn the_suite_in_the_documentation_runs() {
+fn the_combinations_in_the_documentation_run() {
     let store = TempDir::new().expect("there is a temporary directory");
     let page = include_str!("../../../docs/guides/sweeps.md");
-    let suite = page.split("```toml suite\n").nth(1).and_then(|rest| rest.split("```").next());
+    let suite = page.split("```toml nightly.toml\n").nth(1).and_then(|rest| rest.split("```").next());
     let suite = suite
         .expect("there is an example")
         .replace("1-500", "3-3")
         .replace("60s", tiers::scaled("6s", "60s"));
     let file = store.path().join("suite.toml");
     fs::write(&file, suite).expect("the store is ours");
-    let ended = run(&["sweep", "--suite", file.to_str().expect("it is text")], &store.path().join("results"));
+    let ended =
+        run(&["sweep", "--combinations", file.to_str().expect("it is text")], &store.path().join("results"));
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     assert!(ended.out.contains("4 runs: 4 valid"), "{}", ended.transcript());
+}
+
+#[test]
+fn shards_with_options_before_and_after_the_separator_are_parts_of_one_sweep() {
+    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let options = "--nodes 3 --time-limit 1s --nemesis none";
+    project.expect(0, &format!("sweep {options} raft --check-budget 9s --seeds 2 --shard 1/2 --store new"));
+    project.expect(0, &format!("sweep raft --seeds 2 --shard 2/2 --store old -- {options} --time-budget 9s"));
+
+    let (tests, new) = verdicts(&project.path("new"));
+    let (_, old) = verdicts(&project.path("old"));
+    assert!(tests.len() == 1 && tests.keys().all(|test| test.contains(r#""--nodes","3""#)), "{tests:?}");
+    let merged = project.expect(0, &format!("merge {} {}", new.display(), old.display()));
+    assert!(merged.out.contains("2 runs: 2 valid"), "{}", merged.transcript());
+}
+
+#[test]
+fn a_sweep_of_a_scenario_draws_no_faults_of_its_own() {
+    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    project.write("one.scenario", "old = leader\nold: write x 1 -> ok\nold: read x\n");
+    let ended = project.expect(0, "sweep raft --scenario one.scenario --seeds 2");
+    assert!(ended.out.contains("2 runs: 2 valid"), "{}", ended.transcript());
 }
 
 #[test]

@@ -10,8 +10,9 @@ use super::targets::InfrastructureArgs;
 use super::{
     BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs,
     MoreInitArgs, MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs,
-    SweepArgs, TestArgs, WardenArgs, help, test,
+    SweepArgs, TestArgs, WardenArgs, help, test, test_options,
 };
+use crate::spec::suggest;
 use clap::builder::ArgPredicate;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -55,7 +56,7 @@ pub enum Command {
         #[arg(long, value_name = "PROGRAM")]
         peer: Option<PathBuf>,
     },
-    /// List systems, workloads, faults, targets, bugs and models
+    /// List systems, workloads, faults, targets, planted bugs and models
     List {
         #[command(flatten)]
         args: ListArgs,
@@ -100,7 +101,8 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Run many tests: seeds, systems, workloads and bugs in all combinations
+    /// Run many tests: seeds, systems, workloads and planted bugs in all combinations. The options of
+    /// `tribunal test`, such as --on and --nemesis, apply to every run
     Sweep {
         #[command(flatten)]
         args: SweepArgs,
@@ -111,12 +113,12 @@ pub enum Command {
         #[command(flatten)]
         more: MoreSweepArgs,
     },
-    /// Find races and crash bugs by injecting faults inside your program, in the simulator
+    /// Find races and crash bugs by injecting faults inside your program, in the simulator. The options of
+    /// `tribunal test`, such as --nemesis, apply to every run
     #[command(after_help = "Examples:
   tribunal search ./kv.toml --time-budget 30m
   tribunal search --compose compose.yaml -- pytest
-  tribunal search --compose compose.yaml -- --nemesis kill,crash -- pytest
-      options of `tribunal test`, and then a test suite")]
+  tribunal search --compose compose.yaml --nemesis kill,crash -- pytest")]
     Search {
         #[command(flatten)]
         args: SweepArgs,
@@ -129,12 +131,13 @@ pub enum Command {
         #[command(flatten)]
         more: MoreSweepArgs,
     },
-    /// Compare systems under the same operations and faults
+    /// Compare systems under the same operations and faults. The options of `tribunal test`, such as --on and
+    /// --nemesis, apply to every run
     Compare {
         #[command(flatten)]
         args: CompareArgs,
         /// Failure scenarios to run: names such as leader-crash, files with plans, random for a mix of
-        /// faults, or all [default: all for the built-in protocols, unless OPTIONS choose faults; otherwise
+        /// faults, or all [default: all for the built-in protocols, unless options choose faults; otherwise
         /// random]
         #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
         scenarios: Vec<String>,
@@ -291,37 +294,50 @@ pub fn command() -> clap::Command {
 /// # Errors
 /// If they are invalid, or request help or the version.
 pub fn parse(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
-    let matches =
-        command().try_get_matches_from(words).map_err(with_public_hint).map_err(with_owners_of_option)?;
+    let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+    let matches = command()
+        .try_get_matches_from(&words)
+        .map_err(with_public_hint)
+        .map_err(|error| with_hints_for_option(error, &words))?;
     Ok(Program::from_arg_matches(&matches)?.command)
 }
 
-/// Replaces the hint about an option that only other commands have, for which clap suggests to pass it as a
-/// value.
-fn with_owners_of_option(mut error: clap::Error) -> clap::Error {
+/// Replaces the hints about an unknown option on the command line `words`. clap knows neither the synonyms of
+/// options, nor the options of other commands, nor those that a command passes on to its tests.
+fn with_hints_for_option(mut error: clap::Error, words: &[OsString]) -> clap::Error {
     let (ErrorKind::UnknownArgument, Some(typed)) = (error.kind(), error.get(ContextKind::InvalidArg)) else {
         return error;
     };
     let typed = typed.to_string();
-    let program = command();
+    let Some(long) = typed.strip_prefix("--") else { return error };
+    let program = test_options::listed_in(command());
+    let Some(used) = words.get(1).and_then(|name| program.find_subcommand(name)) else { return error };
+
+    if let Some(meant) = suggest::closest(long, shown_options(used)) {
+        error.insert(ContextKind::SuggestedArg, ContextValue::String(format!("--{meant}")));
+        // clap's line of usage has the option that clap would have suggested.
+        error.remove(ContextKind::Usage);
+    }
+    // clap suggests to write the option after `--`, which is the place of the user's command.
+    if used.get_arguments().any(Arg::is_last_set) {
+        error.remove(ContextKind::Suggested);
+    }
+
     let owners: Vec<&str> = program
         .get_subcommands()
-        .filter(|command| !command.is_hide_set() && shows_option(command, &typed))
+        .filter(|command| !command.is_hide_set() && shown_options(command).any(|option| option == long))
         .map(clap::Command::get_name)
         .collect();
-
-    // A sweep takes the options of a test after `--`, so clap's hint may be right for those.
-    if !owners.is_empty() && !owners.contains(&"test") {
+    if !owners.is_empty() {
         let hint = format!("only these commands have '{typed}': {}", owners.join(", "));
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
     error
 }
 
-/// Returns whether a command has the option `flag`, such as `--jobs`, and does not hide it.
-fn shows_option(command: &clap::Command, flag: &str) -> bool {
-    let mut visible = command.get_arguments().filter(|option| !option.is_hide_set());
-    visible.any(|option| option.get_long().is_some_and(|long| flag == format!("--{long}")))
+/// Returns the long names, such as `jobs`, of the options that a command does not hide.
+fn shown_options(command: &clap::Command) -> impl Iterator<Item = &str> {
+    command.get_arguments().filter(|option| !option.is_hide_set()).filter_map(Arg::get_long)
 }
 
 /// Replaces the hint about an unknown command, for which clap also considers the hidden ones.
@@ -368,6 +384,20 @@ mod tests {
     fn an_option_of_other_commands_is_refused_with_their_names() {
         let refusal = parse(["tribunal", "shrink", "store/latest", "--jobs", "2"]).err().unwrap().to_string();
         assert!(refusal.contains("have '--jobs': s") && !refusal.contains("as a value"), "{refusal}");
+    }
+
+    #[test]
+    fn an_unknown_option_gets_the_name_that_was_meant() {
+        for (line, meant) in [
+            ("test raft --clients 5", "--concurrency"),
+            ("compare raft --clients=5", "--concurrency"),
+            ("sweep raft --time-limt 1s", "--time-limit"),
+            ("sweep raft --time-bugdet 1s", "--time-budget"),
+        ] {
+            let refusal = parse(["tribunal"].into_iter().chain(line.split(' '))).err().unwrap().to_string();
+            assert!(refusal.contains(&format!("exists: '{meant}'")), "{refusal}");
+            assert!(!refusal.contains("as a value") && !refusal.contains("Usage"), "{refusal}");
+        }
     }
 
     #[test]

@@ -71,7 +71,10 @@ const RARE_HEADINGS: [&str; 3] = ["Containers", "SSH", "Kubernetes"];
 
 /// Further options that only `--help` shows, by command.
 const RARE_OPTIONS: [(&str, &[&str]); 4] = [
-    ("search", &["max-anomalies", "no-shrink", "no-swarm", "trust", "seeds", "suite", "crash-points", "bug"]),
+    (
+        "search",
+        &["max-anomalies", "no-shrink", "no-swarm", "trust", "seeds", "combinations", "crash-points", "bug"],
+    ),
     ("test", &["json", "store"]),
     ("check", &["memory-budget", "initial", "nil-is-unknown", "records", "pattern", "map-file"]),
     ("sweep", &["max-anomalies", "no-shrink", "no-swarm", "trust"]),
@@ -128,7 +131,6 @@ fn with_search_defaults(command: Command) -> Command {
             .help("Seeds: a number of them, a range, or auto for those after the corpus"),
         "time_budget" => option.help("Start no test after this time [default: 10m]"),
         "jobs" => option.help("Number of tests at the same time [default: one per CPU]"),
-        "options" => option.help("Options of `tribunal test` for every run"),
         _ => option,
     })
 }

@@ -9,6 +9,7 @@ pub(crate) mod of_runs;
 mod spec;
 pub(crate) mod targets;
 mod test;
+pub(crate) mod test_options;
 pub(crate) mod typed;
 pub(crate) mod without_effect;
 

@@ -12,10 +12,11 @@ use std::time::Duration;
 #[command(after_help = "Examples:
   tribunal compare raft multipaxos 2pc
   tribunal compare raft raft:nodes=3 raft:pre_vote=off --scenarios leader-crash,chained
-  tribunal compare etcd redis --runs 5 -- --on netns --workload register --time-limit 60s
+  tribunal compare etcd redis --runs 5 --on netns --workload register --time-limit 60s
   tribunal compare etcd --baseline before.json
 
-Exit code 1 means that a verdict or a value is worse than all of the baseline.")]
+By default, the runs use the simulator if possible, and those of the faults partition, kill, pause and packets that all
+systems tolerate. Exit code 1 means that a verdict or a value is worse than all of the baseline.")]
 pub struct CompareArgs {
     /// Systems to compare, each perhaps with a variant, such as raft:nodes=3,election_timeout=1s
     #[arg(required = true, value_name = "SYSTEM")]
@@ -29,9 +30,8 @@ pub struct CompareArgs {
     /// Directory for the result and its runs
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
-    /// Options of `tribunal test` for every run [default: in the simulator if possible, with those faults of
-    /// partition, kill, pause and packets that all systems tolerate]
-    #[arg(last = true, value_name = "OPTIONS")]
+    /// Options of `tribunal test` for every run. Users can also write them before the `--`.
+    #[arg(last = true, value_name = "OPTIONS", hide = true)]
     pub options: Vec<String>,
 }
 
@@ -126,15 +126,15 @@ pub struct ShrinkArgs {
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = "Examples:
   tribunal sweep raft --seeds 1000
-  tribunal sweep raft multipaxos --seeds 1-200 --workload register,append -- --time-limit 60s
-  tribunal sweep --bug all --max-anomalies 5 -- --black-box
+  tribunal sweep raft multipaxos --seeds 1-200 --workload register,append --time-limit 60s
+  tribunal sweep --bug all --max-anomalies 5 --black-box
       how many seeds it takes until clients notice each planted bug
-  tribunal sweep --suite suite.toml --shard auto
+  tribunal sweep --combinations nightly.toml --shard auto
       one of several machines; `tribunal merge` combines their results
   tribunal sweep --resume store/sweep-20260314T092653
 
-Runs with an anomaly are grouped and, in the simulator, shrunk. The exit code is that of the worst run; a sweep
-that Ctrl-C or SIGTERM ended early counts as unknown.")]
+Built-in protocols and Maelstrom nodes run with --on sim by default. Runs with an anomaly are grouped and, in the
+simulator, shrunk. The exit code is that of the worst run; a sweep that Ctrl-C or SIGTERM ended early counts as unknown.")]
 #[command(arg = trust().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
 pub struct SweepArgs {
     /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can
@@ -152,7 +152,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bug: Vec<String>,
     /// Read the combinations from this file (see docs/guides/sweeps.md)
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
+    #[arg(long = "combinations", alias = "suite", value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug"])]
     pub suite: Option<PathBuf>,
     /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables
     /// of GitLab, CircleCI, Buildkite or Slurm. In your own Kubernetes Job, add the number of parts: auto/5
@@ -161,7 +161,7 @@ pub struct SweepArgs {
     /// Number of tests at the same time [default: one per CPU with --on sim or vm, else 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Start no test after this time; tests in progress are completed
+    /// Start no test after this time; tests in progress are completed. --time-limit is the length of each test
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Start no test after the first anomaly
@@ -175,13 +175,17 @@ pub struct SweepArgs {
     pub no_shrink: bool,
     /// Continue the sweep in this directory, and repeat its tests that ended with an error instead of a
     /// verdict
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["systems", "seeds", "suite", "shard", "workload", "bug", "max_anomalies", "options"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["systems", "seeds", "suite", "shard", "workload", "bug", "max_anomalies"])]
     pub resume: Option<PathBuf>,
     /// Directory for the sweep
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
-    /// Options of `tribunal test` for every run [default: --on sim for systems that can be simulated]
-    #[arg(last = true, value_name = "OPTIONS")]
+    /// Options of `tribunal test` for every run, perhaps followed by `--` and a test suite.
+    #[arg(
+        last = true,
+        value_name = "COMMAND",
+        help = "Test suite or job that must succeed under faults, in place of a workload"
+    )]
     pub options: Vec<String>,
 }
 
@@ -207,8 +211,9 @@ pub struct MoreSweepArgs {
     /// of tests in each pod, by default 1 (see docs/guides/kubernetes.md)
     #[arg(long, value_name = "IMAGE", conflicts_with = "shard", help_heading = KUBERNETES, value_parser = image)]
     pub kubernetes: Option<String>,
-    /// Context of kubectl for the Job, which gets the namespace of that context [default: the current one]
-    #[arg(long, value_name = "NAME", requires = "kubernetes", help_heading = KUBERNETES)]
+    /// Context of kubectl for the Job, which gets the namespace of that context; without --kubernetes, for
+    /// the tests of --on kubernetes [default: the current one]
+    #[arg(long, value_name = "NAME", help_heading = KUBERNETES)]
     pub kube_context: Option<String>,
     /// Number of pods [default: 4]
     #[arg(long, value_name = "N", requires = "kubernetes", help_heading = KUBERNETES, value_parser = clap::value_parser!(u16).range(1..=256))]

@@ -206,15 +206,16 @@ pub struct TestArgs {
     pub nodes: Option<u16>,
     #[command(flatten)]
     pub machine: MachineArgs,
-    /// Stop the main phase as soon as the verdict is certain to be invalid [default: only in CI]
-    #[arg(long, value_name = "YES", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking and output", hide_short_help = true)]
+    /// Stop the main phase as soon as the verdict is certain to be invalid. Also called --stop-early, which
+    /// is its name in a sweep or a search [default: only in CI]
+    #[arg(long, alias = "stop-early", value_name = "YES", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking and output", hide_short_help = true)]
     pub fail_fast: Option<bool>,
     /// Directory for run directories
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store(), help_heading = "Checking and output")]
     pub store: PathBuf,
     /// Time limit for checking the history, which begins when --time-limit is over; after it the verdict is
-    /// `unknown`
-    #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Checking and output", hide_short_help = true)]
+    /// `unknown`. Also called --check-budget, which is its name in a sweep or a search
+    #[arg(long, alias = "check-budget", default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Checking and output", hide_short_help = true)]
     pub time_budget: Duration,
     /// Keep the nodes' data directories even if the verdict is valid
     #[arg(long, help_heading = "Checking and output", hide_short_help = true)]

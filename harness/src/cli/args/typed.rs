@@ -2,6 +2,7 @@
 //! case, numbers such as `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows
 //! from its definition.
 
+use super::test_options;
 use clap::{Arg, Command};
 use history::typed;
 use std::any::TypeId;
@@ -28,19 +29,19 @@ pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     };
     let arguments = words.split_off(2);
 
-    if is_of_many_runs(command) {
-        // Sweeps take Compose files as a test does.
-        let with_compose = command.clone().arg(Arg::new("compose").long("compose"));
-        words.extend(options(&with_compose, arguments));
-    } else {
-        words.extend(options(command, arguments));
-    }
-
-    // The trailing words of `test` are a command to run. Those of other commands are options of `test`.
-    let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
     match program.find_subcommand("test") {
-        Some(test) if has_test_options => words.extend(trailing_test_options(command, test, trailing)),
-        _ => words.extend(trailing),
+        Some(test) if test_options::are_taken_by(command) => {
+            words.extend(with_test_options(command, test, arguments, trailing));
+        }
+        _ => {
+            let mut normal = options(command, arguments);
+            // Without another system, the Compose file is the system.
+            if command.get_name() == "test" && !normal.has_positional {
+                make_compose_file_positional(&mut normal.words);
+            }
+            words.extend(normal.words);
+            words.extend(trailing);
+        }
     }
     words
 }
@@ -55,20 +56,51 @@ fn rewritten_command<'p>(program: &'p Command, name: &OsStr) -> Option<&'p Comma
     Some(command)
 }
 
-/// Returns the trailing words of `command` in normal form. They are `-- OPTIONS [-- SUITE]`, with options of
-/// `test`.
-fn trailing_test_options(command: &Command, test: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
-    // A suite without options before it needs no second `--`.
-    if is_of_many_runs(command) && words.get(1).is_some_and(|word| !starts_with(word, "-")) {
-        words.insert(0, "--".into());
+/// Returns the words of a command that takes the options of `test` in normal form, which is
+/// `OWN_ARGUMENTS [-- TEST_OPTIONS [-- SUITE]]`. `trailing` has the typed words from the first `--` on.
+fn with_test_options(
+    command: &Command,
+    test: &Command,
+    arguments: Vec<OsString>,
+    trailing: Vec<OsString>,
+) -> Vec<OsString> {
+    // For a sweep or a search, a Compose file is one of the systems.
+    let mut command = command.clone();
+    if command.get_name() != "compare" {
+        command = command.arg(Arg::new("compose").long("compose"));
     }
-    let second_separator = (1..words.len()).find(|&at| words[at] == "--");
-    let suite = words.split_off(second_separator.unwrap_or(words.len()));
-    [options(test, words), suite].concat()
-}
 
-fn is_of_many_runs(command: &Command) -> bool {
-    ["sweep", "search"].contains(&command.get_name())
+    let mut own = Vec::new();
+    let mut of_test = Vec::new();
+    let mut arguments = arguments.into_iter().peekable();
+    while let Some(word) = arguments.next() {
+        let (flag, attached) = flag_and_value(word.to_str().unwrap_or_default());
+        let Some(arg) = test_options::passed_on(&command, test, flag) else {
+            own.push(word);
+            continue;
+        };
+        let needs_value =
+            attached.is_none() && arg.get_action().takes_values() && !arg.is_require_equals_set();
+        of_test.push(word);
+        if needs_value {
+            of_test.extend(arguments.next_if(|next| !starts_with(next, "--")));
+        }
+    }
+
+    // The suite follows the first `--`, unless options of the test do. Then it follows a second one.
+    let mut trailing: Vec<OsString> = trailing.into_iter().skip(1).collect();
+    if trailing.first().is_some_and(|word| !starts_with(word, "-")) {
+        trailing.insert(0, "--".into());
+    }
+    let suite = trailing.split_off(trailing.iter().position(|word| word == "--").unwrap_or(trailing.len()));
+    of_test.extend(trailing);
+
+    let mut words = options(&command, own).words;
+    make_compose_file_positional(&mut words);
+    if !of_test.is_empty() || !suite.is_empty() {
+        words.push("--".into());
+    }
+    [words, options(test, of_test).words, suite].concat()
 }
 
 fn starts_with(word: &OsStr, prefix: &str) -> bool {
@@ -81,8 +113,14 @@ pub fn of_test(words: &[String]) -> Vec<String> {
     normalized(line).iter().skip(2).map(|word| word.to_string_lossy().into_owned()).collect()
 }
 
+/// The arguments of a command in normal form.
+struct Arguments {
+    words: Vec<OsString>,
+    has_positional: bool,
+}
+
 /// Returns the arguments of a command in normal form.
-fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
+fn options(command: &Command, words: Vec<OsString>) -> Arguments {
     let mut normal: Vec<OsString> = Vec::new();
     // Where the value of each of the `LISTS` is in `normal`.
     let mut list_positions: [Option<usize>; LISTS.len()] = [None; LISTS.len()];
@@ -142,12 +180,7 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
             list_positions[list] = Some(normal.len() - 1);
         }
     }
-
-    // Without another system, the Compose file is the system.
-    if (command.get_name() == "test" && !has_positional) || is_of_many_runs(command) {
-        make_compose_file_positional(&mut normal);
-    }
-    normal
+    Arguments { words: normal, has_positional }
 }
 
 /// Returns a positional argument of a command in normal form.
@@ -180,12 +213,22 @@ fn make_compose_file_positional(words: &mut Vec<OsString>) {
 
 /// Returns the option that a word names, if it takes a value; and that value, if it is part of the word.
 fn option<'c, 'w>(command: &'c Command, word: &'w str) -> Option<(&'c Arg, Option<&'w str>)> {
-    let (flag, attached) = match word.split_once('=') {
+    let (flag, attached) = flag_and_value(word);
+    let arg = option_named(command, flag)?;
+    if arg.get_action().takes_values() { Some((arg, attached)) } else { None }
+}
+
+/// Splits a word such as `--on=sim` into the flag and its value, if the word has one.
+fn flag_and_value(word: &str) -> (&str, Option<&str>) {
+    match word.split_once('=') {
         Some((flag, value)) => (flag, Some(value)),
         None => (word, None),
-    };
-    let arg = command.get_arguments().find(|arg| has_flag(arg, flag))?;
-    if arg.get_action().takes_values() { Some((arg, attached)) } else { None }
+    }
+}
+
+/// Returns the option of a command that has this flag.
+pub(super) fn option_named<'c>(command: &'c Command, flag: &str) -> Option<&'c Arg> {
+    command.get_arguments().find(|arg| has_flag(arg, flag))
 }
 
 /// Returns whether `flag` is the short name of an option, or its long name or an alias in any spelling.
@@ -343,6 +386,42 @@ mod tests {
         ] {
             assert_eq!(normal(typed), exact);
         }
+    }
+
+    #[test]
+    fn the_options_of_a_test_move_behind_the_separator() {
+        for (typed, exact) in [
+            (
+                "sweep --on Sim raft --seeds 3 -q zab --retry",
+                "sweep raft --seeds 3 zab -- --on sim -q --retry",
+            ),
+            ("compare raft -w Register --seed=2 zab", "compare raft zab -- --workload register --seed=2"),
+            (
+                "search a --faults kill -- pytest --on x -- y",
+                "search a -- --nemesis kill -- pytest --on x -- y",
+            ),
+            ("sweep a --nemesis kill -- --nemesis pause -- t", "sweep a -- --nemesis kill,pause -- t"),
+            ("sweep a --nodes app=3 --rate -1", "sweep a -- --set=nodes.app=3 --rate -1"),
+            ("sweep --nodes --jobs 2 a", "sweep --jobs 2 a -- --nodes"),
+            ("sweep a --check-budget 5m --stop-early b", "sweep a b -- --time-budget 5m --stop-early"),
+            ("compare a --compose b.yaml", "compare a -- --compose b.yaml"),
+        ] {
+            assert_eq!(normal(typed), exact);
+            assert_eq!(normal(exact), exact);
+        }
+    }
+
+    #[test]
+    fn a_flag_of_both_commands_stays_on_its_side_of_the_separator() {
+        for line in [
+            "sweep a --time-budget 1m --fail-fast --store b --bug c,d --expect e --json --dry-run --kube-context f",
+            "search a --time-budget 1m -- --time-budget 5s --fail-fast=false --workload set -- t",
+            "compare a --store b --json -- --scenario c",
+        ] {
+            assert_eq!(normal(line), line);
+        }
+        assert_eq!(normal("compare a --scenario chained"), "compare a --scenarios chained");
+        assert_eq!(normal("sweep a --compose b.yaml --on sim"), "sweep a b.yaml -- --on sim");
     }
 
     #[test]

@@ -196,7 +196,7 @@ fn prepare(
     for column in &columns {
         let words = column.words(options);
         let written =
-            syntax.parse(&words).map_err(|why| HarnessError::new("use the options after `--`", why))?;
+            syntax.parse(&words).map_err(|why| HarnessError::new("use the options of the runs", why))?;
         specs.push(TestSpec {
             store: request.store.clone(),
             seed: written.seed.or(Some(1)),

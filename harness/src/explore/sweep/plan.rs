@@ -34,7 +34,7 @@ pub struct PlanOptions {
     /// The systems; if there are none, each bug is tested in a protocol that can have it.
     pub systems: Vec<String>,
     pub workloads: Vec<String>,
-    /// The names of known bugs, or `all`.
+    /// The names of planted bugs, or `all`.
     pub bugs: Vec<String>,
     /// Further options of `tribunal test` for each test.
     pub test_options: Vec<String>,
@@ -65,7 +65,7 @@ pub struct SweepPlan {
     pub search: Option<String>,
 }
 
-/// The seeds and combinations of tests of a sweep, as in the file of `--suite`.
+/// The seeds and combinations of tests of a sweep, as in the file of `--combinations`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Suite {
@@ -78,7 +78,7 @@ pub struct Suite {
     pub tests: Vec<Combination>,
 }
 
-/// A `[[test]]` of a suite file: each of its systems is tested with each workload and each bug.
+/// A `[[test]]` of a file of combinations: each of its systems is tested with each workload and each bug.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Combination {
@@ -87,7 +87,7 @@ pub struct Combination {
     /// The names of the workloads; if there are none, each system is tested with its default one.
     #[serde(default)]
     pub workloads: Vec<String>,
-    /// The known bugs to enable, one at a time; if there are none, correct systems are tested.
+    /// The planted bugs to enable, one at a time; if there are none, correct systems are tested.
     #[serde(default)]
     pub bugs: Vec<String>,
     /// Further options of `tribunal test` for each test.
@@ -100,7 +100,7 @@ pub const AUTO_SEEDS: &str = "auto";
 
 const SWARM: &str = "--swarm";
 
-/// The value of `--bug` that stands for every known bug.
+/// The value of `--bug` that stands for every planted bug.
 const ALL_BUGS: &str = "all";
 
 /// The tests of combinations by their arguments.
@@ -255,8 +255,8 @@ impl Suite {
         let suite = read_text(path).and_then(|text| {
             toml::from_str::<Suite>(&text.replace("\r\n", "\n")).map_err(|error| error.to_string())
         });
-        let mut suite =
-            suite.map_err(|why| HarnessError::new(format!("read the suite {}", path.display()), why))?;
+        let mut suite = suite
+            .map_err(|why| HarnessError::new(format!("read the combinations in {}", path.display()), why))?;
         for combination in &mut suite.tests {
             combination.normalize(syntax);
         }
@@ -303,7 +303,8 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     if args.search.is_some() && !has_flag(given, "--on") {
         options.extend(["--on".to_owned(), "sim".to_owned()]);
     }
-    let choices = [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"];
+    let choices =
+        [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations", "--scenario"];
     if !args.no_swarm && !choices.iter().any(|flag| has_flag(given, flag)) {
         options.push(SWARM.to_owned());
     }
@@ -360,7 +361,7 @@ fn has_flag(options: &[String], flag: &str) -> bool {
 }
 
 /// Returns the value of `--on` among the options of a test.
-fn target(options: &[String]) -> Option<&str> {
+pub fn target(options: &[String]) -> Option<&str> {
     let words: Vec<_> =
         options.iter().take_while(|word| *word != "--").flat_map(|word| word.splitn(2, '=')).collect();
     words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1])
@@ -455,7 +456,7 @@ impl Combination {
     /// Checks the options of its tests, so that a mistake is reported before the sweep begins.
     fn check_options(&self, syntax: &dyn Syntax) -> Result<(), HarnessError> {
         for (flag, advice) in [
-            ("--seed", "Choose the seeds with --seeds, or in the suite."),
+            ("--seed", "Choose the seeds with --seeds, or in the file of --combinations."),
             ("--store", "Use the option --store of `tribunal sweep`."),
         ] {
             if has_flag(&self.options, flag) {

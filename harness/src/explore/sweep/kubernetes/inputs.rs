@@ -151,8 +151,8 @@ impl Inputs {
         for (variable, password) in passwords::variables(&spec) {
             if *self.passwords.entry(variable.clone()).or_insert_with(|| password.clone()) != password {
                 let why = format!("its tests have different passwords, but a pod has only one {variable}");
-                return Err(HarnessError::new("run this suite in pods", why)
-                    .advise("Split it into a suite for each."));
+                return Err(HarnessError::new("run these combinations in pods", why)
+                    .advise("Split them into a sweep for each."));
             }
         }
 
