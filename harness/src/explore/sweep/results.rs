@@ -62,7 +62,7 @@ pub struct TestLine {
 pub struct Subject {
     /// The system under test; empty in the files of older versions.
     pub system: String,
-    /// The known bug that was enabled in it.
+    /// The planted bug that was enabled in it.
     pub bug: Option<String>,
     /// The seed.
     pub seed: Option<u64>,
