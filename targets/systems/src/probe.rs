@@ -20,6 +20,11 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const KINDS: &str = "a probe in the definition needs either tcp, http or command";
 /// Reading stops once a response is longer than this many bytes.
 const MAX_ANSWER: usize = 1 << 20;
+/// How long a server has to close the connection after a whole HTTP response. Hand-written servers often keep
+/// it open, even for HTTP/1.0.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(1);
+/// The most headers of a response whose end is recognised before the server closes the connection.
+const MAX_HEADERS: usize = 64;
 /// What precedes the statuses at the end of a URL.
 const STATUSES: &str = "#status=";
 /// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a
@@ -190,7 +195,7 @@ fn exchange(
     stream.write_all(request.as_bytes()).map_err(|error| error.to_string())?;
     let mut answer = Vec::new();
     let mut chunk = vec![0; 64 << 10];
-    let deadline = Instant::now() + TIMEOUT;
+    let mut deadline = Instant::now() + TIMEOUT;
     while let Some(left) = deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
         && stream.set_read_timeout(Some(left)).is_ok()
         && let Ok(length @ 1..) = stream.read(&mut chunk)
@@ -199,8 +204,30 @@ fn exchange(
         if answer.len() > MAX_ANSWER || is_complete(&String::from_utf8_lossy(&answer)) {
             break;
         }
+        if is_whole_http_response(&answer) {
+            deadline = Instant::now() + CLOSE_TIMEOUT;
+        }
     }
     Ok(String::from_utf8_lossy(&answer).into_owned())
+}
+
+/// Returns whether these bytes are an HTTP response that has announced its end, and reached it.
+fn is_whole_http_response(response: &[u8]) -> bool {
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
+    let mut head = httparse::Response::new(&mut headers);
+    let Ok(httparse::Status::Complete(head_length)) = head.parse(response) else { return false };
+    let body = &response[head_length..];
+
+    for header in head.headers.iter() {
+        let value = String::from_utf8_lossy(header.value);
+        if header.name.eq_ignore_ascii_case("content-length") {
+            return value.trim().parse().is_ok_and(|length: usize| body.len() >= length);
+        }
+        if header.name.eq_ignore_ascii_case("transfer-encoding") {
+            return body == b"0\r\n\r\n" || body.ends_with(b"\r\n0\r\n\r\n");
+        }
+    }
+    head.code == Some(204)
 }
 
 /// Adds the port of HTTP to a host without a port.
@@ -320,6 +347,21 @@ mod tests {
                 Some(why) => result.as_ref().is_err_and(|error| error.contains(why)),
             };
             assert!(is_as_expected, "{toml}: {result:?}");
+        }
+    }
+
+    #[test]
+    fn a_response_is_whole_once_its_announced_body_has_arrived() {
+        for (response, is_whole) in [
+            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue", true),
+            ("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nfals", false),
+            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\ntrue\r\n0\r\n\r\n", true),
+            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\ntrue\r\n", false),
+            ("HTTP/1.1 204 No Content\r\n\r\n", true),
+            ("HTTP/1.0 200 OK\r\n\r\ntrue", false),
+            ("+PONG\r\n", false),
+        ] {
+            assert_eq!(is_whole_http_response(response.as_bytes()), is_whole, "{response}");
         }
     }
 
