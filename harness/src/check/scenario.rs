@@ -7,10 +7,11 @@
 use checkers::coverage::{Coverage, FaultCoverage};
 use checkers::{Anomaly, Budget, Checker, Report, Verdict};
 use history::internal::CallName;
-use history::{Event, FaultKind, History, Key, Phase};
+use history::{CallKind, Event, FaultKind, History, Key, Phase, Rng, TimedEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use workloads::Settings;
 
 /// The name of the report.
 pub const NAME: &str = "scenario";
@@ -21,6 +22,8 @@ pub const NOT_TESTED: &str = "not tested";
 /// The names of the reports that count operations.
 const COVERAGE: &str = "coverage";
 const OPERATIONS: &str = "operations";
+/// The longest search for a serial order of a scenario's transactions.
+const ISOLATION_BUDGET: Duration = Duration::from_secs(60);
 
 /// How far a run has followed its scenario.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -67,6 +70,11 @@ pub fn conclude(
         reports.push(Report::unknown(NAME, format!("the run has no {FILE}; let it finish")));
         return;
     };
+    if !course.has_load
+        && let Some(read_of_log) = history.ops().find(|op| op.call.kind() == CallKind::Ledger)
+    {
+        reports.extend(isolation(&history.entries()[..read_of_log.invoked]));
+    }
     if course.stuck.is_some() {
         // These would only list what the missing steps have not done.
         reports.retain(|report| report.verdict != Verdict::Unknown);
@@ -77,6 +85,23 @@ pub fn conclude(
 
     let has_anomaly = reports.iter().any(|report| report.verdict == Verdict::Invalid);
     reports.push(report(course, has_anomaly, history));
+}
+
+/// Checks what the transactions of a built-in commit protocol have read. The workload `commit` compares only
+/// the logs of the nodes and the final state, so it would miss a torn read between two steps.
+fn isolation(events: &[TimedEvent]) -> Vec<Report> {
+    let mut history = History::new();
+    for entry in events {
+        history.push(entry.time, entry.event.clone()).expect("the beginning of a history is a history");
+    }
+    let workload = workloads::lookup("rw")
+        .and_then(|rw| rw.workload(&Settings::default(), Some("strict-serializable"), Rng::new(0)));
+    let checkers = match workload {
+        Ok(workload) => workload.checkers,
+        Err(why) => return vec![Report::unknown("isolation", why)],
+    };
+    let budget = Budget::new(ISOLATION_BUDGET, usize::MAX);
+    checkers.iter().map(|checker| checker.check(&history, &budget)).collect()
 }
 
 fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {

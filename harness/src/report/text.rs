@@ -135,6 +135,10 @@ fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
 
 /// Returns a line that explains why a run took longer than its time limit, if it did.
 fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
+    // The steps of a scenario have their own limits.
+    if file.spec().is_some_and(|spec| spec.scenario.is_some()) {
+        return None;
+    }
     let took = analysis.numbers.main_seconds;
     let limit = file.time_limit_ms as f64 / 1e3;
     // No round of an extension is shorter than a second, whereas any real run ends a moment after its limit.
