@@ -369,16 +369,12 @@ impl TestSpec {
             let why = "it requires --on sim and a command after --, and excludes other faults and workloads";
             return refuse("--step", why);
         }
-        let has_other_steps = self.faults != Faults::Default
-            || self.operations.is_some()
-            || self.nemesis_interval.is_some()
-            || self.swarm;
-        if self.scenario.is_some()
-            && (has_other_steps || !self.command.is_empty() || !self.strikes.is_empty())
-        {
+        let has_other_faults =
+            self.faults != Faults::Default || self.nemesis_interval.is_some() || self.swarm;
+        if self.scenario.is_some() && has_other_faults {
             return refuse(
                 "--scenario",
-                "its steps are the only calls and faults; leave out --nemesis, --nemesis-interval, --plan, --operations, --swarm, --strike and a command",
+                "it has its own faults; leave out --nemesis, --nemesis-interval, --plan and --swarm",
             );
         }
         if !self.branch.is_empty() && !on.replays_exactly {

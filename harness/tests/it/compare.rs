@@ -39,16 +39,16 @@ fn lasts(cells: &[Value], metric: &str) -> Vec<bool> {
 fn only_two_phase_commit_blocks_for_as_long_as_its_coordinator_is_down() {
     let store = TempDir::new().unwrap();
     let runs = tiers::scaled(1, 20);
-    let rows = compare(
-        &format!("2pc 3pc paxos-commit --scenarios crash-after-votes --runs {runs} -- --nodes 3 --rate 60"),
-        store.path(),
-    );
-    assert_eq!(lasts(&rows[0], "blocked_ms"), [true, false, false]);
-    assert!(
-        rows[0]
-            .iter()
-            .all(|cell| cell["outside_guarantees"] == false && cell["values"]["blocked_ms"][0].is_number())
-    );
+    for rate in [10, 60] {
+        let systems = "2pc 3pc paxos-commit --scenarios crash-after-votes";
+        let rows = compare(&format!("{systems} --runs {runs} -- --nodes 3 --rate {rate}"), store.path());
+        assert_eq!(lasts(&rows[0], "blocked_ms"), [true, false, false], "{rate}");
+        assert!(
+            rows[0].iter().all(
+                |cell| cell["outside_guarantees"] == false && cell["values"]["blocked_ms"][0].is_number()
+            )
+        );
+    }
 }
 
 #[test]
@@ -225,7 +225,6 @@ fn soak_real_processes_are_unavailable_and_blocked_where_simulated_ones_are() {
         let cut = row("raft raft:check_quorum=off 2pc --scenarios quorum-loss --runs 1");
         assert_eq!(lasts(&cut, "unavailable_ms"), [false, true, false], "{target}");
 
-        // A real run can miss the moment of these scenarios, so most runs decide, as they do in the matrix.
         let crashed = row("raft 2pc --scenarios crash-after-votes --runs 5");
         assert_eq!(lasts(&crashed, "unavailable_ms"), [false, false], "{target}");
         assert_eq!(lasts(&crashed, "blocked_ms"), [false, true], "{target}");
@@ -235,14 +234,81 @@ fn soak_real_processes_are_unavailable_and_blocked_where_simulated_ones_are() {
 }
 
 #[test]
-fn a_note_warns_if_a_scenario_can_lack_its_write() {
+fn each_run_at_a_low_rate_waits_for_the_write_that_its_failure_needs() {
     let store = TempDir::new().unwrap();
-    let notes = |rate: u32| {
-        let scenarios = "constrained-election,follower-crash";
-        compare(&format!("raft --scenarios {scenarios} --runs 1 -- --rate {rate} --nodes 3"), store.path());
-        json_file(&store.path().join("compare.json"))["notes"].to_string().matches("needs a write").count()
+    let runs = tiers::scaled(5, 20);
+    for (arguments, metric) in [
+        ("2pc --scenarios crash-after-votes", "blocked_ms"),
+        ("raft:pre_vote=off,check_quorum=off --scenarios constrained-election", "unavailable_ms"),
+    ] {
+        let cell = &compare(&format!("{arguments} --runs {runs} --rate 10"), store.path())[0][0];
+        let values = cell["values"][metric].as_array().unwrap();
+        assert_eq!(
+            values.iter().filter(|value| value.as_f64() >= Some(WHOLE_FAULT)).count(),
+            runs as usize,
+            "{cell}"
+        );
+    }
+}
+
+#[test]
+fn a_failure_that_does_not_come_about_is_not_tested() {
+    let store = TempDir::new().unwrap();
+    for (arguments, why) in [
+        ("raft --scenarios quorum-loss --nodes 3", "needs at least 4 nodes"),
+        // Operations on single keys need no votes.
+        ("2pc --scenarios crash-after-votes -w register", "the leader got no write to coordinate"),
+    ] {
+        let words = format!("compare {arguments} --runs 1 --rate 10");
+        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        assert_eq!(ended.code, Some(2), "{}", ended.transcript());
+        assert!(ended.out.contains("is not tested: ") && ended.out.contains(why), "{}", ended.transcript());
+    }
+}
+
+#[test]
+fn a_skewed_clock_breaks_reads_under_a_lease() {
+    let store = TempDir::new().unwrap();
+    let cells = &compare("raft raft:bug=lease-reads --scenarios clock-skew --runs 1", store.path())[0];
+    assert_eq!([&cells[0]["verdicts"][0], &cells[1]["verdicts"][0]], ["valid", "invalid"]);
+}
+
+#[test]
+fn a_row_can_be_a_plan_or_a_scenario_with_load() {
+    let store = TempDir::new().unwrap();
+    let file = |name: &str, text: &str| {
+        let path = store.path().join(name);
+        fs::write(&path, text).unwrap();
+        path.display().to_string()
     };
-    assert_eq!([10, 200].map(notes), [1, 0]);
+    let plan = file("own.json", r#"[[2, "kill:all"], [10, "repair:kill"]]"#);
+    let steps = file("own.scenario", "load\nwait 2s\nkill:all\nwait 8s\nrepair\nwait write\nwait 3s");
+    let stuck = file("stuck.scenario", "load\nwait 1s\nkill:all\nwait write, within 1s");
+    let rows = compare(&format!("raft --scenarios {plan},{steps},{stuck} --runs 1 --rate 20"), store.path());
+    assert_eq!([lasts(&rows[0], "unavailable_ms"), lasts(&rows[1], "unavailable_ms")], [[true]; 2]);
+    assert!(rows[2][0]["untested"].as_str().unwrap().starts_with("line 4, `wait write"), "{}", rows[2][0]);
+
+    let refused =
+        run(&["compare", "raft", "--scenarios", &file("calls.scenario", "n1: write x")], store.path());
+    assert!(refused.code == Some(254) && refused.err.contains("no line `load`"), "{}", refused.transcript());
+}
+
+#[test]
+fn a_baseline_does_not_count_for_a_scenario_whose_failure_has_changed() {
+    let store = TempDir::new().unwrap();
+    compare("raft --scenarios clock-skew --runs 1 --rate 20", store.path());
+    let mut before = json_file(&store.path().join("compare.json"));
+    before["scenarios"][0]["cells"][0]["values"]["served_percent"] = json!([200.0]);
+    let baseline = store.path().join("before.json");
+    let compared = |before: &Value| {
+        fs::write(&baseline, before.to_string()).unwrap();
+        run(&["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().unwrap()], store.path())
+    };
+    assert_eq!(compared(&before).code, Some(1));
+
+    before["scenarios"][0]["title"] = json!("The leader's clock is skewed");
+    let ended = compared(&before);
+    assert!(ended.code == Some(0) && ended.err.contains("another failure"), "{}", ended.transcript());
 }
 
 #[test]

@@ -136,7 +136,7 @@ pub enum Command {
     Compare {
         #[command(flatten)]
         args: CompareArgs,
-        /// Failure scenarios to run: names such as leader-crash, files with plans, random for a mix of
+        /// Failure scenarios to run: names such as leader-crash, .scenario files, plans, random for a mix of
         /// faults, or all [default: all for the built-in protocols, unless options choose faults; otherwise
         /// random]
         #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]

@@ -9,7 +9,7 @@ use super::output::number;
 use super::plan::{CompareOptions, ComparePlan};
 use super::recorded_options::{choose_faults, has_option, in_one_spelling, value_of};
 use super::scenario::{self, NO_FAULT, RANDOM};
-use super::{Cell, Comparison, DATA, SystemMeasurement};
+use super::{Cell, Comparison, DATA, Row, SystemMeasurement};
 use crate::check::claims::Claims;
 use crate::spec::command::quote_for_shell;
 use crate::spec::syntax::Syntax;
@@ -140,8 +140,12 @@ pub fn differences(
         warnings
             .push(format!("the scenario {} of the baseline is not run; name it in --scenarios", row.name));
     }
-    for row in plan.outline.scenarios.iter().filter(|row| measurements(baseline, &row.name).is_empty()) {
-        warnings.push(format!("the baseline has no values of the scenario {}", row.name));
+    for row in plan.outline.scenarios.iter().filter(|row| measurements(baseline, row).is_empty()) {
+        let mut warning = format!("the baseline has no values of the scenario {}", row.name);
+        if let Some(before) = baseline.row(&row.name).filter(|before| has_changed(before, row)) {
+            warning.push_str(&format!(", which was another failure then: {:?}", before.title));
+        }
+        warnings.push(warning);
     }
     for SystemMeasurement { system, level, .. } in columns {
         let before = baseline.columns().into_iter().find(|before| before.system == *system);
@@ -172,8 +176,7 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     let mut found = Vec::new();
     for (row, cell) in now.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell))) {
         let system = &cell.measured.system;
-        let Some(before) =
-            measurements(baseline, &row.name).into_iter().find(|before| before.system == *system)
+        let Some(before) = measurements(baseline, row).into_iter().find(|before| before.system == *system)
         else {
             continue;
         };
@@ -212,8 +215,7 @@ pub fn claims(baseline: &Comparison, now: &Comparison) -> Claims {
     let mut claims = Claims::default();
     for row in &now.scenarios {
         for Cell { measured, untested, .. } in &row.cells {
-            let earlier =
-                measurements(baseline, &row.name).into_iter().find(|cell| cell.system == measured.system);
+            let earlier = measurements(baseline, row).into_iter().find(|cell| cell.system == measured.system);
             let why = match (earlier.and_then(SystemMeasurement::worst_verdict), measured.worst_verdict()) {
                 (Some(Verdict::Valid), None) => untested.clone().unwrap_or("no run has a verdict".to_owned()),
                 (Some(Verdict::Valid), Some(Verdict::Unknown)) => measured.verdict.clone(),
@@ -236,12 +238,21 @@ impl SystemMeasurement {
     }
 }
 
-fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemMeasurement> {
-    if scenario == RANDOM {
+/// Returns what the baseline has measured in the scenario of this row.
+fn measurements<'b>(baseline: &'b Comparison, row: &Row) -> Vec<&'b SystemMeasurement> {
+    if row.name == RANDOM {
         return baseline.systems.iter().collect();
     }
-    let Some(row) = baseline.row(scenario) else { return Vec::new() };
-    row.cells.iter().map(|cell| &cell.measured).collect()
+    let Some(before) = baseline.row(&row.name).filter(|before| !has_changed(before, row)) else {
+        return Vec::new();
+    };
+    before.cells.iter().map(|cell| &cell.measured).collect()
+}
+
+/// Returns whether a built-in scenario had another failure in the baseline. Its title changes with its
+/// failure.
+fn has_changed(before: &Row, now: &Row) -> bool {
+    now.name != RANDOM && scenario::is_built_in(&now.name) && before.title != now.title
 }
 
 /// Returns the absolute amount, in the unit of the metric, by which it may always be worse; `None` if it is

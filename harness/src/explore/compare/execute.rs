@@ -6,7 +6,7 @@
 
 use super::measure::{Metric, count_failures, is_answered, measure};
 use super::plan::ComparePlan;
-use super::scenario::RANDOM;
+use super::scenario::{self, RANDOM};
 use super::timeline::Timeline;
 use super::{Cell, Comparison, Row};
 use crate::check::fault_results::counts_by_label;
@@ -69,10 +69,10 @@ impl Comparison {
         let cells = comparison
             .scenarios
             .iter_mut()
-            .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(iter::repeat(name != RANDOM)));
+            .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(iter::repeat(name.as_str())));
         let has_failed = AtomicBool::new(false);
-        parallel::run_each(workers, cells.zip(tests), |((cell, is_named), tests)| {
-            let conclusion = cell.measure(tests, is_named, stop, listener, |spec| {
+        parallel::run_each(workers, cells.zip(tests), |((cell, row), tests)| {
+            let conclusion = cell.measure(tests, row, stop, listener, |spec| {
                 listener.status(&progress.begin_run());
                 Executor { measures_resources: true, ..Executor::new(stop) }.execute(spec)
             });
@@ -105,12 +105,12 @@ impl Comparison {
 
 impl Cell {
     /// Calls `run` for each test until `stop` becomes true, and measures the results. An error ends only the
-    /// run in which it occurs. A run is not measured if it was cut short, or lacks a fault of a named
-    /// scenario. An anomaly in such a run still counts.
+    /// run in which it occurs. A run is not measured if it was cut short, or does not show the failure of its
+    /// `row`. An anomaly in such a run still counts.
     fn measure(
         &mut self,
         tests: Vec<TestSpec>,
-        is_named: bool,
+        row: &str,
         stop: &AtomicBool,
         listener: &dyn Listener,
         run: impl Fn(TestSpec) -> Result<RunResult, HarnessError>,
@@ -148,16 +148,16 @@ impl Cell {
                 None => {}
             }
 
-            let missed = result.analysis.faults.iter().find(|fault| is_named && fault.result != "installed");
-            if let Some(fault) = missed
+            let missed = scenario::missed(row, &result);
+            if let Some(why) = &missed
+                && is_complete
                 && !is_invalid
             {
-                let why = format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence);
                 listener.warning(&format!(
                     "seed {} of {system} is left out of a scenario, because {why}",
                     result.file.seed
                 ));
-                self.untested = Some(why);
+                self.untested = Some(why.clone());
             }
             let is_measured = is_complete && missed.is_none();
             if is_measured {
@@ -285,7 +285,7 @@ mod tests {
             (&[3, 4], 2, Conclusion::Valid),
         ] {
             let mut cell = Cell::default();
-            let ended = cell.measure(runs(seeds), false, &stop, &Silent, run);
+            let ended = cell.measure(runs(seeds), RANDOM, &stop, &Silent, run);
             assert_eq!(
                 (cell.measured.values(Metric::OkPerSecond).len(), ended),
                 (measured, conclusion),

@@ -59,7 +59,7 @@ pub struct Cell {
     pub measured: SystemMeasurement,
     /// Whether the scenario has a fault that the system does not document to tolerate.
     pub outside_guarantees: bool,
-    /// Why no run shows the scenario: the target lacks one of its faults, or a fault had no effect.
+    /// Why no run shows the scenario: the target lacks a fault, or the failure did not come about.
     pub untested: Option<String>,
     /// The verdict of each run.
     pub verdicts: Vec<Verdict>,

@@ -22,9 +22,6 @@ use std::path::PathBuf;
 
 /// The most clients that a scenario gets by default.
 const MAX_CLIENTS: f64 = 500.0;
-/// The operations per second from which each of five nodes can be expected to get a write within a fifth of a
-/// second.
-const STEADY_RATE: f64 = 200.0;
 
 /// What to compare.
 #[derive(Debug, Clone)]
@@ -295,16 +292,6 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
         notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());
     }
 
-    let may_lack_writes = columns.iter().any(|PreparedColumn { spec, file, .. }| {
-        !spec.on.properties().replays_exactly || (file.rate > 0.0 && file.rate < STEADY_RATE)
-    });
-    for scenario in scenarios.iter().filter(|scenario| may_lack_writes && scenario.needs_timely_write()) {
-        notes.push(format!(
-            "{} needs a write just before its fault. At a low --rate or on a busy machine, a run can lack that write and look too good.",
-            scenario.name
-        ));
-    }
-
     if scenarios.iter().any(|scenario| scenario.name != RANDOM) {
         let without_retries =
             columns.iter().map(|prepared| &prepared.column).find(|column| !column.system.detects_retries());
@@ -316,7 +303,7 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
             notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
         }
         if has_option(&request.test_options, "--time-limit") {
-            notes.push("--time-limit applies only to the random mix. Each other scenario lasts as long as its plan needs.".to_owned());
+            notes.push("--time-limit applies only to the random mix. Each other scenario lasts as long as its steps need.".to_owned());
         }
     } else if request.scenarios.is_empty() && !choose_faults(&request.test_options) {
         notes.push(

@@ -1,10 +1,14 @@
-//! Failure scenarios: plans with a name, which give each system the same fault at the same moment.
+//! The rows of a comparison: scenario files with `load`, or plans, which give each system the same failure.
 
-use crate::spec::faults::registry;
+use crate::check::scenario::{NAME, NOT_TESTED};
+use crate::run::RunResult;
+use crate::spec::faults::{check_leader, registry};
+use crate::spec::scenario::{EXTENSION, Source};
 use crate::spec::{Faults, Input, TestSpec, suggest};
+use checkers::Verdict;
 use cluster::HarnessError;
 use history::internal::Fault;
-use history::{FaultKind, NodeId, Rng};
+use history::{FaultKind, NodeId, Rng, Time};
 use nemesis::internal::{Action, Plan, Selection};
 use nemesis::{ResolveContext, Selector};
 use std::path::Path;
@@ -22,14 +26,14 @@ const CRASH_AFTER_VOTES: &str = "crash-after-votes";
 
 /// How long clients go on after the last step of a plan.
 const AFTER_LAST_STEP: Duration = Duration::from_secs(3);
-/// The duration of the built-in scenarios.
+/// The least duration of a plan, which is that of the built-in scenarios.
 const SHORTEST: Duration = Duration::from_secs(13);
 
-macro_rules! plans {
-    ($($name:literal),+ $(,)?) => { &[$(($name, include_str!(concat!("scenarios/", $name, ".json")))),+] };
+macro_rules! files {
+    ($($name:literal),+ $(,)?) => { &[$(($name, include_str!(concat!("scenarios/", $name, ".scenario")))),+] };
 }
 
-const BUILT_IN: &[(&str, &str)] = plans![
+const BUILT_IN: &[(&str, &str)] = files![
     "no-fault",
     "follower-crash",
     "leader-crash",
@@ -44,13 +48,27 @@ const BUILT_IN: &[(&str, &str)] = plans![
     "power-loss",
 ];
 
+/// The built-in scenarios whose failure needs more nodes than their faults name. Of three nodes, for example,
+/// the leader and one follower are still a majority.
+const FEWEST_NODES: [(&str, u16); 4] =
+    [("leader-in-minority", 3), ("chained", 3), ("quorum-loss", 4), ("constrained-election", 4)];
+
 pub struct Scenario {
-    /// The name of a built-in scenario, or the path of a plan.
+    /// The name of a built-in scenario, or the path of a file.
     pub name: String,
     pub title: String,
     pub about: String,
-    /// The text of the plan; `None` for [`RANDOM`].
-    plan: Option<String>,
+    steps: Steps,
+}
+
+/// What gives a row its faults.
+enum Steps {
+    /// The options, as in [`RANDOM`].
+    Random,
+    /// The text of a scenario file.
+    Scenario(String),
+    /// The text of a plan.
+    Plan(String),
 }
 
 /// Returns whether a name is that of a scenario which needs no file.
@@ -71,23 +89,26 @@ pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
     let mut selected: Vec<Scenario> = Vec::new();
     for word in expanded {
         let name = history::typed::name(word);
+        let path = Path::new(word);
         let scenario = match BUILT_IN.iter().find(|(known, _)| *known == name) {
-            Some((name, plan)) => Scenario::of_plan(name, plan),
+            Some((name, text)) => Scenario::of_text(name, text, Steps::Scenario),
             None if name == RANDOM => Scenario {
                 name,
                 title: "A random mix of faults".to_owned(),
                 about: String::new(),
-                plan: None,
+                steps: Steps::Random,
             },
-            None if Path::new(word).exists() => {
-                Scenario::of_plan(word, &crate::spec::read_faults(Path::new(word))?)
+            None if path.extension().is_some_and(|extension| extension == EXTENSION) => {
+                Scenario::of_text(word, &Source::read(path)?.text, Steps::Scenario)
             }
+            None if path.exists() => Scenario::of_text(word, &crate::spec::read_faults(path)?, Steps::Plan),
             None => {
                 let why = format!(
                     "there is no such scenario or file{}",
                     suggest::hint(word, names.iter().copied())
                 );
-                let advice = format!("Use {ALL}, the path of a plan, or some of: {}.", names.join(", "));
+                let advice =
+                    format!("Use {ALL}, the path of a scenario or a plan, or some of: {}.", names.join(", "));
                 return Err(HarnessError::new(format!("run the scenario {word:?}"), why).advise(advice));
             }
         };
@@ -99,15 +120,9 @@ pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
 }
 
 impl Scenario {
-    /// Returns whether its failure happens only if the leader handles a write during a short partition. That
-    /// partition must end before any node begins an election.
-    pub fn needs_timely_write(&self) -> bool {
-        [CRASH_AFTER_VOTES, "constrained-election"].contains(&self.name.as_str())
-    }
-
     /// Takes the title from the first line of comments, and the description from the following ones.
-    fn of_plan(name: &str, plan: &str) -> Scenario {
-        let mut comments = plan
+    fn of_text(name: &str, text: &str, steps: fn(String) -> Steps) -> Scenario {
+        let mut comments = text
             .trim()
             .lines()
             .map_while(|line| line.strip_prefix("//").or(line.strip_prefix('#')))
@@ -117,7 +132,7 @@ impl Scenario {
             name: name.to_owned(),
             title,
             about: comments.collect::<Vec<_>>().join(" "),
-            plan: Some(plan.to_owned()),
+            steps: steps(text.to_owned()),
         }
     }
 
@@ -125,34 +140,111 @@ impl Scenario {
     /// guarantees of its system.
     ///
     /// # Errors
-    /// If the plan is invalid for this cluster.
+    /// If the steps are invalid for this cluster, or cannot cause their failure in it.
     pub fn apply(
         &self,
         spec: &TestSpec,
         system: &SystemSpec,
         nodes: u16,
     ) -> Result<(TestSpec, bool), HarnessError> {
-        let Some(text) = self.plan.clone() else { return Ok((spec.clone(), false)) };
-        let plan = Plan::read(&text, &registry(system), nodes, Rng::new(0));
-        let plan = plan.map_err(|why| HarnessError::new(format!("run the scenario {}", self.name), why))?;
+        let mut applied = TestSpec { nemesis_interval: None, swarm: false, ..spec.clone() };
+        let plan = match &self.steps {
+            Steps::Random => return Ok((spec.clone(), false)),
+            Steps::Scenario(text) => self.apply_scenario(text, &mut applied, system, nodes)?,
+            Steps::Plan(text) => self.apply_plan(text, &mut applied, system, nodes)?,
+        };
 
         let requests: Vec<_> =
             plan.0.iter().filter_map(|step| Some(step.action.intent()?.clone().into())).collect();
-        crate::spec::faults::check_leader(system, &requests)?;
+        check_leader(system, &requests)?;
+        if let Some((_, fewest)) = FEWEST_NODES.iter().find(|(name, _)| *name == self.name)
+            && nodes < *fewest
+        {
+            return Err(self
+                .refuse(format!("its failure needs at least {fewest} nodes, and the cluster has {nodes}")));
+        }
 
         let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
         let mut faults =
             faults.filter(|action| self.name != CRASH_AFTER_VOTES || action.kind() != FaultKind::Partition);
-        let is_outside = faults.any(|action| !is_tolerated(action, system, nodes));
-
-        let last = plan.0.last().map_or(Duration::ZERO, |step| Duration::from_nanos(step.at.0));
-        let faults = Faults::Plan(Input::Text { file: self.name.clone().into(), text });
-        let time_limit = SHORTEST.max(last + AFTER_LAST_STEP);
-        Ok((
-            TestSpec { faults, time_limit, nemesis_interval: None, swarm: false, ..spec.clone() },
-            is_outside,
-        ))
+        Ok((applied, faults.any(|action| !is_tolerated(action, system, nodes))))
     }
+
+    /// Lets a test follow a scenario file. Returns an example of each of its faults.
+    fn apply_scenario(
+        &self,
+        text: &str,
+        spec: &mut TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<Plan, HarnessError> {
+        let source = Source { file: self.name.clone().into(), text: text.to_owned() };
+        let scenario = source.parse()?;
+        if !scenario.has_load {
+            let error = self.refuse("it has no line `load`, and a comparison measures the workload's calls");
+            return Err(
+                error.advise("Put `load` before all steps, or run it with `tribunal test --scenario`.")
+            );
+        }
+        let plan = scenario.sample_plan(system, nodes).map_err(|mistake| source.refuse(&mistake))?;
+
+        // All rows have the nodes and the rate of their column.
+        if scenario.nodes.is_some() {
+            spec.nodes = Some(nodes);
+        }
+        spec.chosen_defaults.rate = true;
+        spec.faults = Faults::Default;
+        spec.time_limit = SHORTEST;
+        spec.scenario = Some(source);
+        Ok(plan)
+    }
+
+    /// Lets a test follow a plan, and returns that plan.
+    fn apply_plan(
+        &self,
+        text: &str,
+        spec: &mut TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<Plan, HarnessError> {
+        let plan = Plan::read(text, &registry(system), nodes, Rng::new(0)).map_err(|why| self.refuse(why))?;
+        let last = plan.0.last().map_or(Duration::ZERO, |step| Duration::from_nanos(step.at.0));
+        spec.faults = Faults::Plan(Input::Text { file: self.name.clone().into(), text: text.to_owned() });
+        spec.time_limit = SHORTEST.max(last + AFTER_LAST_STEP);
+        Ok(plan)
+    }
+
+    fn refuse(&self, why: impl ToString) -> HarnessError {
+        HarnessError::new(format!("run the scenario {}", self.name), why.to_string())
+    }
+}
+
+/// Returns why a run does not show the failure of the row with this name; `None` if it does.
+pub fn missed(name: &str, result: &RunResult) -> Option<String> {
+    if name == RANDOM {
+        return None;
+    }
+    let faults = &result.analysis.faults;
+    let steps = result.analysis.reports.iter().find(|report| report.checker == NAME);
+    if let Some(report) = steps.filter(|report| report.verdict == Verdict::Unknown) {
+        return Some(report.summary.trim_start_matches(&format!("{NOT_TESTED}: ")).to_owned());
+    }
+    if let Some(fault) = faults.iter().find(|fault| fault.result != "installed") {
+        return Some(format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence));
+    }
+
+    // The faults of a built-in scenario name their nodes by the leader, and all mean the same one.
+    if is_built_in(name)
+        && leader_before(faults.first()?.at, result) != leader_before(faults.last()?.at, result)
+    {
+        return Some("the leader changed before the failure was complete".to_owned());
+    }
+    None
+}
+
+fn leader_before(time: Time, result: &RunResult) -> Option<&NodeId> {
+    let (_, leaders) = result.observations.leaders.iter().rfind(|(since, _)| *since < time)?;
+    leaders.iter().min()
 }
 
 /// Returns whether a system documents to tolerate faults of this kind and variant, on at least as many nodes.
@@ -200,9 +292,10 @@ mod tests {
             "leader-in-minority quorum-loss constrained-election chained slow-disk lossy-link clock-skew"
         );
 
-        let two = Scenario::of_plan(
+        let two = Scenario::of_text(
             "two.json",
             "# Two nodes\r\n[[1, \"kill:leader+follower\"], [20, \"repair:kill\"]]",
+            Steps::Plan,
         );
         let (spec, is_outside) =
             two.apply(&TestSpec::new("vr"), &systems::internal::find("vr").unwrap(), 5).unwrap();

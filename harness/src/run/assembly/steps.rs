@@ -67,13 +67,16 @@ impl Assembly {
         let (workload, level) = choose_workload(&test, &system, &rng)?;
         let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
         let spares = setup::spares(spec, &system, nodes, &requested)?;
+        if let (Some(scenario), Some(source)) = (&scenario, &spec.scenario) {
+            scenario.check_calls(&workload, &system).map_err(|mistake| source.refuse(&mistake))?;
+        }
         let workload = match (&scenario, &spec.operations) {
-            (Some(scenario), _) => workload_of_scenario(scenario, workload, spec, &system)?,
+            (Some(scenario), _) if !scenario.has_load => without_load(scenario, workload),
             _ if is_api(&workload) => workload,
-            (None, Some(given)) => {
+            (_, Some(given)) => {
                 Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
             }
-            (None, None) => bursts::of_seed(workload, spec, &rng),
+            (_, None) => bursts::of_seed(workload, spec, &rng),
         };
         let checks = choose_checks(&test, &system, &workload);
         let application = describe_application(&test, &system, nodes, &workload, &checks)?;
@@ -133,6 +136,12 @@ fn resolve_options(spec: &mut TestSpec, system: &SystemSpec) -> Result<(), Harne
 fn follow_scenario(spec: &mut TestSpec, system: &SystemSpec) -> Result<Option<Scenario>, HarnessError> {
     let Some(source) = &spec.scenario else { return Ok(None) };
     let scenario = source.parse()?;
+    if !scenario.has_load
+        && (spec.operations.is_some() || !spec.command.is_empty() || !spec.strikes.is_empty())
+    {
+        let why = "without the line `load`, its steps are the only calls and faults; leave out --operations, --strike and a command";
+        return Err(HarnessError::new("use --scenario", why));
+    }
     if let Some(needed) = scenario.nodes {
         let nodes = *spec.nodes.get_or_insert(needed);
         if nodes != needed {
@@ -146,22 +155,12 @@ fn follow_scenario(spec: &mut TestSpec, system: &SystemSpec) -> Result<Option<Sc
     Ok(Some(scenario))
 }
 
-/// Returns the workload with only its checkers and its final reads, unless the scenario asks for its load.
-fn workload_of_scenario(
-    scenario: &Scenario,
-    mut workload: Workload,
-    spec: &TestSpec,
-    system: &SystemSpec,
-) -> Result<Workload, HarnessError> {
-    if let Some(source) = &spec.scenario {
-        scenario.check_calls(&workload, system).map_err(|mistake| source.refuse(&mistake))?;
-    }
-    if !scenario.has_load {
-        let kinds = scenario.call_kinds();
-        workload.calls.retain(|kind| kinds.contains(kind));
-        workload.main = Box::new(Schedule::new(Vec::new()));
-    }
-    Ok(workload)
+/// Returns the workload with only its checkers and its final reads.
+fn without_load(scenario: &Scenario, mut workload: Workload) -> Workload {
+    let kinds = scenario.call_kinds();
+    workload.calls.retain(|kind| kinds.contains(kind));
+    workload.main = Box::new(Schedule::new(Vec::new()));
+    workload
 }
 
 /// Names the faults and the seed, as far as the user has given them.

@@ -55,6 +55,12 @@ impl Engine<'_> {
                 GeneratorStep::Done => self.notify(&Notice::WorkloadDone)?,
                 GeneratorStep::Call { .. } => {}
             }
+            if plan.is_some()
+                && !self.state.outbox.is_empty()
+                && self.parts.iter().any(|part| part.reacts_to_calls())
+            {
+                wake_up = self.state.now();
+            }
             self.execute_outbox()?;
             self.receive_events(wake_up)?;
         }

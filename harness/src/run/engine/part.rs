@@ -40,6 +40,12 @@ pub trait Part {
         None
     }
 
+    /// Returns whether the calls that were just sent may make it adjust the plan, so that the engine must not
+    /// wait for the cluster first.
+    fn reacts_to_calls(&self) -> bool {
+        false
+    }
+
     /// Returns whether the main phase must end now.
     fn ends_main_phase(&self) -> bool {
         false

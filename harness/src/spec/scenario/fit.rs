@@ -173,8 +173,8 @@ impl<'c> StepChecker<'c> {
                 return Err("only a system with a definition has logs to wait for".to_owned());
             }
             Step::Wait(Wait::Log { nodes, .. }) => self.check_nodes(nodes)?,
-            Step::Wait(Wait::Write) if !self.has_load => {
-                return Err("`wait write` needs the line `load` before all steps".to_owned());
+            step if step.awaits_load() && !self.has_load => {
+                return Err(format!("`{}` needs the line `load` before all steps", line.text));
             }
             Step::RepairAll | Step::Wait(_) => {}
         }

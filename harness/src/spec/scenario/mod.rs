@@ -175,6 +175,10 @@ pub enum Wait {
     Faults,
     /// The success of a write of the load that begins during this step.
     Write,
+    /// The beginning of a write of the load that the leader coordinates.
+    Request,
+    /// Such a write that has no outcome yet, whenever it began.
+    OpenRequest,
     /// A text in the log of one of these nodes, written since the last call or fault began.
     Log { nodes: Nodes, text: String },
 }
@@ -200,6 +204,11 @@ impl Step {
     /// Returns whether it injects or repairs faults.
     pub fn is_fault(&self) -> bool {
         matches!(self, Step::Fault(_) | Step::RepairAll | Step::Start(_) | Step::Resume(_) | Step::Connect(_))
+    }
+
+    /// Returns whether it waits for a write of the load.
+    pub fn awaits_load(&self) -> bool {
+        matches!(self, Step::Wait(Wait::Write | Wait::Request | Wait::OpenRequest))
     }
 
     /// Returns whether it waits for a leader other than an earlier one, and so measures a failover.

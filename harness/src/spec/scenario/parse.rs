@@ -263,12 +263,14 @@ fn parse_call(to: &str, text: &str) -> Result<Step, String> {
 }
 
 fn parse_wait(text: &str) -> Result<Wait, String> {
-    const EVENTS: [&str; 4] = ["answers", "faults", "write", "log"];
+    const EVENTS: [&str; 6] = ["answers", "faults", "write", "request", "open request", "log"];
     let text = text.strip_prefix("for ").unwrap_or(text).trim();
     match text {
         "answers" => return Ok(Wait::Answers),
         "faults" => return Ok(Wait::Faults),
         "write" => return Ok(Wait::Write),
+        "request" => return Ok(Wait::Request),
+        "open request" => return Ok(Wait::OpenRequest),
         "leader" => return Err("give the leader a name, as in `new = leader`, which waits for it".to_owned()),
         _ => {}
     }

@@ -5,6 +5,7 @@
 
 mod calls;
 mod faults;
+mod load;
 mod logs;
 mod names;
 
@@ -15,11 +16,11 @@ use crate::spec::scenario::{Line, Pick, Scenario, Step, Wait};
 use calls::{CallProgress, Calls};
 use cluster::HarnessError;
 use faults::Faults;
-use history::{Event, ProcessId, Rng, Time};
+use history::{Event, Rng, Time};
+use load::Load;
 use logs::Logs;
 use names::Names;
 use nemesis::internal::Executor;
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -50,6 +51,9 @@ pub struct ScenarioSteps<'r> {
     names: Names<'r>,
     calls: Calls<'r>,
     faults: Faults,
+    load: Load,
+    /// The index of the last step that waits for a write of the load.
+    last_wait_for_load: Option<usize>,
     logs: Logs,
     /// The least time that the system has taken to replace a leader.
     failover: Option<Duration>,
@@ -66,9 +70,8 @@ struct Current {
     ends: Option<Time>,
     has_requested_faults: bool,
     call: CallProgress,
-    /// The clients of the load that have begun a write during the step.
-    writers: BTreeSet<ProcessId>,
-    has_seen_write: bool,
+    /// Whether the step waits for the load, and a call has begun since it was polled.
+    has_new_call: bool,
 }
 
 impl<'r> ScenarioSteps<'r> {
@@ -97,6 +100,8 @@ impl<'r> ScenarioSteps<'r> {
             names: Names::new(&system.application().roles),
             calls: Calls::new(scenario),
             faults: Faults::new(registry(system), rng.split("faults")),
+            load: Load::new(system),
+            last_wait_for_load: scenario.lines.iter().rposition(|line| line.step.awaits_load()),
             logs: Logs::new(scenario, run),
             failover: None,
             start_limit: Duration::from_secs(start_seconds).max(FIRST_LIMIT),
@@ -189,6 +194,8 @@ impl<'r> ScenarioSteps<'r> {
     }
 
     fn poll_wait(&mut self, wait: &Wait, executor: &Executor, now: Time, state: &State<'_>) -> Poll {
+        let began = self.current.began.unwrap_or(now);
+        self.current.has_new_call = false;
         match wait {
             Wait::Time { shortest, longest } => {
                 let failover = self.failover.unwrap_or_default();
@@ -200,8 +207,13 @@ impl<'r> ScenarioSteps<'r> {
             Wait::Answers if self.calls.are_answered(state) => Poll::Done,
             Wait::Answers => Poll::Waiting(Time::NEVER, "a call had no outcome"),
             Wait::Faults => self.faults.poll_all(executor, now, state),
-            Wait::Write if self.current.has_seen_write => Poll::Done,
+            Wait::Write if self.load.has_written_since(began) => Poll::Done,
             Wait::Write => Poll::Waiting(Time::NEVER, "no write succeeded"),
+            Wait::Request if self.load.has_request_since(began, state) => Poll::Done,
+            Wait::OpenRequest if self.load.has_request_since(Time::ZERO, state) => Poll::Done,
+            Wait::Request | Wait::OpenRequest => {
+                Poll::Waiting(Time::NEVER, "the leader got no write to coordinate")
+            }
             Wait::Log { nodes, text } => self.logs.poll(&self.names.resolve(nodes, state), text, now),
         }
     }
@@ -222,15 +234,6 @@ impl<'r> ScenarioSteps<'r> {
     }
 
     fn follow(&mut self, event: &Event, index: usize) {
-        match event {
-            Event::Invoke { process, call, .. } if self.scenario.has_load && !call.is_read() => {
-                self.current.writers.insert(*process);
-            }
-            Event::Complete { process, outcome } if self.scenario.has_load => {
-                self.current.has_seen_write |= self.current.writers.remove(process) && outcome.is_ok();
-            }
-            _ => {}
-        }
         self.calls.follow(event, index, &mut self.current.call, self.course);
         self.faults.follow(event, self.course);
     }
@@ -239,7 +242,14 @@ impl<'r> ScenarioSteps<'r> {
 impl Part for ScenarioSteps<'_> {
     fn notice(&mut self, notice: &Notice<'_>, state: &State<'_>) -> Result<(), HarnessError> {
         match notice {
-            Notice::Recorded { event, .. } if !self.is_over() => {
+            Notice::Recorded { event, now } if !self.is_over() => {
+                if let Some(last) = self.last_wait_for_load
+                    && self.course.taken <= last
+                {
+                    self.load.follow(event, *now, state);
+                    self.current.has_new_call |= matches!(event, Event::Invoke { .. })
+                        && self.scenario.lines[self.course.taken].step.awaits_load();
+                }
                 if matches!(event, Event::Invoke { .. } | Event::Inject(_)) {
                     self.logs.skip_to_end(self.course.taken, state);
                 }
@@ -255,7 +265,15 @@ impl Part for ScenarioSteps<'_> {
     }
 
     fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
-        state.requests.wake_up = self.advance(executor, now, state);
+        state.requests.wake_up = match self.current.ends {
+            // Most iterations of a run with load end here.
+            Some(ends) if now.0 < ends.0 => ends,
+            _ => self.advance(executor, now, state),
+        };
+    }
+
+    fn reacts_to_calls(&self) -> bool {
+        self.current.has_new_call
     }
 
     fn ends_main_phase(&self) -> bool {
