@@ -48,6 +48,9 @@ const PLACEHOLDER_PORT: u16 = 8080;
 /// `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
+    if let Some(scenario) = crate::spec::scenario::variations::find(name) {
+        return terminal::print_result(&scenario.text);
+    }
     let names: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
     let why = match compose::find(name, &Target::Auto) {
         Ok(SystemSpec::Defined(definition)) => {

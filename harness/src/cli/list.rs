@@ -1,8 +1,10 @@
-//! `tribunal list`: the available systems, workloads, faults, targets, bugs and models.
+//! `tribunal list`: the available systems, workloads, faults, targets, bugs, models and scenarios.
 
-use crate::cli::args::{ListArgs, TargetName, Topic};
+use crate::cli::args::{ListTopic, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
+use crate::spec::scenario::Scenario;
+use crate::spec::scenario::classics::{self, Classic};
 use clap::ValueEnum;
 use history::AwaitedEvent;
 use nemesis::internal::{AT_END, FAULT_TYPES, FaultType, Order};
@@ -23,12 +25,11 @@ impl Row {
     }
 }
 
-/// Prints the list that `args` selects: systems, workloads, faults, targets, bugs or models; without a
-/// selection, all lists. Always returns `Exit::Valid`.
-pub fn list(args: &ListArgs) -> Exit {
-    let topics = match args.what {
+/// Prints the list of a topic, or all lists. Always returns `Exit::Valid`.
+pub fn list(what: Option<ListTopic>) -> Exit {
+    let topics = match what {
         Some(topic) => vec![topic],
-        None => Topic::value_variants().to_vec(),
+        None => ListTopic::value_variants().to_vec(),
     };
     let mut page = String::new();
     for (at, topic) in topics.iter().enumerate() {
@@ -47,19 +48,28 @@ pub fn list(args: &ListArgs) -> Exit {
     Exit::Valid
 }
 
-fn rows(topic: Topic) -> Vec<Row> {
+fn rows(topic: ListTopic) -> Vec<Row> {
     match topic {
-        Topic::Systems => PROTOCOLS
+        ListTopic::Systems => PROTOCOLS
             .iter()
             .map(protocol)
             .chain(systems::internal::shipped_definitions().map(defined))
             .collect(),
-        Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
-        Topic::Nemeses => FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect(),
-        Topic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
-        Topic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
-        Topic::Bugs => Bug::ALL.iter().map(bug).collect(),
+        ListTopic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
+        ListTopic::Nemeses => {
+            FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect()
+        }
+        ListTopic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
+        ListTopic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
+        ListTopic::Bugs => Bug::ALL.iter().map(bug).collect(),
+        ListTopic::Scenarios => classics::ALL.iter().map(scenario).collect(),
     }
+}
+
+fn scenario(classic: &Classic) -> Row {
+    let family = format!("{:?}", classic.family).to_lowercase();
+    let title = Scenario::parse(classic.text).ok().and_then(|parsed| parsed.title).unwrap_or_default();
+    Row::new(classic.name, format!("{family}: {title}"))
 }
 
 fn target(target: &TargetName) -> Option<Row> {
@@ -145,7 +155,7 @@ mod tests {
     #[test]
     fn a_system_is_listed_with_the_faults_that_it_survives() {
         let about = |name: &str| {
-            let found = rows(Topic::Systems).into_iter().find(|row| row.name == name);
+            let found = rows(ListTopic::Systems).into_iter().find(|row| row.name == name);
             found.map(|row| row.about).unwrap_or_default()
         };
         assert!(

@@ -4,6 +4,7 @@ mod api;
 pub mod args;
 mod bench;
 mod check;
+mod classics;
 mod clean;
 mod compare;
 mod consent;
@@ -83,7 +84,7 @@ fn run(command: Command) -> ExitCode {
         Command::Machine => vm::run_guest(),
         Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust.is_given).into(),
         Command::Bench { args, peer } => bench::bench(&args, peer.as_deref()).into(),
-        Command::List { args, .. } => list::list(&args).into(),
+        Command::List { what, .. } => list::list(what).into(),
         Command::Init { args, more } => init(&args, &more).into(),
         Command::Show(args) => definitions::show(&args).into(),
         Command::Doctor { args, .. } => warden::watching(|| doctor::doctor(&args)).into(),

@@ -1,6 +1,7 @@
 //! `tribunal test`: runs one test and prints its result.
 
 use super::args::{TestArgs, without_effect};
+use super::classics;
 use super::exit::Exit;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
@@ -16,7 +17,12 @@ use serde_json::{Value, json};
 pub fn test(args: TestArgs) -> Exit {
     terminal::start_logging();
     if args.dry_run {
-        return preview(TestArgs { dry_run: false, ..args });
+        let scenario = if classics::are_requested(&args) { None } else { args.scenario.clone() };
+        return preview(TestArgs { dry_run: false, scenario, ..args });
+    }
+
+    if classics::are_requested(&args) {
+        return classics::run(args);
     }
 
     let quiet = args.quiet;

@@ -1,6 +1,7 @@
 //! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and
 //! faults.
 
+pub mod classics;
 pub mod compare;
 pub mod parallel;
 pub mod replay;

@@ -27,6 +27,7 @@ pub(crate) mod trial;
 pub(crate) mod warden;
 
 pub(crate) use crate::backends::nodes::program;
+pub(crate) use assembly::random_seed;
 pub(crate) use engine::places;
 pub use engine::{EndReason, RunConfig};
 pub(crate) use executor::Executor;

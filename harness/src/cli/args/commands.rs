@@ -8,7 +8,7 @@ use super::mapping::MappingArgs;
 use super::of_runs::{Trust, trust};
 use super::targets::InfrastructureArgs;
 use super::{
-    BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs,
+    BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListTopic, MergeArgs,
     MoreInitArgs, MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs,
     SweepArgs, TestArgs, WardenArgs, help, test, test_options,
 };
@@ -56,10 +56,11 @@ pub enum Command {
         #[arg(long, value_name = "PROGRAM")]
         peer: Option<PathBuf>,
     },
-    /// List systems, workloads, faults, targets, planted bugs and models
+    /// List systems, workloads, faults, targets, planted bugs, models and classic scenarios
     List {
-        #[command(flatten)]
-        args: ListArgs,
+        /// What to list [default: everything]
+        #[arg(value_enum)]
+        what: Option<ListTopic>,
         #[command(flatten)]
         output: Output,
     },
@@ -79,7 +80,7 @@ pub enum Command {
         #[command(flatten)]
         more: MoreInitArgs,
     },
-    /// Print the definition of a system
+    /// Print the definition of a system, or a classic scenario
     Show(ShowArgs),
     /// Repeat a recorded run: exactly on sim and vm, with the same operations and faults elsewhere
     Replay {

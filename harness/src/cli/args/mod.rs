@@ -269,11 +269,32 @@ pub(crate) struct MoreInitArgs {
 /// Arguments of `tribunal show`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShowArgs {
-    /// System (see `tribunal list systems`)
+    /// System or classic scenario (see `tribunal list systems` and `tribunal list scenarios`)
     pub system: String,
 }
 
-/// What `tribunal list` can list.
+/// What `tribunal list` can list. [`Topic`] is public and exhaustive, so it lacks the newer topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ListTopic {
+    /// Systems that can be tested
+    Systems,
+    /// Workloads that clients can run, and the consistency models that each can check
+    Workloads,
+    /// Faults that can be injected, and the events that can trigger them
+    #[value(alias = "faults")]
+    Nemeses,
+    /// Where clusters can run
+    Targets,
+    /// Planted bugs that can be enabled in a system
+    #[value(alias = "flaws")]
+    Bugs,
+    /// Models that recorded histories can be checked against
+    Models,
+    /// Classic scenarios, which look for well-known mistakes
+    Scenarios,
+}
+
+/// What `tribunal list` could list in version 0.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Topic {
     /// Systems that can be tested

@@ -18,7 +18,7 @@ pub mod kept_runs;
 #[cfg(feature = "cli")]
 pub mod kubernetes;
 pub mod merge;
-mod one_test;
+pub(super) mod one_test;
 pub mod plan;
 pub mod report;
 pub mod results;

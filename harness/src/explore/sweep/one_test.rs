@@ -85,6 +85,12 @@ pub fn complete(
     Ok(Ended { run: None, ..ended })
 }
 
+/// Returns which fault the target lacks, if [`complete`] has refused a test for that reason.
+pub fn missing_fault(refusal: &HarnessError) -> Option<String> {
+    let first_line = refusal.why.lines().next()?;
+    if first_line.starts_with("cannot inject ") { Some(first_line.to_owned()) } else { None }
+}
+
 /// Writes a simulated run into a run directory.
 fn keep(test: &Test, simulated: &Simulated, listener: &dyn Listener) -> Result<Ended, HarnessError> {
     let mut result = test.prepare()?.adopt(&simulated.history)?;

@@ -11,6 +11,7 @@ mod request;
 mod steps;
 
 pub use execution::Recording;
+pub use steps::random_seed;
 
 use super::engine::places::Places;
 use super::parts::interruptions::Interruptions;

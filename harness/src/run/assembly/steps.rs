@@ -173,7 +173,7 @@ fn given_variant(spec: &TestSpec) -> String {
 }
 
 /// Returns a seed for a test that has none. It is derived from the clock, and has only 32 bits.
-fn random_seed() -> u64 {
+pub fn random_seed() -> u64 {
     Rng::new(jiff::Timestamp::now().as_nanosecond() as u64).bits() >> 32
 }
 

@@ -96,11 +96,19 @@ fn allows(intent: &Intent, fault: &Fault, down: &BTreeSet<NodeId>, nodes: usize)
     }
 
     match &intent.of {
-        Some(Selector::One | Selector::Primaries) => down.len() == 1,
-        Some(Selector::Minority) => 2 * down.len() < nodes,
-        Some(Selector::MinorityThird) => 3 * down.len() < nodes,
-        Some(Selector::Majority) => down.len() <= nodes / 2 + 1,
         Some(Selector::These(named)) => fault.victims().iter().all(|victim| named.contains(victim)),
+        selector => allows_count(selector.as_ref(), down.len(), nodes),
+    }
+}
+
+/// Returns whether a selector may choose `count` nodes of a cluster of this size.
+pub fn allows_count(selector: Option<&Selector>, count: usize, nodes: usize) -> bool {
+    match selector {
+        Some(Selector::One | Selector::Primaries) => count == 1,
+        Some(Selector::Minority) => 2 * count < nodes,
+        Some(Selector::MinorityThird) => 3 * count < nodes,
+        Some(Selector::Majority) => count <= nodes / 2 + 1,
+        Some(Selector::These(named)) => count <= named.len(),
         Some(Selector::All | Selector::Subject) | None => true,
     }
 }

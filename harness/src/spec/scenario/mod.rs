@@ -3,6 +3,7 @@
 //! A scenario is data. [`Scenario::parse`] checks its syntax, and `fit.rs` checks it against a system, both
 //! before anything starts. `run/parts/scenario/` then takes its steps.
 
+mod applies;
 mod calls;
 pub mod classics;
 mod faults;
@@ -10,6 +11,7 @@ mod fit;
 mod parse;
 #[cfg(test)]
 mod tests;
+pub mod variations;
 
 pub use calls::{CallTemplate, Expectation};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
@@ -38,12 +40,12 @@ pub struct Source {
 }
 
 impl Source {
-    /// Reads a file, or finds the classic scenario with this name.
+    /// Reads a file, or finds the classic scenario or the variation with this name.
     pub fn read(file: &Path) -> Result<Source, HarnessError> {
         if !file.is_file()
-            && let Some(classic) = file.to_str().and_then(classics::find)
+            && let Some(classic) = file.to_str().and_then(variations::find)
         {
-            return Ok(classic.source());
+            return Ok(classic);
         }
         match read_text(file) {
             Ok(text) => Ok(Source { file: file.to_owned(), text }),

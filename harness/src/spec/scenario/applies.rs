@@ -1,0 +1,221 @@
+//! Decides whether a classic scenario applies to a test: whether it stays within the guarantees of the
+//! system.
+
+use super::classics::{Classic, Family};
+use super::faults::{fault_step, with_nodes_and_times};
+use super::{ALL, Nodes, Pick, Scenario, Step};
+use crate::spec::faults::{has_elected_leaders, number_of_nodes, promise, registry};
+use crate::spec::{TestSpec, preset, setup};
+use history::{FaultKind, NodeId, Rng};
+use nemesis::Selector;
+use nemesis::internal::{Intent, Selection};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use systems::internal::SystemSpec;
+
+/// The smallest cluster that has a majority after the loss of a node.
+const FEWEST_NODES: u16 = 3;
+
+/// Faults that only delay, each with a kind that delays the same things for longer. A system that tolerates
+/// that kind tolerates the delay too.
+const DELAYS: [(&str, FaultKind); 2] =
+    [("packets:delay=", FaultKind::Partition), ("disk:slow=", FaultKind::Pause)];
+
+impl Classic {
+    /// Checks that it applies to a test of this system. Whether the target has its faults shows only when the
+    /// test is prepared.
+    ///
+    /// # Errors
+    /// The reason why it is left out.
+    pub fn check_applies(&self, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
+        let scenario = self.source().parse().map_err(|error| error.why)?;
+        check_family(self.family, system)?;
+        check_calls(&scenario, spec, system)?;
+        let nodes = nodes_of(&scenario, spec, system)?;
+        check_faults(&scenario, system, nodes)
+    }
+}
+
+fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
+    let name = system.name();
+    match (family, system) {
+        (Family::Consensus, _) if has_elected_leaders(system) => Ok(()),
+        (Family::Consensus, SystemSpec::Protocol(_)) => Err(format!("{name} elects no leader")),
+        (Family::Consensus, SystemSpec::Defined(_)) => Err(format!("{name} has no leader probe")),
+        (Family::Commit, SystemSpec::Protocol(_)) if protocols::internal::commits_across_nodes(name) => {
+            Ok(())
+        }
+        (Family::Commit, SystemSpec::Defined(_)) if !system.reports_leader() => Ok(()),
+        (Family::Commit, _) => Err(format!("{name} is no commit protocol")),
+    }
+}
+
+/// Checks that the system has the calls of a scenario, and a guarantee for them.
+fn check_calls(scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
+    if let SystemSpec::Protocol(info) = system
+        && let Some(call) = scenario.call_kinds().iter().find(|call| !info.serves.contains(call))
+    {
+        return Err(format!("{} does not support {call}", system.name()));
+    }
+    let workload = spec.workload.clone().or_else(|| scenario.workload(spec, system));
+    let (workload, _) = setup::workload(&TestSpec { workload, ..spec.clone() }, system, Rng::new(0))
+        .map_err(|error| error.to_string())?;
+    scenario.check_calls(&workload, system).map_err(|mistake| mistake.why)
+}
+
+/// Returns the number of nodes with which a scenario would run.
+fn nodes_of(scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result<u16, String> {
+    let usual = setup::given_nodes(spec, system).map_err(|error| error.why)?;
+    let usual = usual.unwrap_or_else(|| number_of_nodes(spec, &Rng::new(0)));
+    if usual < FEWEST_NODES {
+        return Err(format!("the test has fewer than {FEWEST_NODES} nodes"));
+    }
+    let Some(needed) = scenario.nodes else { return Ok(usual) };
+
+    let resized = TestSpec { nodes: spec.nodes.or(Some(needed)), ..spec.clone() };
+    match setup::given_nodes(&resized, system) {
+        Ok(Some(nodes)) if nodes == needed => Ok(nodes),
+        _ => Err(format!("written for {needed} nodes, and the test has {usual}")),
+    }
+}
+
+/// Follows the steps with one possible choice of nodes, and checks that the system tolerates each fault.
+fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<(), String> {
+    let registry = registry(system);
+    let tolerated = tolerated(system)?;
+    let mut names = BTreeMap::from([(ALL, (1..=nodes).map(NodeId).collect::<Vec<_>>())]);
+    let mut down = BTreeSet::new();
+
+    for line in &scenario.lines {
+        let fault = match &line.step {
+            Step::Name { name, pick, of, except } => {
+                let excluded = named(except, &names);
+                let mut chosen = named(of, &names);
+                chosen.retain(|node| !excluded.contains(node));
+                if *pick != Pick::All {
+                    chosen.sort_by_key(|node| down.contains(node));
+                    chosen.truncate(1);
+                }
+                names.insert(name, chosen);
+                continue;
+            }
+            Step::Start(started) => {
+                let started = named(started, &names);
+                down.retain(|node| !started.contains(node));
+                continue;
+            }
+            Step::RepairAll => {
+                down.clear();
+                continue;
+            }
+            Step::Fault(fault) => fault,
+            Step::Connect(_) => "partition:drop=n1/n2",
+            Step::Call { .. } | Step::Resume(_) | Step::Wait(_) => continue,
+        };
+
+        let example = with_nodes_and_times(fault, Duration::from_secs(1), |word| {
+            if word == ALL { None } else { names.get(word).cloned() }
+        });
+        let step = fault_step(&example, &registry, nodes, Rng::new(0))?;
+        let stops_nodes = step.action.kind() == FaultKind::Kill || step.action.kind() == FaultKind::Crash;
+        let Some(intent) = step.action.intent().filter(|_| !step.action.is_repair()) else {
+            if stops_nodes {
+                down.clear();
+            }
+            continue;
+        };
+
+        let mut victims: BTreeSet<NodeId> = match &intent.of {
+            Some(Selector::These(listed)) => listed.iter().copied().collect(),
+            Some(Selector::All) => (1..=nodes).map(NodeId).collect(),
+            _ => BTreeSet::from([NodeId(1)]),
+        };
+        if stops_nodes {
+            down.append(&mut victims);
+            victims.clone_from(&down);
+        }
+        if !tolerates(&tolerated, fault, intent, &victims, nodes) {
+            let kind = &intent.kind;
+            let has_kind = tolerated.or_all(&[]).iter().any(|request| request.intent.kind == *kind);
+            let extent = if has_kind { " to this extent" } else { "" };
+            return Err(format!("{} does not document that it tolerates {kind}{extent}", system.name()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the nodes that words stand for.
+fn named(words: &Nodes, names: &BTreeMap<&str, Vec<NodeId>>) -> Vec<NodeId> {
+    let mut nodes = Vec::new();
+    for word in words {
+        match names.get(word.as_str()) {
+            Some(group) => nodes.extend(group),
+            None => nodes.extend(word.parse::<NodeId>()),
+        }
+    }
+    nodes
+}
+
+/// Returns the faults that the preset of a system lists, or else those that the system documents.
+fn tolerated(system: &SystemSpec) -> Result<Selection, String> {
+    let listed = preset::of(system).and_then(|preset| preset.faults.as_ref());
+    let list = listed.map_or_else(|| system.survives(), |faults| faults.join(","));
+    let list = if list.is_empty() { "none" } else { &list };
+    let parsed = registry(system).parse_list(list).map_err(|error| crate::spec::faults::with_hint(&error))?;
+    Ok(parsed.faults)
+}
+
+/// Returns whether a fault with this text and these victims is among the tolerated ones.
+fn tolerates(
+    tolerated: &Selection,
+    text: &str,
+    fault: &Intent,
+    victims: &BTreeSet<NodeId>,
+    nodes: u16,
+) -> bool {
+    if *tolerated == Selection::All {
+        return fault.description.is_in_all;
+    }
+    tolerated.or_all(&[]).iter().any(|request| {
+        let promised = &request.intent;
+        let covers_delay = DELAYS.iter().any(|(delay, kind)| {
+            promised.kind == *kind && text.strip_prefix(delay).is_some_and(|rest| !rest.contains('='))
+        });
+        let has_variant = promised.variant.is_none() || promised.variant == fault.variant;
+        let has_victims = match &promised.of {
+            Some(Selector::These(listed)) => victims.iter().all(|victim| listed.contains(victim)),
+            selector => promise::allows_count(selector.as_ref(), victims.len(), nodes.into()),
+        };
+        covers_delay || (promised.kind == fault.kind && has_variant && has_victims)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn applies(system: &str, nodes: Option<u16>, text: &'static str) -> Result<(), String> {
+        let spec = TestSpec { nodes, on: crate::spec::Target::sim(), ..TestSpec::new(system) };
+        let classic = Classic { name: "example", family: Family::Consensus, text };
+        classic.check_applies(&spec, &setup::system(&spec).unwrap())
+    }
+
+    #[test]
+    fn a_scenario_outside_the_guarantees_is_left_out_with_the_reason() {
+        let in_turn = "a = leader\nb = one except a\nkill:a\nstart a\nkill:b\na: read x";
+        let together = "a = leader\nb = one except a\nkill:a\nkill:b\nstart a\na: read x";
+        assert_eq!(applies("viewstamped", None, in_turn), Ok(()));
+        assert_eq!(applies("raft", None, together), Ok(()));
+
+        for (system, nodes, text, why) in [
+            ("viewstamped", None, together, "tolerates kill to this extent"),
+            ("viewstamped", None, "crash:n1\nn1: read x", "tolerates crash"),
+            ("primary-backup-async", None, "connect n1+n2\nn1: read x", "tolerates partition"),
+            ("raft", Some(5), "nodes 3\nn1: read x", "written for 3 nodes"),
+            ("abd", None, in_turn, "elects no leader"),
+        ] {
+            let reason = applies(system, nodes, text).unwrap_err();
+            assert!(reason.contains(why), "{system}: {reason}");
+        }
+    }
+}
