@@ -62,7 +62,9 @@ impl Corpus {
             self.add(search)?;
         }
         let ledger = Ledger::of(&corpus::read(&self.directory, |_| {})?);
-        let systems: BTreeSet<_> = results.iter().map(|line| &line.subject.system).collect();
+        // Scenarios record no places.
+        let guided = results.iter().filter(|line| line.classic.is_none());
+        let systems: BTreeSet<_> = guided.map(|line| &line.subject.system).collect();
         let mut systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();
         // A system without places comes first, so that the summary names it.
         systems.sort_by_key(Coverage::has_places);

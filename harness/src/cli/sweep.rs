@@ -85,6 +85,8 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) 
         shard: args.shard.clone(),
         max_anomalies: args.max_anomalies,
         search: None,
+        // Pods run only the tests of seeds.
+        allows_scenarios: more.kubernetes.is_none(),
     };
     let job = JobOptions {
         image: more.kubernetes.clone(),
@@ -357,7 +359,7 @@ fn publish(
         Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
     }
 
-    for line in results {
+    for line in results.iter().filter(|line| line.counts()) {
         terminal::data(|| {
             serde_json::to_value(TestLine { learned: Vec::new(), ..line.clone() })
                 .unwrap_or_else(|error| json!({"error": error.to_string()}))

@@ -6,6 +6,7 @@ mod applications;
 mod bench;
 mod bugs;
 mod check;
+mod classics;
 mod cleanup;
 mod cli;
 mod clocks;

@@ -64,7 +64,8 @@ pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Resul
     }
     refuse_foreign_links(sweep)?;
 
-    let combinations: BTreeSet<Vec<String>> = plan.combinations().collect();
+    let combinations: BTreeSet<Vec<String>> =
+        plan.combinations().chain(plan.scenario_combinations()).collect();
     let tests = combinations.iter().map(|words| plan::spec(&passwords::replace(words), syntax));
     let tests = tests.collect::<Result<Vec<_>, _>>()?;
     trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, consent)?;

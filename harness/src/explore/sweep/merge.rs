@@ -33,8 +33,10 @@ impl Merged {
 
         let mut results: BTreeMap<Vec<String>, TestLine> = BTreeMap::new();
         let mut has_conflicts = false;
-        for line in
-            all.into_iter().flatten().filter(|line| whole.search.is_some() || wanted.contains(&line.test))
+        for line in all
+            .into_iter()
+            .flatten()
+            .filter(|line| whole.search.is_some() || line.classic.is_some() || wanted.contains(&line.test))
         {
             if let Some(other) = results.get(&line.test).filter(|other| !other.is_error()) {
                 has_conflicts |= !line.is_error() && other.verdict != line.verdict;

@@ -9,6 +9,7 @@
 //! groups the failed tests by their probable cause.
 
 pub(super) mod child;
+mod classics;
 pub mod detection;
 pub mod directory;
 pub mod findings;
@@ -72,6 +73,9 @@ pub struct Sweep {
     left: VecDeque<NumberedTest>,
     /// The test of each combination.
     specs: plan::Specs,
+    /// The runs of classic scenarios, and the test of each scenario.
+    scenarios: classics::Queue,
+    scenario_specs: plan::Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a planted bug.
@@ -104,8 +108,14 @@ pub struct Outcome {
 }
 
 /// What the threads of a sweep share.
+#[derive(Default)]
 struct Shared {
     left: VecDeque<NumberedTest>,
+    scenarios: classics::Queue,
+    /// Whether a scenario has begun, and whether the test of a seed has.
+    has_begun_scenario: bool,
+    has_begun_seed: bool,
+    /// The number of tests of seeds that have ended.
     done: usize,
     invalid: usize,
     /// The number of tests that have shown only known findings.
@@ -122,7 +132,9 @@ impl Shared {
     /// Counts the result of a test.
     fn count(&mut self, line: &TestLine) {
         if line.verdict == Conclusion::Invalid {
-            *self.anomalies.entry(results::combination(&line.test).to_vec()).or_default() += 1;
+            let combination =
+                if line.classic.is_some() { system_of(&line.test) } else { results::combination(&line.test) };
+            *self.anomalies.entry(combination.to_vec()).or_default() += 1;
         }
     }
 
@@ -141,6 +153,19 @@ impl Shared {
         loop {
             let test = self.left.pop_front()?;
             if self.is_wanted(&passwords::hide(&test.words), max_anomalies) {
+                self.has_begun_seed = true;
+                self.scenarios.allow_for(1);
+                return Some(test);
+            }
+        }
+    }
+
+    /// Takes the next scenario that is due. The scenarios of a system share one limit of anomalies.
+    fn next_scenario(&mut self, max_anomalies: u32) -> Option<NumberedTest> {
+        loop {
+            let test = self.scenarios.take()?;
+            if self.anomalies.get(system_of(&test.words)).copied().unwrap_or(0) < max_anomalies {
+                self.has_begun_scenario = true;
                 return Some(test);
             }
         }
@@ -180,6 +205,11 @@ impl Shared {
     }
 }
 
+/// Returns the arguments of a test up to its system.
+fn system_of(test: &[String]) -> &[String] {
+    test.get(..2).unwrap_or(test)
+}
+
 impl Sweep {
     /// Opens the sweep with this plan in its directory, which [`directory::create`] has made now or earlier.
     ///
@@ -190,7 +220,11 @@ impl Sweep {
         let specs = plan.specs(syntax);
         let file = ResultsFile::open(&directory)?;
 
-        let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
+        let earlier = results::read(&directory)?;
+        let scenario_specs = plan::specs(plan.scenario_combinations().into_iter(), syntax);
+        let scenarios = classics::Queue::new(plan, &scenario_specs, tests.len(), &earlier)?;
+
+        let verdicts = earlier.into_iter().filter(|line| !line.is_error());
         let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
         let left = tests
             .into_iter()
@@ -205,6 +239,8 @@ impl Sweep {
             file,
             left,
             specs,
+            scenarios,
+            scenario_specs,
             max_anomalies,
             first_seeds: Mutex::default(),
             guidance: None,
@@ -254,15 +290,8 @@ impl Sweep {
 
     /// Returns the state in which the tests that are left begin.
     fn shared(&self) -> Result<Shared, HarnessError> {
-        let mut shared = Shared {
-            left: self.left.clone(),
-            done: 0,
-            invalid: 0,
-            known: 0,
-            errors: 0,
-            anomalies: BTreeMap::new(),
-            failure: None,
-        };
+        let mut shared =
+            Shared { left: self.left.clone(), scenarios: self.scenarios.clone(), ..Shared::default() };
         for line in results::read(&self.directory)?.iter().filter(|line| !self.known.excuses(line)) {
             shared.count(line);
         }
@@ -340,7 +369,7 @@ impl Sweep {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) {
-        let workers = Workers::Threads(threads.min(self.left.len()));
+        let workers = Workers::Threads(threads.min(self.left.len() + self.scenario_specs.len()));
         let tests = iter::from_fn(|| self.next_test(&mut lock(shared), limits, begun, stop));
 
         parallel::run_each(workers, tests, |test| {
@@ -367,13 +396,21 @@ impl Sweep {
         let is_over = stop.load(Ordering::Relaxed)
             || is_hopeless
             || state.failure.is_some()
-            || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
             || (limits.fail_fast && state.invalid > 0);
 
         if let Some(guidance) = &self.guidance {
             guidance.balance(state, self.specs.len(), self.max_anomalies);
         }
-        if is_over { None } else { state.next(self.max_anomalies) }
+        let is_late = limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget);
+        // Only the tests of seeds give the evidence for a pass, so scenarios must leave time for one.
+        let owes_test = state.has_begun_scenario && !state.has_begun_seed;
+        if is_over || (is_late && !owes_test) {
+            None
+        } else if is_late {
+            state.next(self.max_anomalies)
+        } else {
+            state.next_scenario(self.max_anomalies).or_else(|| state.next(self.max_anomalies))
+        }
     }
 
     /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
@@ -388,11 +425,13 @@ impl Sweep {
         match result {
             // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat
             // an anomaly.
-            Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => state.left.push_back(test),
+            Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => self.put_back(state, test),
             Ok(line) => {
-                state.done += 1;
-                if line.verdict == Conclusion::Error {
-                    state.errors += 1;
+                if line.classic.is_some() {
+                    state.scenarios.count(&line);
+                } else {
+                    state.done += 1;
+                    state.errors += usize::from(line.is_error());
                 }
                 if self.known.excuses(&line) {
                     state.known += 1;
@@ -405,18 +444,34 @@ impl Sweep {
                 }
             }
             Err(error) => {
-                state.left.push_back(test);
+                self.put_back(state, test);
                 state.fail(error);
             }
         }
+    }
+
+    /// Counts a test as not run. A scenario without a result is due again when the sweep is continued.
+    fn put_back(&self, state: &mut Shared, test: NumberedTest) {
+        if !self.is_scenario(&test.words) {
+            state.left.push_back(test);
+        }
+    }
+
+    /// Returns whether a test is one of the classic scenarios that the sweep has added.
+    fn is_scenario(&self, test: &[String]) -> bool {
+        self.scenario_specs.contains_key(results::combination(test))
     }
 
     /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
     /// of its own.
     fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
         let combination = results::combination(test);
-        let spec = self.specs.get(combination).or_else(|| {
-            self.specs.iter().find(|(words, _)| passwords::hide(words) == combination).map(|(_, spec)| spec)
+        let spec = self.specs.get(combination).or(self.scenario_specs.get(combination)).or_else(|| {
+            self.specs
+                .iter()
+                .chain(&self.scenario_specs)
+                .find(|(words, _)| passwords::hide(words) == combination)
+                .map(|(_, spec)| spec)
         });
         let Some(spec) = spec else {
             return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));
@@ -441,6 +496,9 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
         let spec = self.spec(number, test)?;
+        if self.is_scenario(test) {
+            return classics::run(test, spec, stop, listener);
+        }
         let begun = Instant::now();
         if let Some(guidance) = &self.guidance {
             return guidance.test(test, spec, stop, listener);
@@ -489,6 +547,7 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         learned: Vec::new(),
         baseline: None,
         has_killed_first_start: false,
+        classic: None,
     }
 }
 
@@ -559,9 +618,7 @@ mod tests {
         assert_eq!((line.verdict, line.what.as_str()), (Conclusion::Invalid, "linearizable: stale read"));
         assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
 
-        let left = VecDeque::new();
-        let anomalies = BTreeMap::new();
-        let mut state = Shared { left, done: 0, invalid: 0, known: 0, errors: 0, anomalies, failure: None };
+        let mut state = Shared::default();
         for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
             let line = TestLine { verdict, ..line.clone() };
             sweep.finish(&mut state, NumberedTest { number, words: test.clone() }, Ok(line), true);

@@ -5,6 +5,7 @@
 //! tests are numbered seed by seed, with all combinations for each seed. A *shard* is the part for one
 //! machine: of `n` shards, shard `i` runs the tests whose number is `i` modulo `n`.
 
+use super::classics::{self, SystemScenarios};
 use super::shard;
 use crate::spec::syntax::Syntax;
 use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
@@ -48,6 +49,8 @@ pub struct PlanOptions {
     /// For a search, its time and the last seed in its corpus. These choose the seeds if they are
     /// [`AUTO_SEEDS`].
     pub search: Option<(Duration, u64)>,
+    /// Whether the sweep may add the classic scenarios to the tests of its seeds.
+    pub allows_scenarios: bool,
 }
 
 /// Everything that determines the tests of a sweep, as in `sweep.json`.
@@ -63,6 +66,9 @@ pub struct SweepPlan {
     /// For a search, the name of its file in a corpus.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub search: Option<String>,
+    /// The classic scenarios that run beside the tests of the seeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scenarios: Vec<SystemScenarios>,
 }
 
 /// The seeds and combinations of tests of a sweep, as in the file of `--combinations`.
@@ -130,7 +136,13 @@ impl SweepPlan {
                 .map_err(|why| HarnessError::new("use --shard", why))?,
             None => (0, 1),
         };
-        let mut plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None };
+        let mut plan = SweepPlan {
+            suite,
+            shard,
+            max_anomalies: args.max_anomalies,
+            search: None,
+            scenarios: Vec::new(),
+        };
         if let Some((time, last_seed)) = args.search {
             plan.make_search(time, last_seed, syntax)?;
         }
@@ -150,6 +162,7 @@ impl SweepPlan {
                 compose::announce(spec)?;
             }
         }
+        plan.scenarios = scenarios(args, syntax)?;
         Ok(plan)
     }
 
@@ -199,6 +212,9 @@ impl SweepPlan {
         for combination in &mut plan.suite.tests {
             combination.options = passwords::hide(&combination.options);
         }
+        for system in &mut plan.scenarios {
+            system.test = passwords::hide(&system.test);
+        }
         plan
     }
 
@@ -212,7 +228,12 @@ impl SweepPlan {
         self.suite.tests.iter().flat_map(Combination::tests)
     }
 
-    fn seeds(&self) -> Result<RangeInclusive<u64>, HarnessError> {
+    /// Returns the arguments of each scenario, without a seed.
+    pub fn scenario_combinations(&self) -> Vec<Vec<String>> {
+        classics::combinations(&self.scenarios)
+    }
+
+    pub(super) fn seeds(&self) -> Result<RangeInclusive<u64>, HarnessError> {
         let text = self.suite.seeds.as_str();
         let range = match text.split_once('-') {
             Some((first, last)) => first.trim().parse().ok().zip(last.trim().parse().ok()),
@@ -310,6 +331,23 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     }
     options.extend(given.iter().cloned());
     Ok(options)
+}
+
+/// Returns the classic scenarios of the systems, if the options leave open what the runs do.
+fn scenarios(args: &PlanOptions, syntax: &dyn Syntax) -> Result<Vec<SystemScenarios>, HarnessError> {
+    let has_choice = args.suite.is_some()
+        || args.no_swarm
+        || has_flag(&args.test_options, SWARM)
+        || !args.workloads.is_empty()
+        || !args.bugs.is_empty();
+    if has_choice || !args.allows_scenarios {
+        return Ok(Vec::new());
+    }
+    let mut options = options(args)?;
+    options.retain(|option| option != SWARM);
+    let plain =
+        Combination { systems: args.systems.clone(), workloads: Vec::new(), bugs: Vec::new(), options };
+    Ok(plain.tests().into_iter().filter_map(|test| SystemScenarios::of(test, syntax)).collect())
 }
 
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first
@@ -489,6 +527,7 @@ mod tests {
             shard,
             max_anomalies: None,
             search: None,
+            scenarios: Vec::new(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! has an entry in the user's file of known findings, and *excuses* the runs that it explains. For each new
 //! finding, the report proposes such an entry.
 
+use super::classics;
 use super::findings::known;
 use super::findings::{Finding, Smallest, State, Triage};
 use super::results::{self, Subject, TestLine};
@@ -73,19 +74,33 @@ impl<'r> Report<'r> {
         Report { results, triage, findings: triage.findings(results), known: triage.states(results) }
     }
 
-    /// Counts the runs by their verdicts. An invalid run that has only known findings counts as known.
+    /// Counts the runs of the seeds by their verdicts. An invalid run that has only known findings counts as known.
     fn counts(&self) -> String {
-        let (known, others): (Vec<_>, Vec<_>) =
-            self.results.iter().partition(|line| self.triage.known.excuses(line));
+        let (known, others): (Vec<_>, Vec<_>) = self
+            .results
+            .iter()
+            .filter(|line| line.classic.is_none())
+            .partition(|line| self.triage.known.excuses(line));
         let [valid, invalid, unknown, errors] =
             [Conclusion::Valid, Conclusion::Invalid, Conclusion::Unknown, Conclusion::Error]
                 .map(|verdict| others.iter().filter(|line| line.verdict == verdict).count());
         format!(
             "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}{}",
-            counted(self.results.len(), "run", "runs"),
+            counted(known.len() + others.len(), "run", "runs"),
             counted(errors, "error", "errors"),
             known_runs(known.len())
         )
+    }
+
+    /// Counts the runs of classic scenarios, if there are any.
+    fn counts_of_scenarios(&self) -> Option<String> {
+        let runs: Vec<_> = self.results.iter().filter(|line| line.classic.is_some()).collect();
+        if runs.is_empty() {
+            return None;
+        }
+        let [passed, failed] = [Conclusion::Valid, Conclusion::Invalid]
+            .map(|verdict| runs.iter().filter(|line| line.verdict == verdict).count());
+        Some(format!("{passed} passed, {failed} failed, {} not tested", runs.len() - passed - failed))
     }
 
     fn new_findings(&self) -> impl Iterator<Item = &Finding<'r>> {
@@ -194,14 +209,19 @@ impl<'r> Report<'r> {
     /// Returns the text that would make a finding known.
     fn entry(&self, finding: &Finding<'_>) -> String {
         let name = finding.runs[0].subject.name();
-        let runs = self.results.iter().filter(|line| line.subject.name() == name).count();
-        let fair_sample = if self.triage.is_biased { None } else { Some(runs) };
+        let runs =
+            self.results.iter().filter(|line| line.classic.is_none() && line.subject.name() == name).count();
+        let has_scenario = finding.runs.iter().any(|line| line.classic.is_some());
+        let fair_sample = if self.triage.is_biased || has_scenario { None } else { Some(runs) };
         finding.entry(fair_sample).text() + &remark(finding)
     }
 
     /// Returns the summary for the terminal. The page has the details.
     pub fn text(&self) -> String {
         let mut text = self.counts() + "\n";
+        if let Some(counts) = self.counts_of_scenarios() {
+            let _ = writeln!(text, "scenarios:  {counts}");
+        }
         let Scope { shown, not_shown, incomplete, not_tested } = self.scope();
         text += &lines_for_systems("shown:", &shown);
         for why in not_shown {
@@ -231,6 +251,9 @@ impl<'r> Report<'r> {
             let also = also(finding);
             if !also.is_empty() {
                 let _ = writeln!(text, "  also:       {also}");
+            }
+            if let Some(mistake) = classics::likely_mistake(runs) {
+                let _ = writeln!(text, "  scenario:   {mistake}");
             }
             let _ = writeln!(text, "  reproduce:  {}", results::reproduce_command(runs));
             if let Some(run) = &runs[0].run {
@@ -316,8 +339,9 @@ impl<'r> Report<'r> {
         }
 
         let (new, undecided) = self.new_and_undecided();
+        let scenarios = self.counts_of_scenarios().map(|counts| format!("; scenarios: {counts}"));
         context! {
-            counts => self.counts(),
+            counts => self.counts() + &scenarios.unwrap_or_default(),
             new => self.values_of_findings(new, link),
             undecided => self.values_of_findings(undecided, link),
             more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),

@@ -54,6 +54,9 @@ pub struct TestLine {
     /// What the search has learned from it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub learned: Vec<Record>,
+    /// The classic scenario or its variation, if the sweep has added this run to the tests of its seeds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub classic: Option<String>,
 }
 
 /// What a test has tested.
@@ -104,6 +107,7 @@ impl TestLine {
             learned: Vec::new(),
             baseline: None,
             has_killed_first_start: false,
+            classic: None,
         }
     }
 
@@ -132,6 +136,12 @@ impl TestLine {
             all.push(&self.what);
         }
         all.into_iter().map(String::as_str)
+    }
+
+    /// Returns whether it counts for the conclusion of its sweep. An added scenario counts only if it has
+    /// failed: the tests of the seeds give the evidence for a pass.
+    pub fn counts(&self) -> bool {
+        self.classic.is_none() || self.verdict > Conclusion::Unknown
     }
 
     /// Returns whether the harness failed, so that the test has no verdict.
@@ -316,22 +326,28 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
 /// lacks its evidence. One that has only known findings counts as valid.
 pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
     let best = Conclusion::from(claims(results, known).verdict());
-    results.iter().filter(|line| !known.excuses(line)).map(|line| line.verdict).fold(best, Conclusion::max)
+    results
+        .iter()
+        .filter(|line| line.counts() && !known.excuses(line))
+        .map(|line| line.verdict)
+        .fold(best, Conclusion::max)
 }
 
 /// Returns what these tests claim together, if none has a new finding.
 pub fn claims(results: &[TestLine], known: &Known) -> Claims {
+    let has_finding = results.iter().any(|line| line.verdict == Conclusion::Invalid && !known.excuses(line));
+    let results: Vec<&TestLine> = results.iter().filter(|line| line.classic.is_none()).collect();
     let mut claims = claims::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
-    if results.is_empty() {
+    if results.is_empty() && !has_finding {
         claims.add("the tests pass", Err("no test has ended; raise --time-budget".to_owned()), true);
     }
-    for (system, message) in never_held(results) {
+    for (system, message) in never_held(&results) {
         let why = format!("the assertion {message:?} of {system} has held in no run");
         claims.add("the assertions hold", Err(why), true);
     }
 
     // Without its known anomaly, such a run would be unknown.
-    let mut excused = results.iter().filter(|line| known.excuses(line));
+    let mut excused = results.into_iter().filter(|line| known.excuses(line));
     if let Some(line) = excused.find(|line| !line.signs.undecided.is_empty()) {
         let why = format!("{} ({})", line.signs.undecided[0], reproduce_command(&[line]));
         claims.add("the known findings hide nothing", Err(why), true);
@@ -341,7 +357,7 @@ pub fn claims(results: &[TestLine], known: &Known) -> Claims {
 
 /// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached
 /// what they describe.
-fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
+fn never_held<'r>(results: &[&'r TestLine]) -> Vec<(&'r str, &'r str)> {
     let mut held = BTreeMap::<(&str, &str), bool>::new();
     for line in results {
         for (message, has_held) in &line.assertions {
@@ -378,7 +394,8 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
 /// Returns what the tests of each system have reached together. Tests with a planted bug do not count.
 fn reach_of_systems(results: &[TestLine]) -> BTreeMap<&str, Reach> {
     let mut systems: BTreeMap<&str, Reach> = BTreeMap::new();
-    for line in results.iter().filter(|line| line.subject.bug.is_none() && !line.reach.is_empty()) {
+    let of_seeds = results.iter().filter(|line| line.classic.is_none());
+    for line in of_seeds.filter(|line| line.subject.bug.is_none() && !line.reach.is_empty()) {
         systems.entry(&line.subject.system).or_default().add(&line.reach);
     }
     systems

@@ -200,7 +200,7 @@ impl Triage {
             return;
         }
         let mut subjects = BTreeMap::<_, Vec<&TestLine>>::new();
-        for line in results {
+        for line in results.iter().filter(|line| line.classic.is_none()) {
             subjects.entry(line.subject.name()).or_default().push(line);
         }
 
@@ -268,7 +268,8 @@ impl Triage {
     /// findings.
     pub fn findings<'r>(&'r self, results: &'r [TestLine]) -> Vec<Finding<'r>> {
         // Threads finish in any order.
-        let mut lines: Vec<_> = results.iter().filter(|line| line.verdict != Conclusion::Valid).collect();
+        let mut lines: Vec<_> =
+            results.iter().filter(|line| line.counts() && line.verdict != Conclusion::Valid).collect();
         lines.sort_by_key(|line| {
             (
                 line.run.is_none(),

@@ -49,10 +49,10 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> usize {
         // With slower runs, a search would not get far in its time.
-        let cheap = self
-            .specs
-            .iter()
-            .filter(|(_, spec)| spec.as_ref().is_ok_and(|spec| spec.on.properties().cost <= Cost::Moderate));
+        let cheap =
+            self.specs.iter().chain(&self.scenario_specs).filter(|(_, spec)| {
+                spec.as_ref().is_ok_and(|spec| spec.on.properties().cost <= Cost::Moderate)
+            });
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
         let mut tried = BTreeSet::new();

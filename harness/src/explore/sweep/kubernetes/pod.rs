@@ -84,6 +84,8 @@ impl Part {
             tests.iter().map(|(_, test)| results::combination(test)).collect();
         let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), syntax);
         let sweep = Sweep {
+            scenarios: Default::default(),
+            scenario_specs: Default::default(),
             known: Default::default(),
             directory: directory.to_owned(),
             file: ResultsFile::open(directory)?,

@@ -1,0 +1,96 @@
+//! The classic scenarios all together: in `test --scenario classic`, and in sweeps and searches.
+
+use crate::applications::Project;
+use serde_json::Value;
+
+/// The scenario that shows the planted bug `reads-without-quorum`.
+const OLD_LEADER: &str = "old-leader-reads";
+
+fn json_lines(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect()
+}
+
+fn result_of<'r>(results: &'r [Value], scenario: &str) -> &'r Value {
+    results.iter().find(|result| result["scenario"] == scenario).expect("each scenario has a result")
+}
+
+/// Returns the results of the sweep in a store.
+fn results_in(project: &Project, store: &str) -> Vec<Value> {
+    json_lines(&project.shell(&format!("cat {store}/sweep-*/results.jsonl")))
+}
+
+#[test]
+fn a_sound_protocol_passes_and_leaves_no_run() {
+    let project = Project::empty();
+    let results = json_lines(&project.expect(0, "test two-phase --scenario classic --seed 1 --json").out);
+    assert_eq!(results.len(), project.expect(0, "list scenarios").out.lines().count());
+    assert_eq!(result_of(&results, "coordinator-crashes")["status"], "passed");
+    assert_eq!(result_of(&results, OLD_LEADER)["reason"], "two-phase elects no leader");
+    assert_eq!(project.shell("ls store/classic-*"), "junit.xml\n");
+}
+
+#[test]
+fn a_failed_scenario_names_the_likely_mistake_and_can_be_copied() {
+    let project = Project::empty();
+    let options = "--bug reads-without-quorum --seed 1";
+    let ended = project.expect(1, &format!("test raft --scenario classic {options} --json"));
+    let results = json_lines(&ended.out);
+    let failed = result_of(&results, OLD_LEADER);
+    assert_eq!(failed["status"], "failed");
+    assert!(ended.err.contains(failed["likely_mistake"].as_str().unwrap()), "{}", ended.err);
+    project.expect(1, &format!("check {}", failed["run"].as_str().unwrap()));
+    assert!(project.shell("cat store/classic-*/junit.xml").contains("<failure message="));
+
+    project.write("copy.scenario", &project.expect(0, &format!("show {OLD_LEADER}")).out);
+    project.expect(1, &format!("test raft --on sim --scenario copy.scenario {options}"));
+}
+
+#[test]
+fn nothing_passes_without_answers_or_without_a_scenario_that_applies() {
+    let project = Project::empty();
+    let line = "test raft --scenario classic --seed 1 --timeout 1ms --json";
+    let results = json_lines(&project.expect(2, line).out);
+    let untested = result_of(&results, OLD_LEADER);
+    assert_eq!(untested["status"], "not-tested");
+    assert!(untested["reason"].as_str().unwrap().starts_with("line "), "{untested}");
+    assert!(untested["reproduce"].to_string().contains(r#""--seed","3""#), "{untested}");
+
+    assert!(project.expect(2, "test gossip --scenario classic").out.contains("0 passed"));
+    project.expect(254, "test raft --scenario classic --nemesis kill");
+}
+
+#[test]
+fn a_sweep_begins_with_the_scenarios_and_its_seeds_keep_their_tests() {
+    let project = Project::empty();
+    let ended = project.expect(0, "sweep raft --seeds 2 --nodes 3 --jobs 1 --store whole");
+    assert!(ended.out.contains("2 runs: 2 valid") && ended.out.contains("scenarios:  "), "{}", ended.out);
+    let results = results_in(&project, "whole");
+    assert!(results[0]["classic"].is_string());
+    assert!(
+        results.iter().any(|line| line["classic"].as_str().is_some_and(|name| name.ends_with(":varied")))
+    );
+
+    let directory = project.shell("echo whole/sweep-*");
+    project.expect(0, &format!("sweep --resume {}", directory.trim()));
+    assert_eq!(results_in(&project, "whole"), results);
+
+    project.expect(0, "sweep raft --seeds 1 --nodes 3 --time-limit 4s --rate 20 --store chosen");
+    assert_eq!(results_in(&project, "chosen").len(), 1);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and a C compiler"]
+fn a_search_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
+    let project = Project::empty();
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/mistakes");
+    project.shell(&format!(
+        "cp {examples}/raft/raft.toml . && cc {examples}/raft/*.c {examples}/runtime/*.c -o server"
+    ));
+    let said = project
+        .expect(1, "search raft.toml --set mistake=read-without-quorum --fail-fast --no-shrink --jobs 1")
+        .out;
+    assert!(said.contains("0 runs: ") && said.contains("likely mistake: "), "{said}");
+
+    let command = said.lines().find_map(|line| line.strip_prefix("  reproduce:  tribunal ")).unwrap();
+    project.expect(1, command);
+}
