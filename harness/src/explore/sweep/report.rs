@@ -74,7 +74,7 @@ impl<'r> Report<'r> {
         Report { results, triage, findings: triage.findings(results), known: triage.states(results) }
     }
 
-    /// Counts the runs of the seeds by their verdicts. An invalid run that has only known findings counts as known.
+    /// Counts the runs of the seeds by their verdicts. An invalid run with only known findings is known.
     fn counts(&self) -> String {
         let (known, others): (Vec<_>, Vec<_>) = self
             .results

@@ -118,7 +118,7 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
         });
         let step = fault_step(&example, &registry, nodes, Rng::new(0))?;
         let stops_nodes = step.action.kind() == FaultKind::Kill || step.action.kind() == FaultKind::Crash;
-        let Some(intent) = step.action.intent().filter(|_| !step.action.is_repair()) else {
+        let Some(intent) = step.action.intent() else {
             if stops_nodes {
                 down.clear();
             }
