@@ -29,6 +29,21 @@ fn a_sound_protocol_passes_and_leaves_no_run() {
     assert_eq!(project.shell("ls store/classic-*"), "junit.xml\n");
 }
 
+/// Zab's guarantee holds for a session with one node, so a client that moved would see a false anomaly.
+#[test]
+fn each_process_of_a_scenario_stays_with_one_node() {
+    let project = Project::empty();
+    project.expect(0, "test zab --on sim --seed 9 --scenario diverged-logs");
+    let mut homes = std::collections::BTreeMap::new();
+    for line in json_lines(&project.read("store/latest/history.jsonl")) {
+        let call = &line["event"]["invoke"];
+        if let (Some(process), Some(node)) = (call["process"].as_u64(), call["node"].as_u64()) {
+            assert_eq!(*homes.entry(process).or_insert(node), node, "{line}");
+        }
+    }
+    assert!(homes.len() > 3, "{homes:?}");
+}
+
 #[test]
 fn a_failed_scenario_names_the_likely_mistake_and_can_be_copied() {
     let project = Project::empty();

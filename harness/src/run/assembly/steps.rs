@@ -23,7 +23,7 @@ use workloads::own::NONE;
 use workloads::{Schedule, Workload};
 
 /// The most clients that a scenario gets for its calls in the background, unless `--concurrency` is given.
-const MAX_SCENARIO_CLIENTS: u32 = 100;
+const MAX_SCENARIO_CLIENTS: u32 = 250;
 
 impl Assembly {
     /// Validates a test, and lets its seed choose what is left open. Each step needs the results of those
@@ -55,7 +55,9 @@ impl Assembly {
             && spec.concurrency.is_none()
             && !scenario.has_load
         {
-            concurrency = concurrency.max(scenario.clients(nodes).min(MAX_SCENARIO_CLIENTS));
+            // Each client stays with one node, and any node may get all calls.
+            let needed = scenario.open_calls().saturating_mul(nodes.into());
+            concurrency = concurrency.max(needed.min(MAX_SCENARIO_CLIENTS));
         }
         setup::check_retry(spec, &system)?;
         let bug = match &spec.bug {

@@ -112,6 +112,13 @@ impl Clients {
         self.nodes[(turn % self.nodes.len() as u64) as usize]
     }
 
+    /// Returns the free processes that stay with this node, in the order of their workers.
+    pub fn free_at(&self, node: NodeId) -> impl Iterator<Item = ProcessId> {
+        let homes = self.nodes.iter().cycle();
+        let at_node = self.workers.iter().zip(homes).filter(move |(_, home)| **home == node);
+        at_node.filter(|(worker, _)| worker.open.is_none()).map(|(worker, _)| worker.process)
+    }
+
     /// Returns the index of the worker of a process. With `n` workers, worker `i` has the processes `i`, `i +
     /// n`, `i + 2n` and so on.
     fn worker_of(&self, process: ProcessId) -> usize {

@@ -25,20 +25,15 @@ impl Scenario {
         })
     }
 
-    /// Returns how many clients it needs at most in a cluster of this size: one for each call in the
-    /// background, and one more.
-    pub fn clients(&self, nodes: u16) -> u32 {
-        let mut clients: u32 = 1;
+    /// Returns how many calls can be open at one node at most: those in the background, and one more.
+    pub fn open_calls(&self) -> u32 {
+        let mut open = 1;
         for line in self.lines.iter().filter(|line| line.in_background) {
-            let Step::Call { to, times, .. } = &line.step else { continue };
-            let receivers = match to {
-                Target::Nodes(words) if words.iter().any(|word| word == ALL) => u32::from(nodes),
-                Target::Nodes(words) => words.len() as u32,
-                Target::Leader { .. } => 1,
-            };
-            clients = clients.saturating_add(receivers * times);
+            if let Step::Call { times, .. } = &line.step {
+                open += times;
+            }
         }
-        clients
+        open
     }
 
     /// Returns the kinds of its built-in calls.

@@ -105,10 +105,10 @@ impl<'r> Calls<'r> {
             if !state.clients.nodes.contains(&node) {
                 return Poll::Stuck(format!("{node} serves no clients"));
             }
-            let Some(process) =
-                state.clients.free.iter().copied().find(|process| !self.open.contains_key(process))
+            // A process stays with its node, because guarantees for sessions end at a change of the node.
+            let Some(process) = state.clients.free_at(node).find(|process| !self.open.contains_key(process))
             else {
-                return Poll::Waiting(Time::NEVER, "no client was free (raise --concurrency)");
+                return Poll::Waiting(Time::NEVER, "no client of the node was free (raise --concurrency)");
             };
 
             let usual = if line.in_background { BACKGROUND_TIMEOUT } else { state.config.timeout };
