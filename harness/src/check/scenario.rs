@@ -19,6 +19,8 @@ pub const NAME: &str = "scenario";
 pub const FILE: &str = "scenario.json";
 /// How the summary of the report begins if a step has not come about.
 pub const NOT_TESTED: &str = "not tested";
+/// What precedes the likely mistake in the summary of the report.
+const BEFORE_MISTAKE: &str = "; likely mistake: ";
 /// The names of the reports that count operations.
 const COVERAGE: &str = "coverage";
 const OPERATIONS: &str = "operations";
@@ -111,16 +113,20 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
         None if course.taken < course.steps => {
             format!("the run ended after {} of {} steps", course.taken, course.steps)
         }
+        None if course.steps == 1 => "the only step happened".to_owned(),
         None => format!("all {} steps happened", course.steps),
     };
     let names: Vec<String> = course.names.iter().map(|(name, nodes)| format!("{name} = {nodes}")).collect();
     if !names.is_empty() {
         summary.push_str(&format!(" ({})", names.join(", ")));
     }
+    if let Some(first) = course.violated.first() {
+        summary = format!("line {} is violated; {summary}", first.line);
+    }
     if (has_anomaly || !course.violated.is_empty())
         && let Some(mistake) = &course.likely_mistake
     {
-        summary.push_str(&format!("; likely mistake: {mistake}"));
+        summary.push_str(&format!("{BEFORE_MISTAKE}{mistake}"));
     }
 
     let mut anomalies = Vec::new();
@@ -142,6 +148,12 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
     } else {
         Report::valid(NAME, summary)
     }
+}
+
+/// Splits the summary of a report into its result and the likely mistake, which explains the anomalies of all
+/// reports. Returns `None` if the report names no such mistake.
+pub fn split_likely_mistake(report: &Report) -> Option<(&str, &str)> {
+    if report.checker == NAME { report.summary.split_once(BEFORE_MISTAKE) } else { None }
 }
 
 /// Replaces the usual coverage of a run whose plan and operations are given, if each of them has done its

@@ -4,6 +4,7 @@ use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::check_file::CheckedFile;
 use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
+use crate::check::scenario::split_likely_mistake;
 use crate::report::count::counted;
 use crate::report::failed_suite::{self, Failure};
 use crate::report::{fault_coverage, fault_words, results};
@@ -251,7 +252,8 @@ fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: 
     let width = of_checkers.iter().map(|report| checker_name(report).len()).max().unwrap_or(0);
     for report in &of_checkers {
         let verdict = report.verdict.to_string();
-        let summary = fault_words::of_summary(&report.summary);
+        let summary = split_likely_mistake(report).map_or(&*report.summary, |(result, _)| result);
+        let summary = fault_words::of_summary(summary);
         let _ = writeln!(page, "checker:    {:width$}  {verdict:7}  {summary}", checker_name(report));
     }
     // The remarks of the checker `own_model` limit what the verdict means.
@@ -274,6 +276,9 @@ fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: 
             Some(failure) => push_failed_suite(&mut page, &failure, &report.anomalies, analysis),
             None => push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]),
         }
+    }
+    if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
+        let _ = writeln!(page, "Likely mistake: {mistake}.\n");
     }
     let verdict = analysis.verdict.to_string().to_uppercase();
     let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));

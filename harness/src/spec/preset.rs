@@ -127,7 +127,7 @@ pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) ->
             continue;
         }
         if let Err(why) = check_needs(scenario, definition, on) {
-            tracing::warn!("the scenario {} of {} is left out: {why}", scenario.name, definition.name);
+            tracing::warn!("the preset {} of {} is left out: {why}", scenario.name, definition.name);
             continue;
         }
 

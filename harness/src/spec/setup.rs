@@ -17,6 +17,9 @@ use std::time::Duration;
 use systems::internal::SystemSpec;
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
+/// The largest number of nodes in a cluster.
+pub const MAX_NODES: u16 = 99;
+
 /// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can
 /// extend the main phase.
 const RESERVE: Duration = Duration::from_secs(3600);
@@ -351,10 +354,10 @@ pub fn check_calls(
 /// # Errors
 /// If the number is out of range.
 pub fn check_nodes(nodes: u16) -> Result<(), HarnessError> {
-    if (1..=99).contains(&nodes) {
+    if (1..=MAX_NODES).contains(&nodes) {
         Ok(())
     } else {
-        Err(invalid_flag("--nodes", nodes, "a cluster has 1 to 99 nodes"))
+        Err(invalid_flag("--nodes", nodes, &format!("a cluster has 1 to {MAX_NODES} nodes")))
     }
 }
 

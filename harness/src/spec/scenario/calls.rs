@@ -5,13 +5,12 @@ use history::{Call, Key, Mop, MopResult, Outcome, Reply, Value};
 use serde_json::{Value as Json, json};
 
 /// Each built-in call with its arguments. Those in brackets may be left out.
-pub const CALLS: [(&str, &str); 13] = [
+pub const CALLS: [(&str, &str); 12] = [
     ("read", "KEY"),
     ("write", "KEY [VALUE]"),
     ("cas", "KEY OLD [NEW]"),
     ("add", "KEY [VALUE]"),
     ("remove", "KEY VALUE"),
-    ("contains", "KEY VALUE"),
     ("elements", "KEY"),
     ("append", "KEY [VALUE]"),
     ("increment", "KEY [AMOUNT]"),
@@ -73,10 +72,40 @@ impl CallTemplate {
         self.0.is_read() || !values.is_empty() && values.iter().all(|value| **value == OPEN)
     }
 
+    /// Checks that the call can have the expected result. Otherwise `must be` would blame every system, and
+    /// `must not be` none.
+    pub fn check_result(&self, expectation: &Expectation) -> Result<(), String> {
+        let Expected::Result(result) = &expectation.expected else { return Ok(()) };
+        let (fits, form) = match &self.0 {
+            call if call.is_own() => return Ok(()),
+            Call::Read { .. } | Call::Dequeue { .. } => {
+                (result.is_i64() || result.is_null(), "a number or nil")
+            }
+            Call::Count { .. } => (result.is_i64(), "a number"),
+            Call::Elements { .. } => (is_list_of_numbers(result), "a list such as [1, 2]"),
+            Call::Txn { mops } => {
+                let reads = mops.iter().filter(|mop| matches!(mop, Mop::Read { .. })).count();
+                let fits = result.as_array().is_some_and(|results| {
+                    results.len() == reads
+                        && results
+                            .iter()
+                            .all(|read| read.is_i64() || read.is_null() || is_list_of_numbers(read))
+                });
+                (fits, "a list with one item for each of its reads, such as [1, nil]")
+            }
+            _ => return Err("this call has no result; expect ok, fail or unknown".to_owned()),
+        };
+        if fits { Ok(()) } else { Err(format!("this call cannot return {result}; its result is {form}")) }
+    }
+
     /// Returns the largest value that it names.
     pub fn largest_value(&self) -> Option<i64> {
         written_values(&mut self.0.clone()).iter().map(|value| value.0).max()
     }
+}
+
+fn is_list_of_numbers(result: &Json) -> bool {
+    result.as_array().is_some_and(|items| items.iter().all(Json::is_i64))
 }
 
 fn written_values(call: &mut Call) -> Vec<&mut Value> {
@@ -117,7 +146,6 @@ fn built_in_call(name: &str, words: &[&str]) -> Result<Call, String> {
         }
         ("add", [] | [_]) => Call::Add { key, value: value_or_open(rest)? },
         ("remove", [value]) => Call::Remove { key, value: parse_value(value)? },
-        ("contains", [value]) => Call::Contains { key, value: parse_value(value)? },
         ("elements", []) => Call::Elements { key },
         ("append", [] | [_]) => Call::Append { key, value: value_or_open(rest)? },
         ("increment", []) => Call::Increment { key, by: 1 },
@@ -184,22 +212,34 @@ pub enum Expected {
     Unknown,
     /// A success with this result.
     Result(Json),
+    /// A success with the elements of a set, in any order. They are sorted here.
+    Elements(Vec<Value>),
 }
 
 impl Expectation {
     /// Parses `ok`, `fail`, `unknown` or a result.
     pub fn parse(text: &str, is_required: bool, is_negated: bool) -> Result<Expectation, String> {
+        // Only a result without strings is sure to have `nil` as a word.
+        let json =
+            if text.contains('"') { text.to_owned() } else { text.to_lowercase().replace("nil", "null") };
         let expected = match &*text.to_lowercase() {
             "ok" => Expected::Ok,
             "fail" => Expected::Fail,
             "unknown" => Expected::Unknown,
-            "nil" => Expected::Result(Json::Null),
-            _ => Expected::Result(serde_json::from_str(text).map_err(|_| {
+            _ => Expected::Result(serde_json::from_str(&json).map_err(|_| {
                 let hint = suggest::hint(text, ["ok", "fail", "unknown", "nil"]);
                 format!("{text:?} is no outcome{hint}; use ok, fail, unknown, or a result such as 1, nil or [1, 2]")
             })?),
         };
         Ok(Expectation { is_required, is_negated, expected })
+    }
+
+    /// Makes an expected list of elements stand for a set.
+    pub fn ignore_order(&mut self) {
+        if let Expected::Result(Json::Array(items)) = &self.expected {
+            let elements: Vec<Value> = items.iter().filter_map(Json::as_i64).map(Value).collect();
+            self.expected = Expected::Elements(sorted(&elements));
+        }
     }
 
     /// Returns whether an outcome meets it; `None` if it is about a result, and the call has none.
@@ -209,15 +249,28 @@ impl Expectation {
             (Expected::Fail, _) => outcome.is_fail(),
             (Expected::Unknown, _) => outcome.is_unknown(),
             (Expected::Result(expected), Outcome::Ok(reply)) => contains(&result_of(reply), expected),
-            (Expected::Result(_), _) => return None,
+            (Expected::Elements(expected), Outcome::Ok(reply)) => {
+                matches!(reply, Reply::List(elements) if sorted(elements) == *expected)
+            }
+            (Expected::Result(_) | Expected::Elements(_), _) => return None,
         };
         Some(matches != self.is_negated)
     }
 
     /// Returns whether only a successful call can meet it.
     pub fn needs_success(&self) -> bool {
-        matches!(self.expected, Expected::Result(_)) || self.expected == Expected::Ok && !self.is_negated
+        match self.expected {
+            Expected::Result(_) | Expected::Elements(_) => true,
+            Expected::Ok => !self.is_negated,
+            Expected::Fail | Expected::Unknown => false,
+        }
     }
+}
+
+fn sorted(elements: &[Value]) -> Vec<Value> {
+    let mut sorted = elements.to_vec();
+    sorted.sort_unstable();
+    sorted
 }
 
 /// Returns a result as scenarios write it. That of a transaction lists the results of its reads.
@@ -226,7 +279,6 @@ fn result_of(reply: &Reply) -> Json {
         Reply::Read(value) => json!(value),
         Reply::List(values) => json!(values),
         Reply::Count(count) => json!(count),
-        Reply::Is(yes) => json!(yes),
         Reply::Txn(results) => results.iter().filter_map(result_of_read).collect(),
         other => other.as_own().unwrap_or_default(),
     }

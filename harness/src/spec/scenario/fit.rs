@@ -14,7 +14,8 @@ use systems::internal::SystemSpec;
 use workloads::Workload;
 
 /// The workloads from which one is chosen if the default one lacks a call of the scenario.
-const WORKLOADS: [&str; 7] = ["register", "set", "set-remove", "list", "counter", "queue", "rw"];
+const WORKLOADS: [&str; 9] =
+    ["register", "atomic", "set", "set-full", "set-remove", "list", "counter", "queue", "rw"];
 
 impl Scenario {
     /// Returns each call with its line.
@@ -66,7 +67,9 @@ impl Scenario {
         if kinds.is_empty() || default != "append" && has_calls(&default, &kinds) {
             return None;
         }
-        WORKLOADS.into_iter().find(|name| has_calls(name, &kinds)).map(str::to_owned)
+        let fitting: Vec<&str> = WORKLOADS.into_iter().filter(|name| has_calls(name, &kinds)).collect();
+        let documented = fitting.iter().find(|name| has_guarantee(system, name));
+        documented.or(fitting.first()).map(|name| (*name).to_owned())
     }
 
     /// Checks that the checkers of a workload understand each call.
@@ -116,6 +119,10 @@ impl Line {
 
 fn has_calls(workload: &str, kinds: &BTreeSet<CallKind>) -> bool {
     workloads::lookup(workload).is_ok_and(|workload| kinds.iter().all(|kind| workload.calls.contains(kind)))
+}
+
+fn has_guarantee(system: &SystemSpec, workload: &str) -> bool {
+    workloads::lookup(workload).is_ok_and(|workload| setup::documented_level(system, workload).is_ok())
 }
 
 fn appends_in_transaction(call: &Call) -> bool {

@@ -2,7 +2,8 @@
 
 use super::calls::{CallTemplate, Expectation};
 use super::{ALL, Length, Line, Mistake, Nodes, Pick, Scenario, Step, Target, Wait};
-use crate::spec::suggest;
+use crate::spec::{setup, suggest};
+use history::{Call, CallKind};
 use std::time::Duration;
 
 const MAX_STEPS: usize = 2_000;
@@ -40,7 +41,21 @@ impl Scenario {
         if scenario.lines.is_empty() {
             return Err(Mistake { line: last_line, why: "the file has no step".to_owned() });
         }
+        if scenario.call_kinds().contains(&CallKind::Add) {
+            scenario.expect_sets();
+        }
         Ok(scenario)
+    }
+
+    /// Lets `elements` expect a set, whose order the system chooses, instead of a list.
+    fn expect_sets(&mut self) {
+        for line in &mut self.lines {
+            if let Step::Call { call, expectation: Some(expectation), .. } = &mut line.step
+                && matches!(call.shape(), Call::Elements { .. })
+            {
+                expectation.ignore_order();
+            }
+        }
     }
 
     fn add_line(&mut self, number: usize, whole: &str) -> Result<(), String> {
@@ -56,9 +71,9 @@ impl Scenario {
             ["nodes", _] | ["load"] if !self.lines.is_empty() => {
                 return Err(format!("`{}` must precede all steps", words[0]));
             }
-            ["nodes", count] => {
-                self.nodes = Some(count.parse().map_err(|_| format!("{count:?} is no number of nodes"))?)
-            }
+            ["nodes", _] if self.nodes.is_some() => return Err("`nodes` is given twice".to_owned()),
+            ["nodes", count] => self.nodes = Some(parse_node_count(count)?),
+            ["nodes"] => return Err("give the number of nodes, as in `nodes 3`".to_owned()),
             ["load"] => self.has_load = true,
             _ if self.lines.len() == MAX_STEPS => {
                 return Err(format!(
@@ -77,6 +92,11 @@ impl Scenario {
             self.title = Some(comment.to_owned());
         }
     }
+}
+
+fn parse_node_count(text: &str) -> Result<u16, String> {
+    let count = text.parse().ok().filter(|count| (1..=setup::MAX_NODES).contains(count));
+    count.ok_or_else(|| format!("{text:?} is no number of nodes; a cluster has 1 to {}", setup::MAX_NODES))
 }
 
 /// Splits a text at the first separator that is not within quotation marks or brackets.
@@ -178,7 +198,7 @@ fn parse_step(text: &str) -> Result<Step, String> {
     match text.split_once(':') {
         Some((to, call)) if call.trim().contains(char::is_whitespace) => parse_call(to.trim(), call.trim()),
         Some(_) => {
-            Err("a call needs its key, as in `n1: read x`, and a fault has no spaces, as in `kill:n1`"
+            Err("a call needs its arguments, as in `n1: read x` or `n1: buy {}`, and a fault has no spaces, as in `kill:n1`"
                 .to_owned())
         }
         None => {
@@ -244,8 +264,12 @@ fn parse_choice(choice: &str) -> Result<Choice, String> {
 fn parse_call(to: &str, text: &str) -> Result<Step, String> {
     let to = match parse_choice(to)? {
         Choice { pick: Pick::Leader, of, except } => Target::Leader { of, except },
-        _ => Target::Nodes(parse_nodes(to)?),
+        Choice { pick: Pick::All, of, except } if except.is_empty() => Target::Nodes(of),
+        _ => return Err(format!("give these nodes a name first, as in `other = {to}`")),
     };
+    if split_outside_quotes(text, ",").is_some() || split_outside_quotes(text, "&").is_some() {
+        return Err("a call can end with `, 3 times` and `, within 2s`, and last with `&`".to_owned());
+    }
 
     let (call, expectation) = if let Some((call, outcome)) = split_outside_quotes(text, "->") {
         let outcome = outcome.trim();
@@ -259,7 +283,11 @@ fn parse_call(to: &str, text: &str) -> Result<Step, String> {
     } else {
         (text, None)
     };
-    Ok(Step::Call { to, call: CallTemplate::parse(call.trim())?, times: 1, expectation })
+    let call = CallTemplate::parse(call.trim())?;
+    if let Some(expectation) = &expectation {
+        call.check_result(expectation)?;
+    }
+    Ok(Step::Call { to, call, times: 1, expectation })
 }
 
 fn parse_wait(text: &str) -> Result<Wait, String> {

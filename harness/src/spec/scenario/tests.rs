@@ -99,6 +99,26 @@ fn a_call_without_a_result_neither_meets_nor_breaks_an_expected_result() {
 }
 
 #[test]
+fn the_order_of_elements_counts_in_a_list_but_not_in_a_set() {
+    let is_met = |write: &str, elements: [i64; 2]| {
+        let mut lines =
+            Scenario::parse(&format!("a: {write} x\na: elements x must be [2, 1]")).unwrap().lines;
+        let Step::Call { expectation, .. } = lines.remove(1).step else { panic!() };
+        expectation.unwrap().is_met_by(&Outcome::Ok(Reply::List(elements.map(Value).to_vec()))).unwrap()
+    };
+    assert!(is_met("add", [1, 2]) && is_met("add", [2, 1]) && !is_met("add", [1, 3]));
+    assert!(is_met("append", [2, 1]) && !is_met("append", [1, 2]));
+}
+
+#[test]
+fn nil_can_be_a_part_of_a_result() {
+    assert_eq!(
+        expectation("a: txn read x; read y -> [1, nil]"),
+        expectation("a: txn read x; read y -> [1,null]")
+    );
+}
+
+#[test]
 fn a_mistake_gets_its_line_and_a_suggestion() {
     for (text, expected) in [
         ("# Title\n\nn1: wirte x 1", r#"3: unknown call "wirte" (did you mean "write"?)"#),
@@ -115,6 +135,13 @@ fn a_mistake_gets_its_line_and_a_suggestion() {
         ("n1: read x -> okay", r#"1: "okay" is no outcome (did you mean "ok"?)"#),
         ("n1: read x, 0 times", "1: a call can be made from 1"),
         ("kill:n1\nnodes 3", "2: `nodes` must precede all steps"),
+        ("nodes 100\nkill", r#"1: "100" is no number of nodes"#),
+        ("nodes 3\nnodes 5\nkill", "2: `nodes` is given twice"),
+        ("n1: read x, 3 time", "1: a call can end with `, 3 times`"),
+        ("all except n1: read x", "1: give these nodes a name first, as in `other = all except n1`"),
+        ("n1: write x 1 must be 1", "1: this call has no result"),
+        ("n1: read x must not be [1]", "1: this call cannot return [1]"),
+        ("n1: txn read x; read y must be [1]", "1: this call cannot return [1]"),
         ("# Only a title", "1: the file has no step"),
         (&"repair\n".repeat(2_001), "2001: a scenario has at most 2000 steps"),
     ] {

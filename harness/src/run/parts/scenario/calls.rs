@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The timeout of a call in the background, which is meant to outlast the following steps.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause before a call is tried again.
+/// The shortest pause before a call is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 pub struct Calls<'r> {
@@ -91,7 +91,9 @@ impl<'r> Calls<'r> {
             }
             let began = *progress.began.get_or_insert(now);
             if progress.obstacle.is_some() {
-                let retry_at = *progress.retry_at.get_or_insert(now + RETRY_PAUSE);
+                // The pauses grow, so that a call that never succeeds does not fill the history.
+                let pause = RETRY_PAUSE.max(now.since(began) / 10);
+                let retry_at = *progress.retry_at.get_or_insert(now + pause);
                 if now < retry_at {
                     return Poll::Waiting(retry_at, "");
                 }
