@@ -49,6 +49,8 @@ mod cli;
 #[doc(hidden)]
 mod compat;
 mod explore;
+#[doc(hidden)]
+pub mod internal;
 mod recorded;
 mod report;
 pub mod run;

@@ -49,6 +49,7 @@ mod netns;
 mod outside_files;
 mod packages;
 mod page;
+mod presets;
 mod primary_backup;
 mod protocols;
 mod races;

@@ -37,7 +37,7 @@ const RESTART: &str = "--time-limit 3s --plan restart.json";
 const REGISTER: &str = "--workload atomic --rate 30 --keys 4";
 const SUITE: &str = "python3 -SB suite.py";
 
-fn project() -> Project {
+pub fn project() -> Project {
     let project = Project::empty();
     project.write("service.py", include_str!("saboteurs/service.py"));
     project.write("service.toml", include_str!("saboteurs/service.toml"));
@@ -158,6 +158,23 @@ fn stored_run_of_an_api() {
 fn custom_operations_and_checks() {
     let test = simulated(&format!("{RESTART} --workload deposits --rate 30"));
     check_row(&project(), &[&test], ["404", "read-only"]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn scenario() {
+    // A scenario tests only what it calls, so it writes again after the restart.
+    let project = project();
+    project.write("restart.scenario", "n1: write x\nkill:n1\nstart n1\nn1: write y -> ok, within 2s\n");
+    check_row(&project, &[&simulated("--scenario restart.scenario")], ["forgets", "read-only"]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn scenario_of_custom_operations() {
+    let project = project();
+    project.write("restart.scenario", "n1: deposit {\"account\": 0}\nkill:n1\nstart n1\n");
+    check_row(&project, &[&simulated("--scenario restart.scenario")], ["freezes", "read-only"]);
 }
 
 #[test]

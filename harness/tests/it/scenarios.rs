@@ -1,112 +1,197 @@
-//! Scenarios of definitions, and checks that compare replicas.
+//! Scenarios: files of steps, which `test --scenario` follows.
 
 use crate::applications::Project;
+use crate::containers::static_program;
+use crate::saboteurs;
+use crate::ssh_hosts::SshHosts;
+use crate::test_program::json_file;
+use serde_json::{Value, json};
+use std::fs;
 
-/// Three nodes that only have a file. The check exists in the second scenario.
-const FILES: &str = r#"name = "files"
-    settings.first = "a"
-    scenario = [{ name = "plain" }, { name = "compared", set.first = "b" }, { name = "missing", needs = ["false"] }]
+const OLD_LEADER: &str = "\
+# A deposed leader must not serve old data
+# Likely mistake: the leader reads without a quorum.
+old = leader
+old: write x -> ok
+partition:isolate:old
+new = leader except old
+new: write x -> ok
+old: read x
+";
 
-    [[process]]
-    name = "idle"
-    setup = ["sh", "-c", "echo {{ settings.first }} > {{ data }}/state"]
-    start = ["sleep", "600"]
+/// Follows the file `steps` with Raft in the simulator.
+const SIMULATED: &str = "test raft --on sim --seed 1 --scenario steps";
 
-    [[check]]
-    name = "all files are equal"
-    scenarios = ["compared"]
-    replicas = ["cat", "{{ data }}/state"]
-    within = "1s""#;
+fn project_with(steps: &str) -> Project {
+    let project = Project::empty();
+    project.write("steps", steps);
+    project
+}
 
-#[test]
-fn a_replica_that_differs_is_an_anomaly_in_the_scenario_that_compares_them() {
-    let project = Project::votes(FILES);
-    project.write("differ.sh", "echo c > $TRIBUNAL_RUN/nodes/n2/data/state");
-    let up = |scenario: &str, command: &str| {
-        format!("up app.toml --on local --set scenario={scenario} -- {command}")
-    };
+fn course(project: &Project) -> Value {
+    json_file(&project.path("store/latest/scenario.json"))
+}
 
-    assert!(project.expect(0, &up("compared", "true")).out.contains("same state after the repairs: 3"));
-    project.expect(0, &up("plain", "sh differ.sh"));
+/// Asserts that clients see the stale read with the planted bug, and that the test passes without it.
+#[track_caller]
+fn check_old_leader(options: &str) {
+    let project = project_with(OLD_LEADER);
+    let test = format!("test raft --scenario steps {options}");
 
-    project.expect(1, &up("compared", "sh differ.sh"));
-    let story = project.reports()["all files are equal"]["anomalies"][0]["story"].clone();
-    let expected =
-        "n2 differs from n1, n3.\nLines that it lacks (1):\n  b\nLines that it has instead (1):\n  c";
-    assert!(story.as_str().is_some_and(|story| story.ends_with(expected)), "{story}");
+    let failed = project.expect(1, &format!("{test} --bug reads-without-quorum"));
+    let anomaly = &project.reports()["linearizable"]["anomalies"][0];
+    assert_eq!(anomaly["name"], "stale read", "{}", failed.transcript());
+    assert!(failed.out.contains("\nLikely mistake: the leader reads without a quorum.\n"), "{}", failed.out);
+
+    let passed = project.expect(0, &test);
+    assert_eq!(course(&project)["taken"], 6);
+    assert!(!passed.out.contains("ikely mistake"), "{}", passed.out);
 }
 
 #[test]
-fn a_sweep_has_each_scenario_that_can_run_unless_the_user_has_chosen_settings() {
-    // Without a client or a suite, each test is refused at once.
-    let project = Project::votes(FILES);
-    let sweep = |options: &str| {
-        project.command(&format!("sweep app.toml --seeds 3 -- --on local{options}")).output().unwrap()
-    };
-
-    let all = sweep("");
-    assert!(all.stdout.starts_with(b"6 tests"), "{all:?}");
-    assert!(
-        String::from_utf8_lossy(&all.stderr).contains("the scenario missing of files is left out"),
-        "{all:?}"
-    );
-    assert!(sweep(" --set first=x").stdout.starts_with(b"3 tests"));
-}
-
-#[test]
-fn a_run_is_not_extended_for_a_fault_after_a_node_has_failed() {
-    let project = Project::votes(
-        r#"name = "brief"
-        nodes = 1
-        process = [{ name = "brief", start = ["sh", "-c", "until test -e {{ dir }}/end; do sleep 0.1; done; exit 3"] }]
-        fault = [{ name = "end", inject = ["sh", "-c", "touch {{ dir }}/end; false"] }]"#,
-    );
-    let ended = project.expect(
-        1,
-        "test app.toml --on local --nemesis end:lasting=9s --nemesis-interval 400ms --time-limit 4s -- true",
-    );
-    assert!(ended.out.contains("end 1 doubtful"), "{}", ended.transcript());
-}
-
-#[test]
-#[ignore = "real: needs Redis and namespaces"]
-fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
-    // Thirty operations succeed before the kill, and the other 1,500 of the time limit find no node.
-    let line = "test redis --on sim --set scenario=durable --nodes 1 --workload register --rate 100 --time-limit 15s --seed 1 \
-                --nemesis kill:lasting=30s --nemesis-interval 600ms";
-    let summary = Project::votes("").expect(0, line).out;
-    assert!(
-        summary.contains("VALID under kill") && summary.contains("extended:   from 15 s to "),
-        "{summary}"
-    );
-}
-
-#[test]
-#[ignore = "real: needs etcd and namespaces"]
-fn a_run_is_extended_until_an_operation_of_the_definition_has_enough_successes() {
-    // Thirty of about 780 operations succeed within the time limit, which would be enough only for a built-in
-    // workload.
-    let line = "test etcd-admin --on sim --nodes 1 --workload backup --rate 50 --time-limit 15s --seed 1 \
-                --nemesis kill:lasting=30s --nemesis-interval 1200ms";
-    assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));
-}
-
-#[test]
-#[ignore = "real: needs Redis and namespaces"]
-fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
-    let project = Project::votes("");
-    for (scenario, shown) in [("durable", "crash"), ("replica", "same state after the repairs: 3")] {
-        let line = format!(
-            "test redis --swarm --set scenario={scenario} --on sim --seed 2 --time-limit 6s --rate 20 --disk-model posix"
-        );
-        assert!(project.expect(0, &line).out.contains(shown), "{scenario}");
+fn the_read_from_the_old_leader_is_stale_only_with_the_bug() {
+    for seed in 1..=tiers::scaled(2, 20) {
+        check_old_leader(&format!("--on sim --seed {seed}"));
     }
 }
 
 #[test]
-#[ignore = "soak: needs ZooKeeper and namespaces"]
-fn soak_the_znodes_of_zookeeper_are_compared_after_a_follower_has_caught_up() {
-    let line = "test zookeeper --set scenario=replicas --on netns --workload set --rate 20 --time-limit 5s --timeout 3s \
-                --seed 1 --nemesis kill:one --nemesis-interval 2s";
-    assert!(Project::votes("").expect(0, line).out.contains("same state after the repairs: 3"));
+#[ignore = "real: needs root, Docker and .ci/static"]
+fn the_read_from_the_old_leader_is_stale_in_containers() {
+    static_program();
+    check_old_leader("--on docker --nodes 3 --seed 1");
+}
+
+#[test]
+#[ignore = "real: needs root, FUSE and sshd"]
+fn the_read_from_the_old_leader_is_stale_on_ssh_hosts() {
+    let directory = tempfile::tempdir().unwrap();
+    let hosts = SshHosts::up(directory.path());
+    check_old_leader(&format!("--on ssh --nodes 3 --seed 1 {}", hosts.args().join(" ")));
+}
+
+#[test]
+fn a_run_is_checked_and_replayed_without_the_file_of_its_scenario() {
+    let project = project_with(OLD_LEADER);
+    project.expect(1, &format!("{SIMULATED} --bug reads-without-quorum"));
+    let reports = project.reports();
+    assert_eq!(project.read("store/latest/steps.scenario"), OLD_LEADER);
+    fs::remove_file(project.path("steps")).unwrap();
+
+    project.expect(1, "check store/latest");
+    assert_eq!(project.reports()["scenario"]["summary"], reports["scenario"]["summary"]);
+
+    let replayed = project.expect(1, "replay store/latest");
+    assert!(replayed.out.contains("the history is the same"), "{}", replayed.transcript());
+}
+
+#[test]
+fn a_step_that_does_not_come_about_is_named_and_is_no_pass() {
+    let project = project_with("old = leader\npartition:isolate:old\n\nold: write x -> ok\nrepair\n");
+    let said = project.expect(2, SIMULATED).out;
+    assert!(said.contains("not tested: line 4, `old: write x -> ok`"), "{said}");
+    assert_eq!(course(&project)["taken"], 2);
+
+    let events = project.read("store/latest/history.jsonl").lines().count();
+    assert!(events < 200, "the attempts have left {events} events");
+    project.expect(2, "check store/latest");
+}
+
+#[test]
+fn a_scenario_in_which_no_call_succeeds_is_no_pass() {
+    let project = project_with("kill:n1\nn1: write x\n");
+    project.expect(2, SIMULATED);
+    assert_eq!(project.reports()["coverage"]["verdict"], "unknown");
+}
+
+#[test]
+fn another_outcome_is_an_anomaly_only_after_must() {
+    for (expectation, code) in
+        [("must be 1", 0), ("must be 2", 1), ("must not be 1", 1), ("-> 2, within 1s", 2)]
+    {
+        let project = project_with(&format!("leader: write x 1 -> ok\nleader: read x {expectation}\n"));
+        project.expect(code, SIMULATED);
+        let violated_line = if code == 1 { json!(2) } else { Value::Null };
+        assert_eq!(course(&project)["violated"][0]["line"], violated_line, "{expectation}");
+    }
+}
+
+#[test]
+fn the_calls_choose_the_workload() {
+    for (steps, workload) in [
+        ("leader: add x 1 -> ok\nleader: add x 2 -> ok\nleader: elements x must be [2, 1]", "set"),
+        ("leader: add x 1 -> ok\nleader: remove x 1 -> ok\nleader: elements x must be []", "set-remove"),
+        ("leader: enqueue x 1 -> ok\nleader: dequeue x must be 1", "queue"),
+        ("leader: txn write x 1 -> ok\nleader: txn read x; read y must be [1, nil]", "rw"),
+    ] {
+        let project = project_with(steps);
+        project.expect(0, SIMULATED);
+        assert_eq!(json_file(&project.path("store/latest/test.json"))["workload"], workload);
+    }
+}
+
+#[test]
+fn a_mistake_is_refused_with_its_line_before_anything_starts() {
+    for (steps, expected) in [
+        ("old = leader\n\nold: wirte x 1", r#"line 3: unknown call "wirte" (did you mean "write"?)"#),
+        ("old = leader\nkill:odl", "line 2: "),
+        ("n1: write x\nn1: add x", r#"line 2: the workload register has no operation "add""#),
+        (&"# A comment\n".repeat(30_000), "larger than 256 KiB"),
+    ] {
+        let project = project_with(steps);
+        let said = project.expect(254, SIMULATED).err;
+        assert!(said.contains(expected), "{said}");
+        assert!(!project.path("store/latest").exists());
+    }
+}
+
+#[test]
+fn files_from_editors_on_windows_are_read() {
+    let text = format!("\u{feff}{}", OLD_LEADER.replace('\n', "\r\n"));
+    let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let project = Project::empty();
+    for bytes in [text.into_bytes(), utf_16] {
+        fs::write(project.path("steps"), bytes).unwrap();
+        project.expect(0, SIMULATED);
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn custom_operations_are_called_and_their_results_compared() {
+    let project = saboteurs::project();
+    let steps = r#"
+        n1: deposit {"account": 0} -> ok, 2 times
+        kill:n1
+        start n1
+        n1: show {"account": 0} must be {"number": 2}"#;
+    project.write("steps", steps);
+    let test = "test service.toml --on sim --seed 1 --scenario steps";
+    project.expect(0, test);
+
+    project.write("sabotage", "forgets");
+    project.expect(1, test);
+    assert_eq!(course(&project)["violated"][0]["line"], 5);
+
+    project.write("steps", "n1: depost {}");
+    let said = project.expect(254, test).err;
+    assert!(said.contains(r#"no operation "depost" (did you mean "deposit"?)"#), "{said}");
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_wait_for_a_log_sees_only_what_follows_the_last_call() {
+    // This copy of the service logs each number that it stores.
+    let project = saboteurs::project();
+    let storing = "        self.numbers[key] = number\n";
+    let logging = format!("{storing}        print('stored', number, flush=True)\n");
+    project.write("service.py", &project.read("service.py").replace(storing, &logging));
+    let test = "test service.toml --on sim --seed 1 --scenario steps";
+
+    project.write("steps", "n1: write x 41 &\nwait log \"stored 41\" of n1\nn1: read x must be 41");
+    project.expect(0, test);
+
+    project.write("steps", "n1: write x 41 -> ok\nn1: read x\nwait log \"stored 41\", within 1s");
+    project.expect(2, test);
+    assert_eq!(course(&project)["stuck"]["line"], 3);
 }

@@ -1,0 +1,11 @@
+//! What the fuzz targets need of this crate. It is not part of the public API.
+
+use crate::spec::scenario::Scenario;
+use crate::spec::{TestSpec, setup};
+
+/// Parses a scenario, and checks it against five nodes of Raft. Returns the line of its first mistake.
+pub fn line_of_mistake_in_scenario(text: &str) -> Option<usize> {
+    let raft = setup::system(&TestSpec::new("raft")).expect("Raft is built in");
+    let checked = Scenario::parse(text).and_then(|scenario| scenario.sample_plan(&raft, 5));
+    checked.err().map(|mistake| mistake.line)
+}
