@@ -22,9 +22,8 @@ const FILES: &str = r#"name = "files"
 fn a_replica_that_differs_is_an_anomaly_in_the_preset_that_compares_them() {
     let project = Project::votes(FILES);
     project.write("differ.sh", "echo c > $TRIBUNAL_RUN/nodes/n2/data/state");
-    let up = |preset: &str, command: &str| {
-        format!("up app.toml --on local --set scenario={preset} -- {command}")
-    };
+    let up =
+        |preset: &str, command: &str| format!("up app.toml --on local --set scenario={preset} -- {command}");
 
     assert!(project.expect(0, &up("compared", "true")).out.contains("same state after the repairs: 3"));
     project.expect(0, &up("plain", "sh differ.sh"));
