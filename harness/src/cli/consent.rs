@@ -18,8 +18,9 @@ impl Consent for User {
         }
 
         let argument = &request.argument;
+        let origin = request.origin;
         let commands = request.commands();
-        let why = format!("it uses {argument}, and was copied or changed after it was recorded");
+        let why = format!("it uses {argument}, and {origin}");
         let refused = HarnessError::new(request.doing, why);
         let advice = "If you trust its author, add --trust.";
 
@@ -29,7 +30,7 @@ impl Consent for User {
         }
 
         terminal::warn(&format!(
-            "this was copied or changed after it was recorded. With your privileges, it would run:\n{commands}Run it? [y/N]"
+            "this {origin}. With your privileges, it would run:\n{commands}Run it? [y/N]"
         ));
         let mut answer = String::new();
         let is_yes =

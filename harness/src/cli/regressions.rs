@@ -1,16 +1,19 @@
 //! `tribunal replay` for shrunk runs: reports for each run whether its bug is fixed.
 //!
 //! A *shrunk run* is a minimal failing run, which `tribunal shrink` packs into a *portable file* with the
-//! extension `.tribunal`. Its regression test repeats its faults with other seeds and timings. The outcomes
-//! are printed, and written as JUnit XML for CI systems.
+//! extension `.tribunal`. Its regression test repeats its faults with other seeds and timings. A scenario
+//! is such a test too. The outcomes are printed, and written as JUnit XML for CI systems.
 
 use super::exit::Exit;
 use super::terminal::{self, Terminal, github, progress, signals};
-use crate::explore::replay::regression::{Regression, Status};
+use crate::explore::replay::regression::{self, Regression, Status};
 use crate::recorded::code::Code;
+use crate::recorded::scenario_file::is_scenario;
 use crate::report::count::counted;
 use crate::report::junit::{self, Case, Layout, Suite};
 use crate::report::results;
+use crate::run::RunResult;
+use crate::spec::TestSpec;
 use crate::store::files;
 use crate::store::history_file::HistoryFile;
 use cluster::HarnessError;
@@ -23,6 +26,8 @@ use std::time::Instant;
 
 /// The file for CI systems, in the store.
 const JUNIT: &str = "regressions.xml";
+/// Why runs of the old scripts in a portable file decide nothing.
+const OUTDATED: &str = "the anomaly did not occur, but today's code was not run";
 
 /// The result of the regression test for one bug.
 #[derive(Serialize)]
@@ -39,8 +44,12 @@ pub struct Outcome {
     pub exit: Exit,
 }
 
-/// Returns the portable files in a directory and below it, unless it is a run or a store of runs.
+/// Returns the portable files and the scenarios in a directory and below it, unless it is a run or a store of
+/// runs. For a scenario, it returns that file.
 pub fn files_in(directory: &Path) -> Vec<PathBuf> {
+    if is_scenario(directory) {
+        return vec![directory.to_owned()];
+    }
     let mut found = Vec::new();
     let mut directories = Vec::new();
     if directory.is_dir() && HistoryFile::find(directory).is_err() {
@@ -52,6 +61,8 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
             found.push(directory);
             continue;
         };
+        // The scenarios in a run directory are copies.
+        let is_run = directory.join("test.json").exists();
         for entry in entries.flatten() {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 directories.push(entry.path());
@@ -59,6 +70,7 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
                 .path()
                 .extension()
                 .is_some_and(|extension| extension.eq_ignore_ascii_case("tribunal"))
+                || !is_run && is_scenario(&entry.path())
             {
                 found.push(entry.path());
             }
@@ -86,41 +98,64 @@ impl Outcome {
         progress::show("");
 
         Ok(match status? {
-            Status::Fixed { .. } if code.is_outdated() => {
-                Outcome::undecided("the anomaly did not occur, but today's code was not run".to_owned())
-            }
+            Status::Fixed { .. } if code.is_outdated() => Outcome::undecided(OUTDATED.to_owned()),
             Status::Fixed { runs, longer_by } => {
                 let runs = counted(runs, "run", "runs");
                 let mut text = format!("no anomaly in {runs} with its faults and other seeds and timings");
                 if !longer_by.is_zero() {
                     text += &format!(", also with faults that last {:.0} s longer", longer_by.as_secs_f64());
                 }
-                Outcome { status: "fixed", text, run: None, details: None, exit: Exit::Valid }
+                Outcome::fixed(text)
             }
             Status::Undecided(why) => Outcome::undecided(format!("the anomaly did not occur, but {why}")),
-            Status::Failed(mut run) => {
-                if let Err(error) = run.write() {
-                    terminal::warn(&error.to_string());
-                }
-                let anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
-                let which = if anomalies.clone().any(|anomaly| anomaly.name == regression.anomaly) {
-                    "still there"
-                } else {
-                    "another anomaly"
-                };
-                let path = &run.run_directory.path;
-                let reason = run.reason().unwrap_or_default();
-                let text = format!("{which}: {reason}; see {}", path.join(results::PAGE).display());
-                let details = Some(format!("{text}\n\n{}", results::explanations(anomalies)));
-                Outcome {
-                    status: "failed",
-                    text,
-                    run: Some(path.display().to_string()),
-                    details,
-                    exit: Exit::Invalid,
-                }
+            Status::Failed(run) => {
+                let mut anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
+                let is_same = anomalies.any(|anomaly| anomaly.name == regression.anomaly);
+                Outcome::failed(*run, if is_same { "still there: " } else { "another anomaly: " })
             }
         })
+    }
+
+    /// Like [`Outcome::of`], for a test that follows a scenario.
+    ///
+    /// # Errors
+    /// If a run cannot take place.
+    pub fn of_scenario(spec: &TestSpec, code: &Code) -> Result<Outcome, HarnessError> {
+        let status = regression::scenario::run(spec, &*signals::stop_flag()?, &Terminal);
+        progress::show("");
+
+        Ok(match status? {
+            Status::Fixed { .. } if code.is_outdated() => Outcome::undecided(OUTDATED.to_owned()),
+            Status::Fixed { runs, .. } => Outcome::fixed(format!(
+                "no anomaly, and every step happened with {}",
+                counted(runs, "seed", "seeds")
+            )),
+            Status::Undecided(why) => Outcome::undecided(format!("no anomaly occurred, but {why}")),
+            Status::Failed(run) => Outcome::failed(*run, ""),
+        })
+    }
+
+    fn fixed(text: String) -> Outcome {
+        Outcome { status: "fixed", text, run: None, details: None, exit: Exit::Valid }
+    }
+
+    /// Writes the results of a run with an anomaly. The text of the outcome begins with `prefix`.
+    fn failed(mut run: RunResult, prefix: &str) -> Outcome {
+        if let Err(error) = run.write() {
+            terminal::warn(&error.to_string());
+        }
+        let anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
+        let path = &run.run_directory.path;
+        let reason = run.reason().unwrap_or_default();
+        let text = format!("{prefix}{reason}; see {}", path.join(results::PAGE).display());
+        let details = Some(format!("{text}\n\n{}", results::explanations(anomalies)));
+        Outcome {
+            status: "failed",
+            text,
+            run: Some(path.display().to_string()),
+            details,
+            exit: Exit::Invalid,
+        }
     }
 
     /// Returns the test case for the file with this name, whose test has taken so many seconds.

@@ -8,7 +8,7 @@
 //!   other seeds. Each continuation is a *branch*. `--cause` branches at several times to find the cause of
 //!   an anomaly.
 //! * `--until` with `--shell` stops the virtual machine at that time and opens a shell in it.
-//! * Shrunk runs, and directories of them, are regression tests; see `regressions.rs`.
+//! * Shrunk runs, scenarios, and directories of them, are regression tests; see `regressions.rs`.
 
 use super::args::{MoreReplayArgs, ReplayArgs};
 use super::consent::User;
@@ -23,7 +23,9 @@ use crate::explore::replay::difference::{HistoryMatch, Original};
 use crate::explore::replay::regression::Regression;
 use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
 use crate::explore::replay::{Replay, summary};
+use crate::recorded::code::Code;
 use crate::recorded::run::RecordedRun;
+use crate::recorded::scenario_file;
 use crate::report::count::counted;
 use crate::run::RunResult;
 use crate::store::cause::{self, Cause, Moment};
@@ -59,21 +61,40 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trust
     if args.times > 1 || args.until.is_some() || more.cause.is_some() {
         let error = HarnessError::new(
             "use --times, --until or --cause",
-            "they apply to one run, not to a directory of bugs",
+            "they apply to one run, not to a scenario or a directory of bugs",
         );
         return terminal::fail(&error, Exit::Usage);
     }
 
     let mut last_code = None;
     regressions::run_all(bugs, &args.store, |file| {
-        let run = open(file, more, trusted)?;
-        let code = Some(run.code());
-        if code != last_code {
-            terminal::print(&format!("code:       {}\n", run.code()));
-            last_code = code;
+        if scenario_file::is_scenario(file) {
+            let mut spec = scenario_file::open(file, args.store.clone(), &CommandLine, &User { trusted })?;
+            if more.no_bug && spec.bug.take().is_none() {
+                return Err(HarnessError::new("use --no-bug", "the scenario has no planted bug"));
+            }
+            let code = Code::of(&spec);
+            print_if_new(&code, &mut last_code);
+            return Outcome::of_scenario(&spec, &code);
         }
-        Outcome::of(&Replay::of(&run, args.store.clone(), false)?.regression()?, &run.code())
+
+        let run = open(file, more, trusted)?;
+        let code = run.code();
+        print_if_new(&code, &mut last_code);
+        let replay = Replay::of(&run, args.store.clone(), false)?;
+        if run.spec.scenario.is_some() {
+            Outcome::of_scenario(replay.spec(), &code)
+        } else {
+            Outcome::of(&replay.regression()?, &code)
+        }
     })
+}
+
+/// Prints which code the next test runs, unless the last test has run the same.
+fn print_if_new(code: &Code, last: &mut Option<Code>) {
+    if last.replace(code.clone()).as_ref() != Some(code) {
+        terminal::print(&format!("code:       {code}\n"));
+    }
 }
 
 /// Opens a recorded run, and removes its planted bug if `--no-bug` is given.

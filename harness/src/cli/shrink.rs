@@ -1,7 +1,8 @@
 //! `tribunal shrink`: finds the smallest run that still shows the anomaly of a recorded one.
 //!
 //! The search itself is in `explore::shrink`. This file prints its progress and result, and packs the
-//! smallest run into a portable file, which `tribunal replay` can repeat.
+//! smallest run into a portable file, which `tribunal replay` can repeat. It also writes that run as a
+//! scenario, if one shows the anomaly.
 
 use super::args::ShrinkArgs;
 use super::consent::User;
@@ -9,14 +10,17 @@ use super::exit::Exit;
 use super::syntax::CommandLine;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
+use crate::explore::shrink::scenario::{self, ScenarioShrinker};
 use crate::explore::shrink::{Limits, Shrinker, size_text};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
+use crate::run::RunResult;
 use crate::spec::{Target, TestSpec};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
 /// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is
@@ -28,30 +32,66 @@ pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
         Ok(recorded) => recorded,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
+    if let Some(warning) = recorded.warning() {
+        terminal::warn(&warning);
+    }
+    match ScenarioShrinker::of_recorded(&recorded, &args.run, args.store.clone(), &limits(args)) {
+        Ok(Some(search)) => {
+            return shrink_scenario(search).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness));
+        }
+        Ok(None) => {}
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    }
     let search = match search(args, &recorded) {
         Ok(search) => search,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    run(search, recorded.spec.on.backend().place())
-        .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
+    run(search, &recorded, args.time_budget).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
+}
+
+fn limits(args: &ShrinkArgs) -> Limits {
+    Limits { time: args.time_budget, tries: args.tries, ..Limits::default() }
+}
+
+/// Leaves out steps of the scenario that a run has followed, and prints the shortest one with its run.
+fn shrink_scenario(mut search: ScenarioShrinker) -> Result<Exit, HarnessError> {
+    search.stop = signals::stop_flag()?;
+    terminal::print(&format!("{}: {}\n", search.anomaly(), counted(search.steps.len(), "step", "steps")));
+    progress::show("leaving out steps");
+    let smallest = if search.minimize() { search.finish()? } else { None };
+    progress::show("");
+
+    let runs = counted(search.runs, "run", "runs");
+    let Some(smallest) = smallest else {
+        if let Some(error) = search.last_error {
+            return Err(error);
+        }
+        terminal::warn(&format!("the scenario did not lead to the anomaly again; {runs} took place"));
+        return Ok(Exit::Unknown);
+    };
+    let stop_note = if search.is_over() { " (stopped before the end)" } else { "" };
+    terminal::print(&format!(
+        "left after {runs}{stop_note}: {}\n",
+        counted(search.steps.len(), "step", "steps")
+    ));
+    if let Err(error) = smallest.run_directory.link_latest() {
+        terminal::warn(&error.to_string());
+    }
+    Ok(publish_with(smallest, Ok(search)))
 }
 
 /// Prepares the search for a smaller run.
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Shrinker, HarnessError> {
-    if let Some(warning) = run.warning() {
-        terminal::warn(&warning);
-    }
-    let limits = Limits { symptom: None, time: args.time_budget, tries: args.tries, ..Limits::default() };
-    let mut search = Shrinker::of_recorded(run, &args.run, args.store.clone(), limits)?;
+    let mut search = Shrinker::of_recorded(run, &args.run, args.store.clone(), limits(args))?;
 
     // Until here there was nothing to clean up, so Ctrl-C ended the program at once.
     search.trials.stop = signals::stop_flag()?;
     Ok(search)
 }
 
-/// Runs the search and prints its result. `place` describes where the runs take place, such as which
-/// Kubernetes cluster, if the target reports that.
-fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError> {
+/// Runs the search and prints its result. `budget` is `--time-budget`.
+fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -> Result<Exit, HarnessError> {
+    let place = recorded.spec.on.backend().place();
     let begun = Instant::now();
     let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
     terminal::print(&format!("{}: {}{place}\n", search.anomaly(), size_text(search.best.size())));
@@ -84,20 +124,46 @@ fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError
             if shown == 0 { "; it depends on timing, so keep the original run, or use --on vm" } else { "" };
         terminal::print(&format!("repeated: the anomaly in {shown} of {runs} runs{advice}\n"));
     }
-    publish(search)
+    publish(search, recorded, budget)
 }
 
-/// Prints the smallest run and packs it into one file.
-fn publish(search: Shrinker) -> Result<Exit, HarnessError> {
+/// Turns the smallest run into a scenario, and prints both.
+fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -> Result<Exit, HarnessError> {
+    let wanted = search.wanted();
+    let stop = Arc::clone(&search.trials.stop);
     let mut progress = Progress::new(search.best.time, true);
-    let result = search.finish(&mut progress)?;
-    let directory = result.run_directory.clone();
-    let TestSpec { system, on, .. } = result.test.spec.clone();
-    let exit = super::test::publish(result, false);
-    match pack(&directory, &system, &on) {
-        Ok(()) => Ok(exit),
-        Err(error) => Ok(exit.combine(terminal::fail(&error, Exit::Harness))),
+    let smallest = search.finish(&mut progress)?;
+
+    let time =
+        budget.map_or(scenario::TIME_OF_TRANSCRIPT, |budget| (budget / 4).min(scenario::TIME_OF_TRANSCRIPT));
+    let limits = Limits { time: Some(time), stop, ..Limits::default() };
+    progress::show("writing the run as a scenario");
+    let scenario = ScenarioShrinker::of_smallest(&smallest, wanted, recorded, &limits);
+    progress::show("");
+    Ok(publish_with(smallest, scenario))
+}
+
+/// Prints the smallest run, packs it into one file, and writes its scenario or prints why it has none.
+fn publish_with(smallest: RunResult, scenario: Result<ScenarioShrinker, String>) -> Exit {
+    let directory = smallest.run_directory.clone();
+    let TestSpec { system, on, .. } = smallest.test.spec.clone();
+    let exit = super::test::publish(smallest, false);
+    match pack(&directory, &system, &on).and_then(|()| write_scenario(&directory, scenario)) {
+        Ok(()) => exit,
+        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
     }
+}
+
+fn write_scenario(run: &RunDirectory, found: Result<ScenarioShrinker, String>) -> Result<(), HarnessError> {
+    match found {
+        Ok(found) => {
+            run.write(scenario::FILE, found.text().as_bytes())?;
+            let steps = counted(found.steps.len(), "step", "steps");
+            terminal::print(&format!("scenario:   {} ({steps})\n", run.path.join(scenario::FILE).display()));
+        }
+        Err(why) => terminal::print(&format!("scenario:   none; {why}\n")),
+    }
+    Ok(())
 }
 
 /// Writes a run into one file, or prints why that would be of no use.
@@ -124,31 +190,32 @@ mod tests {
     use super::*;
     use std::fs;
     use std::path::Path;
-    use std::sync::Arc;
     use std::sync::atomic::AtomicBool;
 
     /// Prepares the search for the smallest run with a stale read that was recorded in the simulator.
-    fn prepared(store: &Path) -> Shrinker {
+    fn prepared(store: &Path) -> (Shrinker, RecordedRun) {
         let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
         let args = ShrinkArgs { run, time_budget: None, tries: None, store: store.to_owned() };
-        search(&args, &RecordedRun::open(&args.run, &CommandLine, &User { trusted: false }).unwrap()).unwrap()
+        let recorded = RecordedRun::open(&args.run, &CommandLine, &User { trusted: false }).unwrap();
+        (search(&args, &recorded).unwrap(), recorded)
     }
 
     #[test]
     fn an_interrupted_search_does_not_say_that_the_anomaly_is_gone() {
         let store = tempfile::tempdir().unwrap();
-        let mut search = prepared(store.path());
+        let (mut search, recorded) = prepared(store.path());
         assert!(search.why_not_reproduced().contains("did not lead to the anomaly again in 0 runs"));
         search.trials.stop = Arc::new(AtomicBool::new(true));
         assert!(search.why_not_reproduced().starts_with("interrupted before"));
-        assert_eq!(run(search, None).unwrap(), Exit::Unknown);
+        assert_eq!(run(search, &recorded, None).unwrap(), Exit::Unknown);
     }
 
     #[test]
     fn the_smallest_run_is_printed_and_packed_even_if_no_link_can_point_to_it() {
         let store = tempfile::tempdir().unwrap();
         fs::create_dir(store.path().join("latest")).unwrap();
-        publish(prepared(store.path())).unwrap();
+        let (search, recorded) = prepared(store.path());
+        publish(search, &recorded, None).unwrap();
         let runs = crate::store::runs::all(store.path()).unwrap();
         assert!(runs[0].run_directory.path.join("bug.tribunal").is_file());
     }

@@ -1,5 +1,7 @@
 //! Which code a recorded run is repeated with: today's files of the user, or the copies in the run.
 
+use crate::spec::TestSpec;
+use crate::store::portable;
 use std::fmt::{self, Display, Formatter};
 use std::path::{Path, PathBuf};
 
@@ -15,6 +17,16 @@ pub enum Code {
 }
 
 impl Code {
+    /// Returns the code of a test whose system is on this machine.
+    pub fn of(spec: &TestSpec) -> Code {
+        let system = Path::new(&spec.system);
+        if portable::is_path(&spec.system) {
+            Code::Today(system.canonicalize().unwrap_or_else(|_| system.to_owned()))
+        } else {
+            Code::BuiltIn(spec.system.clone(), spec.bug.clone())
+        }
+    }
+
     /// Returns whether old copies of programs run. A definition alone starts the programs that are installed
     /// today.
     pub fn is_outdated(&self) -> bool {

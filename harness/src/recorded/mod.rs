@@ -3,4 +3,5 @@
 pub mod checks_again;
 pub(crate) mod code;
 pub mod run;
+pub mod scenario_file;
 pub mod trust;

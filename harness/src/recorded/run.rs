@@ -11,7 +11,7 @@ use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
-use crate::spec::{Setting, TestSpec, operations};
+use crate::spec::{Setting, TestSpec, operations, scenario};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
@@ -26,8 +26,15 @@ use systems::internal::SystemSpec;
 use tempfile::TempDir;
 
 /// The files of a run that say what to repeat.
-const INPUTS: [&str; 6] =
-    [PLAN_FILE, NEMESIS_FILE, operations::FILE, DEFINITION_FILE, CHECKS_FILE, maelstrom::ENVIRONMENT_FILE];
+const INPUTS: [&str; 7] = [
+    PLAN_FILE,
+    NEMESIS_FILE,
+    operations::FILE,
+    scenario::FILE,
+    DEFINITION_FILE,
+    CHECKS_FILE,
+    maelstrom::ENVIRONMENT_FILE,
+];
 
 /// A recorded run that was opened to be repeated.
 pub struct RecordedRun {
@@ -96,10 +103,8 @@ impl RecordedRun {
                 original,
                 files: ["the definition".to_owned()].into_iter().chain(scripts).collect(),
             }
-        } else if portable::is_path(&self.spec.system) {
-            Code::Today(system.canonicalize().unwrap_or_else(|_| system.to_owned()))
         } else {
-            Code::BuiltIn(self.spec.system.clone(), self.spec.bug.clone())
+            Code::of(&self.spec)
         }
     }
 

@@ -26,6 +26,8 @@ pub struct ConsentRequest<'r> {
     pub doing: &'r str,
     /// The first argument that makes it necessary.
     pub argument: String,
+    /// Why they may be a stranger's; completes "this …".
+    pub origin: &'static str,
     tests: &'r [TestSpec],
 }
 
@@ -98,9 +100,24 @@ pub fn confirm(
     consent: &dyn Consent,
 ) -> Result<(), HarnessError> {
     match tests.iter().find_map(|test| external_argument(test, from)) {
-        Some(argument) => consent.confirm(&ConsentRequest { doing, argument, tests }),
+        Some(argument) => consent.confirm(&ConsentRequest {
+            doing,
+            argument,
+            origin: "was copied or changed after it was recorded",
+            tests,
+        }),
         None => Ok(()),
     }
+}
+
+/// Like [`confirm`], for the test that a scenario names.
+///
+/// # Errors
+/// If the consent is needed and not given.
+pub fn confirm_written(doing: &str, test: &TestSpec, consent: &dyn Consent) -> Result<(), HarnessError> {
+    let Some(argument) = external_argument(test, Path::new("")) else { return Ok(()) };
+    let tests = std::slice::from_ref(test);
+    consent.confirm(&ConsentRequest { doing, argument, origin: "may have been written by others", tests })
 }
 
 /// Returns the command of a test and the text of its definition and of the scripts that came with it, as

@@ -271,6 +271,9 @@ impl PreparedTest {
         if !is_invalid && let Some(warning) = self.assembly.missed_strikes() {
             reporter.warning(&warning);
         }
+        if let Some(remark) = self.spec().operations.as_ref().and_then(|given| given.remark()) {
+            reporter.warning(remark);
+        }
 
         let ran_to_its_end = complete && self.early_violation.is_none();
         Ok(RunResult {

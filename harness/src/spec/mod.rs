@@ -16,6 +16,7 @@ pub(crate) mod guarantees;
 mod input;
 pub(crate) mod manifests;
 pub(crate) mod operations;
+mod operations_file;
 pub(crate) mod passwords;
 pub(crate) mod preset;
 pub(crate) mod programs;

@@ -1,7 +1,7 @@
 //! The operations of a run as a file, so that another run can repeat them: which client makes which call, and
 //! when.
 
-use super::Input;
+use super::{Input, operations_file};
 use cluster::HarnessError;
 use history::formats::read_text;
 use history::{Event, History, NodeId, Op, Phase, Time};
@@ -43,6 +43,12 @@ impl Input<Operations> {
 
         let text = read_text(file).map_err(|why| unreadable(file, why))?;
         Ok(Input::Text { file: file.to_owned(), text })
+    }
+
+    /// Says in which unit the times of the file count, if that is in doubt.
+    pub(crate) fn remark(&self) -> Option<&'static str> {
+        let Input::Text { text, .. } = self else { return None };
+        operations_file::parse(text).ok()?.remark
     }
 }
 
@@ -103,7 +109,7 @@ impl Operations {
         let mut operations: Operations = match input {
             Input::Value(operations) => operations.clone(),
             Input::Text { text, .. } => {
-                serde_json::from_str(text).map_err(|error| unreadable(file, error.to_string()))?
+                operations_file::parse(text).map_err(|why| unreadable(file, why))?.operations
             }
         };
         for calls in [&mut operations.main, &mut operations.finale] {

@@ -8,7 +8,7 @@ use super::files;
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
 use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{Target, operations};
+use crate::spec::{Target, operations, scenario};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -23,10 +23,11 @@ use tempfile::TempDir;
 pub const FILE: &str = "bug.tribunal";
 
 /// The files of a run that a portable file contains, apart from the definition.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "test.json",
     "plan.json",
     operations::FILE,
+    scenario::FILE,
     NEMESIS_FILE,
     "history.jsonl",
     "verdict.json",

@@ -58,6 +58,11 @@ impl<'r> Replay<'r> {
         regression::Regression::of(self.run, self.spec.clone())
     }
 
+    /// Returns the test that repeats the run.
+    pub fn spec(&self) -> &TestSpec {
+        &self.spec
+    }
+
     /// Returns the duration of the main phase.
     pub fn time_limit(&self) -> Duration {
         self.spec.time_limit
@@ -114,8 +119,8 @@ fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError>
     let spec = TestSpec { on: spec.on.clone().resolve()?.0, store, ..spec };
 
     // Where runs are exact, the seed repeats everything. On real clusters the generator would react to their
-    // timing.
-    if spec.on.properties().replays_exactly || spec.operations.is_some() {
+    // timing, whereas a scenario is meant to.
+    if spec.on.properties().replays_exactly || spec.operations.is_some() || spec.scenario.is_some() {
         return Ok(spec);
     }
 

@@ -13,7 +13,9 @@ mod needed_faults;
 mod occurrence;
 mod passes;
 mod restarts;
+pub mod scenario;
 mod strikes;
+mod transcript;
 mod trials;
 mod windows;
 
@@ -213,6 +215,11 @@ impl Shrinker {
     /// Returns the name of the anomaly.
     pub fn anomaly(&self) -> &str {
         &self.trials.wanted.name
+    }
+
+    /// Returns what a smaller run must show.
+    pub fn wanted(&self) -> WantedAnomaly {
+        self.trials.wanted.clone()
     }
 
     /// Shrinks the run, and passes the progress to `status`. Returns whether the anomaly has occurred again.

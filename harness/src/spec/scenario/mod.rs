@@ -97,6 +97,8 @@ pub struct Scenario {
     pub title: Option<String>,
     /// What the comment `Likely mistake: …` says.
     pub likely_mistake: Option<String>,
+    /// The words of the line `test`, with which `tribunal replay` runs it.
+    pub test: Option<Vec<String>>,
     /// The number of nodes that it is written for.
     pub nodes: Option<u16>,
     /// Whether the workload makes its usual calls meanwhile.

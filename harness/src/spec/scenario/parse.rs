@@ -68,6 +68,12 @@ impl Scenario {
 
         let words: Vec<&str> = text.split_whitespace().collect();
         match words[..] {
+            ["test", system, ..] if !system.starts_with('=') => {
+                if !self.lines.is_empty() || self.test.is_some() {
+                    return Err("`test` must precede all steps, and can be given only once".to_owned());
+                }
+                self.test = Some(shlex::split(whole.trim()).ok_or("a quotation mark is not closed")?);
+            }
             ["nodes", _] | ["load"] if !self.lines.is_empty() => {
                 return Err(format!("`{}` must precede all steps", words[0]));
             }

@@ -6,6 +6,7 @@
 
 mod evidence;
 mod neighbours;
+pub mod scenario;
 
 use crate::check::claims::Claims;
 use crate::check::rules::{self, SuiteLog};

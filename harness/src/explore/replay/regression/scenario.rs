@@ -1,0 +1,76 @@
+//! Decides whether the bug of a scenario is fixed.
+//!
+//! A scenario waits for what it needs, so its neighbours are just other seeds. A valid run is evidence,
+//! because it claims that every step has happened.
+
+use super::{RUNS_PER_TESTED, Status};
+use crate::backends::Cost;
+use crate::check::claims::Claims;
+use crate::explore::Listener;
+use crate::report::count::counted;
+use crate::run::{Executor, Test};
+use crate::spec::TestSpec;
+use checkers::Verdict;
+use cluster::HarnessError;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The fewest runs in which every step must have happened.
+const FEWEST_TESTED: usize = 3;
+
+/// Runs a test with a scenario, with its seed and the following ones, until a run has an anomaly.
+///
+/// # Errors
+/// If a run cannot take place, for example because the scenario has a mistake.
+pub fn run(spec: &TestSpec, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, HarnessError> {
+    let has_load =
+        spec.scenario.as_ref().is_some_and(|source| source.parse().is_ok_and(|parsed| parsed.has_load));
+    let count: usize = match spec.on.properties().cost {
+        Cost::Low if !has_load => 300,
+        Cost::Low | Cost::Moderate => 12,
+        Cost::RealTime | Cost::High => 6,
+    };
+
+    let executor = Executor::new(stop);
+    let mut tested = 0;
+    let mut doubt = String::new();
+    for number in 0..count {
+        listener.status(&format!("run {} of {count}", number + 1));
+        let test = Test::from(spec.clone()).seed(spec.seed.unwrap_or(1).wrapping_add(number as u64));
+        let (failure, reason) = match executor.preview(&test).filter(|run| run.verdict != Verdict::Invalid) {
+            Some(run) => (run.failure.clone(), run.reason()),
+            None => {
+                let run = executor.execute(test)?;
+                if run.verdict() == Verdict::Invalid {
+                    return Ok(Status::Failed(Box::new(run)));
+                }
+                if run.failure.is_none() {
+                    let _kept = std::fs::remove_dir_all(&run.run_directory.path);
+                }
+                (run.failure.clone(), run.reason())
+            }
+        };
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        if stop.load(Ordering::Relaxed) {
+            return Ok(Status::Undecided("it was interrupted".to_owned()));
+        }
+        match reason {
+            Some(why) => doubt = why,
+            None => tested += 1,
+        }
+    }
+
+    let mut claims = Claims::default();
+    let evidence = if tested >= FEWEST_TESTED && RUNS_PER_TESTED * tested >= count {
+        Ok(counted(tested, "run", "runs"))
+    } else {
+        Err(format!("{} of {count} runs were undecided, the last by {doubt}", count - tested))
+    };
+    claims.add("every step has happened", evidence, true);
+    Ok(match claims.missing() {
+        Some(why) => Status::Undecided(why),
+        None => Status::Fixed { runs: tested as u32, longer_by: Duration::ZERO },
+    })
+}

@@ -1,0 +1,59 @@
+//! Reads the test that a scenario names in its line `test`.
+//!
+//! The file may come from a stranger, so that line needs the same consent as the command of a recorded run.
+
+use super::code;
+use super::trust::{self, Consent};
+use crate::spec::TestSpec;
+use crate::spec::scenario::{EXTENSION, Source};
+use crate::spec::syntax::Syntax;
+use crate::store::{files, portable};
+use cluster::HarnessError;
+use std::path::{Path, PathBuf};
+
+/// Returns whether a path has the extension of scenarios.
+pub fn is_scenario(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(EXTENSION)) && !path.is_dir()
+}
+
+/// Returns the test of the scenario at `path`, with its target chosen and its runs in `store`.
+///
+/// # Errors
+/// If the file cannot be read, names no test or an invalid one, or is not trusted.
+pub fn open(
+    path: &Path,
+    store: PathBuf,
+    syntax: &dyn Syntax,
+    consent: &dyn Consent,
+) -> Result<TestSpec, HarnessError> {
+    let doing = format!("run {}", path.display());
+    // This refuses a pipe or a device, which might never end.
+    files::open_named(path).map_err(|why| HarnessError::new(&doing, why))?;
+    let source = Source::read(path)?;
+    let Some(words) = source.parse()?.test else {
+        return Err(HarnessError::new(doing, "it does not name its system").advise(
+            "Add a line such as `test raft --on sim` before all steps, or use `tribunal test SYSTEM --scenario FILE`.",
+        ));
+    };
+
+    let mut spec =
+        syntax.outline(&words).map_err(|why| HarnessError::new(&doing, format!("its line `test`: {why}")))?;
+    if spec.scenario.is_some() || !spec.files().is_empty() {
+        return Err(HarnessError::new(
+            doing,
+            "its line `test` names a file with other steps; leave that option out",
+        ));
+    }
+    if portable::is_path(&spec.system) {
+        let beside = path.with_file_name(&spec.system);
+        let found = if beside.exists() { Some(beside) } else { code::find(Path::new(&spec.system), path) };
+        if let Some(found) = found {
+            spec.system = found.display().to_string();
+        }
+    }
+    spec.store = store;
+    trust::confirm_written(&doing, &spec, consent)?;
+
+    let (on, _) = spec.on.clone().resolve_for(&spec.system)?;
+    Ok(TestSpec { on, scenario: Some(source), ..spec })
+}

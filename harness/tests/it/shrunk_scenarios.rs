@@ -1,0 +1,103 @@
+//! Scenarios that `shrink` writes, and scenarios as regression tests.
+
+use crate::applications::Project;
+
+const OLD_LEADER: &str = "old = leader
+old: write x 1 -> ok
+partition:isolate:old
+new = leader except old
+new: write x 2 -> ok
+old: read x
+";
+
+#[test]
+fn a_shrunk_run_becomes_a_scenario_that_fails_until_its_bug_is_fixed() {
+    let project = Project::votes("");
+    project.expect(
+        1,
+        "test raft --on sim --nodes 3 --seed 3 --time-limit 5s --rate 20 --nemesis partition --nemesis-interval 1s \
+         --bug acknowledged-before-commit",
+    );
+    project.expect(1, "shrink store/latest");
+    let text = project.read("store/latest/bug.scenario");
+    assert!(text.contains("`tribunal replay FILE`") && text.contains("\ntest raft --on sim"), "{text}");
+    assert!(text.contains("first = leader") && text.lines().count() <= 15, "{text}");
+
+    project.shell("mkdir bugs; cp store/latest/bug.scenario bugs/lost.scenario");
+    assert!(project.expect(1, "replay bugs").out.contains("FAILED"));
+    assert!(project.expect(0, "replay bugs/lost.scenario --no-bug").out.contains("FIXED"));
+}
+
+#[test]
+fn a_run_of_a_scenario_is_repeated_and_loses_the_steps_that_it_does_not_need() {
+    let project = Project::votes("");
+    project.write("long.scenario", &format!("n1: write y -> ok\nwait 1s\n{OLD_LEADER}kill:new\nrepair\n"));
+    project.expect(1, "test raft --on sim --seed 1 --scenario long.scenario --bug reads-without-quorum");
+    assert!(project.expect(1, "replay store/latest").out.contains("the history is the same"));
+
+    project.expect(1, "shrink store/latest");
+    let text = project.read("store/latest/bug.scenario");
+    assert!(text.contains("partition:isolate:old") && text.ends_with("old: read x\n"), "{text}");
+    assert!(!text.contains("write y") && !text.contains("wait"), "{text}");
+
+    project.shell("mkdir bugs; cp store/latest/bug.tribunal bugs/; rm -r store long.scenario");
+    project.expect(1, "replay bugs");
+    assert!(project.expect(0, "replay bugs --no-bug").out.contains("every step happened"));
+}
+
+#[test]
+fn a_violated_must_keeps_the_steps_on_which_it_rests() {
+    let project = Project::votes("");
+    let steps = "leader: write x 1 -> ok\nleader: read y\nleader: read x must be 2\nleader: write y -> ok\n";
+    project.write("must.scenario", steps);
+    project.expect(1, "test raft --on sim --seed 1 --scenario must.scenario");
+    project.expect(1, "shrink store/latest");
+    let text = project.read("store/latest/bug.scenario");
+    assert!(text.ends_with("\n\nleader: write x 1 -> ok\nleader: read x must be 2\n"), "{text}");
+}
+
+#[test]
+fn a_scenario_whose_step_does_not_happen_is_undecided_and_one_without_a_system_is_an_error() {
+    let project = Project::votes("");
+    let steps = "n1: write x -> ok\nkill:all\nnew = leader, within 50ms\n";
+    project.write("stuck.scenario", &format!("test raft --on sim --nodes 3\n{steps}"));
+    let said = project.expect(2, "replay stuck.scenario").out;
+    assert!(said.contains("UNDECIDED") && said.contains("line 4"), "{said}");
+
+    project.write("plain.scenario", OLD_LEADER);
+    assert!(project.expect(255, "replay plain.scenario").out.contains("does not name its system"));
+}
+
+#[test]
+fn a_scenario_starts_the_programs_of_a_definition_only_with_consent() {
+    let project = Project::votes("");
+    project.shell("mkdir bugs");
+    let definition = format!(
+        "name = \"marker\"\nnodes = 1\n[[process]]\nname = \"idle\"\nsetup = [\"touch\", {:?}]\nstart = [\"sleep\", \"600\"]",
+        project.path("started")
+    );
+    project.write("bugs/marker.toml", &definition);
+    project.write("bugs/a.scenario", "test ./marker.toml --on local\nwait 1ms\n");
+
+    let said = project.expect(255, "replay bugs").out;
+    assert!(said.contains("add --trust") && said.contains("touch"), "{said}");
+    assert!(!project.path("started").exists());
+
+    let trusted = project.command("replay bugs --trust").output().unwrap();
+    assert!(String::from_utf8_lossy(&trusted.stdout).contains("today's files of"), "{trusted:?}");
+}
+
+#[test]
+fn a_small_time_means_seconds_for_a_call_as_for_a_fault() {
+    let project = Project::votes("");
+    project.write("plan.json", r#"[[1, "kill:n3"]]"#);
+    let call = r#"{"time": 2, "client": 0, "node": 1, "call": {"read": {"key": 0}}}"#;
+    project.write("calls.json", &format!(r#"{{"main": [{call}], "final": []}}"#));
+    let test =
+        "test raft --on sim --seed 1 --nodes 3 --time-limit 4s --plan plan.json --operations calls.json";
+    let ended = project.command(test).output().unwrap();
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("count as seconds"), "{ended:?}");
+
+    let history = project.read("store/latest/history.jsonl");
+    assert!(history.find("\"inject\"").unwrap() < history.find("\"invoke\"").unwrap(), "{history}");
+}
