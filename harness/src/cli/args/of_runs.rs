@@ -55,8 +55,8 @@ pub struct CompareArgs {
 The exit code is that of the worst run. Runs that Ctrl-C or SIGTERM prevented count as unknown.")]
 #[command(arg = trust())]
 pub struct ReplayArgs {
-    /// Run directory, a file bug.tribunal that `tribunal shrink` wrote, or a directory of such files to run
-    /// as regression tests
+    /// Run directory, a file bug.tribunal or bug.scenario that `tribunal shrink` wrote, or a directory of
+    /// such files to run as regression tests
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
     /// Number of runs; only the count of anomalies is printed if there are several

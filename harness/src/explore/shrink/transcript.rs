@@ -42,9 +42,7 @@ pub fn steps(run: &RunResult, naming: Naming) -> Result<Vec<String>, String> {
         return Err(format!("it has more than {MAX_STEPS} calls and faults"));
     }
 
-    let refers_to_values = history
-        .ops()
-        .any(|op| matches!(op.call, Call::Cas { .. } | Call::Remove { .. } | Call::Contains { .. }));
+    let refers_to_values = history.ops().any(|op| matches!(op.call, Call::Cas { .. } | Call::Remove { .. }));
     let mut writer = Writer { run, naming, now: begin, steps: Vec::new(), cast: Cast::default() };
 
     for (number, &index) in indices.iter().enumerate() {
@@ -317,7 +315,6 @@ fn call_text(call: &Call, refers_to_values: bool) -> Option<String> {
         Call::Write { key, value } => ("write", key, Some(value)),
         Call::Add { key, value } => ("add", key, Some(value)),
         Call::Remove { key, value } => ("remove", key, Some(value)),
-        Call::Contains { key, value } => ("contains", key, Some(value)),
         Call::Append { key, value } => ("append", key, Some(value)),
         Call::Enqueue { key, value } => ("enqueue", key, Some(value)),
         Call::Increment { key, by } => return Some(format!("increment {} {by}", key_text(*key))),
