@@ -1,10 +1,10 @@
 //! Extracts from a run the *signs* by which a sweep decides whether two runs have found the same bug.
 //!
 //! A *symptom* is a text of the form `CHECKER: ANOMALY`, followed by a message where that helps. Numbers,
-//! times and ids in the message are replaced by `*`, so that the text is the same in each run: `deaths: exit:
-//! * panicked at wal.rs:*: no entry *`. A *family* joins the symptoms that one bug causes in different
-//! workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a program at
-//! which a thread was stopped for a while.
+//! times and ids in the message are replaced by `*`, so that the text is the same in each run:
+//! `deaths: exit: * panicked at wal.rs:*: no entry *`. A *family* joins the symptoms that one bug causes in
+//! different workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a
+//! program at which a thread was stopped for a while.
 
 use super::claims::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};

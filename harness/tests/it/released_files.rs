@@ -165,6 +165,12 @@ fn checking_a_portable_run_names_the_command_for_it() {
     );
 }
 
+/// Reads the page that the output of a sweep names.
+fn page_of_sweep(output: &str) -> String {
+    let path = output.lines().find_map(|line| line.strip_prefix("report:")).expect("a page is named");
+    fs::read_to_string(path.trim()).expect("the page can be read")
+}
+
 #[test]
 fn the_shards_of_a_sweep_are_merged() {
     let store = TempDir::new().unwrap();
@@ -172,11 +178,9 @@ fn the_shards_of_a_sweep_are_merged() {
 
     let merged = run(&["merge", &first, &second], store.path());
     assert_eq!(merged.code, Some(0), "{}", merged.transcript());
-    assert!(
-        merged.out.contains("4 runs: 4 valid") && merged.out.contains("follower 31, leader 12"),
-        "{}",
-        merged.out
-    );
+    assert!(merged.out.contains("4 runs: 4 valid"), "{}", merged.out);
+    let page = page_of_sweep(&merged.out);
+    assert!(page.contains("follower 31, leader 12"), "{page}");
 }
 
 #[test]
@@ -309,8 +313,9 @@ fn a_search_keeps_its_triage_its_strikes_its_corpus_and_its_known_findings() {
 
     let search = ["search", "raft", "--seeds", "1", "--no-shrink", "--corpus", &corpus, "--"];
     let searched = run(&[&search, &words("test")[5..15]].concat(), store.path()).transcript();
+    let page = page_of_sweep(&searched);
     let strikes: u32 =
-        searched.split_once("an action, in ").unwrap().1.split(' ').next().unwrap().parse().unwrap();
+        page.split_once("an action, in ").unwrap().1.split(' ').next().unwrap().parse().unwrap();
     assert!(strikes >= 64 && !searched.contains("damaged"), "{searched}");
 }
 

@@ -39,6 +39,12 @@ impl Classic {
 fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
     let name = system.name();
     match (family, system) {
+        (Family::Consensus, SystemSpec::Protocol(_)) if name.starts_with("primary-backup") => {
+            Err(format!("{name} uses no quorums"))
+        }
+        (Family::Consensus, SystemSpec::Protocol(_)) if name == "sharded" => {
+            Err(format!("{name} has a leader for each shard"))
+        }
         (Family::Consensus, _) if has_elected_leaders(system) => Ok(()),
         (Family::Consensus, SystemSpec::Protocol(_)) => Err(format!("{name} elects no leader")),
         (Family::Consensus, SystemSpec::Defined(_)) => Err(format!("{name} has no leader probe")),
@@ -210,9 +216,10 @@ mod tests {
         for (system, nodes, text, why) in [
             ("viewstamped", None, together, "tolerates kill to this extent"),
             ("viewstamped", None, "crash:n1\nn1: read x", "tolerates crash"),
-            ("primary-backup-async", None, "connect n1+n2\nn1: read x", "tolerates partition"),
+            ("redis", None, "connect n1+n2\nn1: read x", "tolerates partition"),
             ("raft", Some(5), "nodes 3\nn1: read x", "written for 3 nodes"),
             ("abd", None, in_turn, "elects no leader"),
+            ("primary-backup", None, in_turn, "uses no quorums"),
         ] {
             let reason = applies(system, nodes, text).unwrap_err();
             assert!(reason.contains(why), "{system}: {reason}");

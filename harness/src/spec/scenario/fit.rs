@@ -226,7 +226,8 @@ impl<'c> StepChecker<'c> {
     }
 
     fn add_fault(&mut self, fault: &str) -> Result<(), String> {
-        if fault.contains("failover") {
+        // A custom fault may be called `failover` too.
+        if with_nodes_and_times(fault, Duration::ZERO, |_| None) != fault {
             self.check_length(Length::Failovers(1.0))?;
         }
 

@@ -58,7 +58,7 @@ fn ascii_regex(pattern: &str) -> Regex {
     for class in [r"\b", r"\w", r"\s"] {
         pattern = pattern.replace(class, &format!("(?-u:{class})"));
     }
-    Regex::new(&pattern).unwrap()
+    Regex::new(&pattern).expect("the pattern is valid")
 }
 
 fn line_at(text: &str, offset: usize) -> usize {
