@@ -7,7 +7,7 @@ mod pods;
 mod tenants;
 
 use self::cluster::Cluster;
-use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal, wait_at_most};
+use crate::test_program::{ProgramResult, json_file, page_of_sweep, run, terminate, tribunal, wait_at_most};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -112,7 +112,8 @@ fn soak_a_search_in_pods_brings_back_its_corpus() {
         let options = "--parts 2 --seeds 20 --corpus corpus -- --time-limit 4s";
         let ended = cluster.run(&format!("search raft --kubernetes {IMAGE} {options}"), store);
         assert!(ended.code == Some(0) && ended.out.contains("20 runs: 20 valid"), "{}", ended.transcript());
-        ended.out.split("an action, in ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
+        let page = page_of_sweep(&ended.out);
+        page.split("an action, in ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
     };
 
     let first = strikes("first");

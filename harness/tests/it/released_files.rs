@@ -9,7 +9,7 @@
 //! has added. It has also written its own samples, but `stack.toml` is shortened and has got `services`
 //! afterwards.
 
-use crate::test_program::{data_of_page, run};
+use crate::test_program::{data_of_page, page_of_sweep, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
 use nemesis::{NemesisSpec, Plan};
 use std::fs;
@@ -163,12 +163,6 @@ fn checking_a_portable_run_names_the_command_for_it() {
         "{}",
         checked.transcript()
     );
-}
-
-/// Reads the page that the output of a sweep names.
-fn page_of_sweep(output: &str) -> String {
-    let path = output.lines().find_map(|line| line.strip_prefix("report:")).expect("a page is named");
-    fs::read_to_string(path.trim()).expect("the page can be read")
 }
 
 #[test]

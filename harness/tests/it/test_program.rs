@@ -50,6 +50,12 @@ pub fn json_file(path: &Path) -> serde_json::Value {
     serde_json::from_slice(&bytes).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
+/// Reads the page that the output of a sweep names.
+pub fn page_of_sweep(output: &str) -> String {
+    let path = output.lines().find_map(|line| line.strip_prefix("report:")).expect("a page is named");
+    std::fs::read_to_string(path.trim()).expect("the page can be read")
+}
+
 /// Returns the data that a page has packed.
 pub fn data_of_page(page: &str) -> String {
     let is_packed = |letter: char| letter.is_ascii_alphanumeric() || "+/=".contains(letter);
