@@ -1,6 +1,6 @@
 //! Reads the objects that `kubectl` prints as JSON.
 //!
-//! The functions here read fields leniently: a missing field counts as empty. [`Pod`] is the summary of a pod
+//! The functions here read fields leniently: a missing field counts as empty. `Pod` is the summary of a pod
 //! that the rest of the platform uses. A Kubernetes node is called a *machine*, because *node* means a member
 //! of the cluster under test.
 
