@@ -49,7 +49,7 @@ pub enum Status {
 pub struct ScenarioResult {
     pub scenario: &'static str,
     pub status: Status,
-    /// The anomaly, the step that has not come about, or why the scenario is left out.
+    /// The anomaly, the step that has not come about, why the scenario is left out, or the limit of a pass.
     pub reason: Option<String>,
     pub likely_mistake: Option<String>,
     /// The directory of its last run, unless that has passed.
@@ -173,7 +173,8 @@ impl Classics {
             result.reproduce = Some(passwords::hide(&command::words(&repeated)));
             match ended.verdict {
                 Some(Verdict::Valid) => {
-                    return Ok(ScenarioResult { status: Status::Passed, reason: None, ..result });
+                    let reason = classic.limit(&setup::system(&spec)?).map(str::to_owned);
+                    return Ok(ScenarioResult { status: Status::Passed, reason, ..result });
                 }
                 Some(Verdict::Invalid) => {
                     let likely_mistake =

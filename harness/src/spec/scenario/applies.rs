@@ -34,6 +34,15 @@ impl Classic {
         let nodes = nodes_of(&scenario, spec, system)?;
         check_faults(&scenario, system, nodes)
     }
+
+    /// Returns what a pass does not show for this system, although the title of the scenario suggests it.
+    pub fn limit(&self, system: &SystemSpec) -> Option<&'static str> {
+        let slows_clock = self.text.lines().any(|line| line.starts_with("clock:drift"));
+        if slows_clock && matches!(system, SystemSpec::Defined(_)) {
+            return Some("only the wall clock was slow; a lease on a monotonic clock is not tested");
+        }
+        None
+    }
 }
 
 fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
@@ -204,6 +213,17 @@ mod tests {
         let spec = TestSpec { nodes, on: crate::spec::Target::sim(), ..TestSpec::new(system) };
         let classic = Classic { name: "example", family: Family::Consensus, text };
         classic.check_applies(&spec, &setup::system(&spec).unwrap())
+    }
+
+    #[test]
+    fn a_pass_under_a_slow_clock_names_its_limit_only_for_servers() {
+        let limit = |scenario: &str, system: &str| {
+            let system = setup::system(&TestSpec::new(system)).unwrap();
+            super::super::classics::find(scenario).unwrap().limit(&system)
+        };
+        assert!(limit("slow-clock", "etcd").unwrap().contains("monotonic"));
+        assert_eq!(limit("slow-clock", "raft"), None);
+        assert_eq!(limit("figure-8", "etcd"), None);
     }
 
     #[test]
