@@ -14,6 +14,7 @@ mod opaque;
 mod postgres;
 mod redis;
 mod sql;
+mod sql_tokens;
 mod tls;
 
 pub(super) use opaque::Opaque;

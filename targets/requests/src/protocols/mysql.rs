@@ -4,10 +4,10 @@
 //! end of its last result.
 
 use super::frames::{Frame, Framing};
+use super::sql_tokens::Dialect;
 use super::tls::{Inner, Tls};
 use super::{Answered, Event, Id, Log, Reader, Switch, digest, sql};
 use crate::request::{Doubt, Outcome, Purpose, Request};
-use sqlparser::dialect::MySqlDialect;
 use std::collections::{BTreeMap, VecDeque};
 
 const QUIT: u8 = 0x01;
@@ -139,7 +139,7 @@ fn status(body: &[u8]) -> u16 {
 
 /// Returns the requests for a text in a packet, of which only the beginning may have been kept.
 fn statements(packet: &Frame, text: &[u8]) -> Vec<Request> {
-    sql::statements(&MySqlDialect {}, text, packet.length > packet.body.len())
+    sql::statements(Dialect::MySql, text, packet.length > packet.body.len())
 }
 
 impl MySql {

@@ -5,10 +5,10 @@
 //! are no replies.
 
 use super::frames::{Frame, Framing, take};
+use super::sql_tokens::Dialect;
 use super::tls::{Inner, Tls};
 use super::{Answered, Event, Id, Log, Reader, Switch, digest, is_among, sql};
 use crate::request::{Doubt, Outcome, Purpose, Request};
-use sqlparser::dialect::PostgreSqlDialect;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How many prepared statements, and how many portals, of a connection are remembered.
@@ -123,7 +123,7 @@ fn is_undone(request: &Request, tag: &str) -> bool {
 /// Returns the requests for a text in a message, of which only the beginning may have been kept.
 fn statements(message: &Frame, text: &[u8]) -> Vec<Request> {
     let is_cut = message.length > message.body.len() && !message.body.ends_with(&[0]);
-    sql::statements(&PostgreSqlDialect {}, text, is_cut && message.body.ends_with(text))
+    sql::statements(Dialect::Postgres, text, is_cut && message.body.ends_with(text))
 }
 
 impl Postgres {

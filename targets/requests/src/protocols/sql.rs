@@ -6,9 +6,8 @@
 //! such a string, because they may be user data.
 
 use super::is_among;
+use super::sql_tokens::{Dialect, Token, tokenize};
 use crate::request::{Protocol, Purpose, Request};
-use sqlparser::dialect::Dialect;
-use sqlparser::tokenizer::{Token, Tokenizer, Word};
 
 /// How many bytes of a text are read.
 pub(super) const LONGEST_TEXT: usize = 256 << 10;
@@ -36,28 +35,19 @@ pub(super) fn unreadable() -> Request {
 }
 
 /// Returns a request for each statement. `is_cut` is whether the text goes on.
-pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Vec<Request> {
+pub(super) fn statements(dialect: Dialect, text: &[u8], is_cut: bool) -> Vec<Request> {
     let text = String::from_utf8_lossy(text);
-    let mut spans = Vec::new();
-    let is_read = Tokenizer::new(dialect, &text)
-        .with_unescape(false)
-        .tokenize_with_location_into_buf(&mut spans)
-        .is_ok();
-    let tokens: Vec<_> = spans
-        .into_iter()
-        .map(|span| span.token)
-        .filter(|token| !matches!(token, Token::Whitespace(_)))
-        .collect();
+    let tokens = tokenize(dialect, &text);
 
     let mut requests = Vec::new();
-    let mut rest = &tokens[..];
+    let mut rest = &tokens.list[..];
     let mut is_ambiguous = false;
     while !rest.is_empty() {
         let (statement, later) = rest.split_at(end_of_statement(rest));
         let trusted = if is_ambiguous {
             0
         } else {
-            statement.iter().take_while(|token| !depends_on_mode(token)).count()
+            statement.iter().take_while(|token| **token != Token::Text { depends_on_mode: true }).count()
         };
         is_ambiguous |= trusted < statement.len();
 
@@ -68,7 +58,7 @@ pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Ve
     }
 
     // What was not read may be a write.
-    if is_cut || !is_read {
+    if is_cut || !tokens.is_complete {
         match requests.last_mut() {
             Some(last) if last.purpose == Purpose::Write => {}
             Some(last) => last.purpose = Purpose::Unknown,
@@ -78,21 +68,9 @@ pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Ve
     requests
 }
 
-/// Returns whether the end of a string depends on a setting for backslashes, or on a character set. Later
-/// words may be values.
-fn depends_on_mode(token: &Token) -> bool {
-    let (Token::SingleQuotedString(text)
-    | Token::DoubleQuotedString(text)
-    | Token::NationalStringLiteral(text)) = token
-    else {
-        return false;
-    };
-    text.ends_with('\\') || text.contains("\\'") || text.contains("\\\"")
-}
-
-fn keyword(token: &Token) -> &str {
+fn keyword<'t>(token: &Token<'t>) -> &'t str {
     match token {
-        Token::Word(Word { value, quote_style: None, .. }) => value,
+        Token::Word(word) => word,
         _ => "",
     }
 }
@@ -106,8 +84,8 @@ fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
     let mut depth = 0_usize;
     (0..tokens.len()).filter(move |place| {
         match tokens[*place] {
-            Token::LParen => depth += 1,
-            Token::RParen => depth = depth.saturating_sub(1),
+            Token::Symbol('(') => depth += 1,
+            Token::Symbol(')') => depth = depth.saturating_sub(1),
             _ => {}
         }
         depth == 0
@@ -117,7 +95,7 @@ fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
 /// Returns the number of tokens in the first statement. The statements in the body of a routine are part of
 /// it.
 fn end_of_statement(tokens: &[Token]) -> usize {
-    let end = outermost(tokens).find(|place| tokens[*place] == Token::SemiColon).unwrap_or(tokens.len());
+    let end = outermost(tokens).find(|place| tokens[*place] == Token::Symbol(';')).unwrap_or(tokens.len());
     let has_body = is(tokens.first(), "CREATE") && tokens[..end].iter().any(|token| is(Some(token), "BEGIN"));
     let is_block = is(tokens.first(), "BEGIN") && is(tokens.get(1), "NOT");
     if has_body || is_block { tokens.len() } else { end }
@@ -125,7 +103,7 @@ fn end_of_statement(tokens: &[Token]) -> usize {
 
 /// `trusted` is the beginning of the statement that certainly has no values among its words.
 fn request(statement: &[Token], trusted: &[Token]) -> Request {
-    let verb = statement.iter().find(|token| **token != Token::LParen).map_or("", keyword);
+    let verb = statement.iter().find(|token| **token != Token::Symbol('(')).map_or("", keyword);
     match purpose(verb, statement) {
         Some(purpose) => Request::new(Protocol::Sql, verb, &table(trusted), purpose),
         None if is_among("EXECUTE", verb) => prepared(),
@@ -136,7 +114,7 @@ fn request(statement: &[Token], trusted: &[Token]) -> Request {
 /// Returns what a statement with this first word is for; `None` if the word does not show that.
 fn purpose(verb: &str, statement: &[Token]) -> Option<Purpose> {
     let second = statement.get(1);
-    let is_of_session = (is_among("SELECT", verb) && matches!(statement, [_, Token::Number(..)]))
+    let is_of_session = (is_among("SELECT", verb) && matches!(statement, [_, Token::Number]))
         || is_among(OF_SESSIONS, verb)
         || (is_among("SET", verb) && is(second, LOGIN_SETTINGS))
         || (is_among("PREPARE", verb) && !is(second, "TRANSACTION"));
@@ -189,9 +167,9 @@ fn table(tokens: &[Token]) -> String {
 
     let mut parts = Vec::new();
     let mut rest = after.iter().skip_while(|token| is(Some(token), MODIFIERS));
-    while let Some(Token::Word(word)) = rest.next() {
-        parts.push(&*word.value);
-        if rest.next() != Some(&Token::Period) {
+    while let Some(Token::Word(word) | Token::QuotedName(word)) = rest.next() {
+        parts.push(*word);
+        if rest.next() != Some(&Token::Symbol('.')) {
             break;
         }
     }
@@ -202,9 +180,8 @@ fn table(tokens: &[Token]) -> String {
 mod tests {
     use super::*;
     use history::Rng;
-    use sqlparser::dialect::{MySqlDialect, PostgreSqlDialect};
 
-    fn named(dialect: &dyn Dialect, text: &str) -> String {
+    fn named(dialect: Dialect, text: &str) -> String {
         let mark = |it: &Request| match it.purpose {
             Purpose::Session => format!("({it})"),
             Purpose::Read => it.to_string(),
@@ -232,7 +209,7 @@ mod tests {
             ("secret; ;", "QUERY?"),
             ("-- ping", ""),
         ] {
-            assert_eq!(named(&PostgreSqlDialect {}, text), expected, "{text}");
+            assert_eq!(named(Dialect::Postgres, text), expected, "{text}");
         }
     }
 
@@ -246,8 +223,12 @@ mod tests {
             (r"UPDATE t SET a = 'it\'s; delete from secret'; COMMIT", "UPDATE t!, COMMIT!"),
             ("SET NAMES utf8mb4; SET AUTOCOMMIT = 0; SET @a = 1", "(SET), (SET), SET"),
             ("SELECT a FROM t INTO OUTFILE 'secret'", "SELECT t!"),
+            (
+                "/*!40101 SET NAMES utf8 */; SELECT 1--1 FROM t; /* /* */ DELETE FROM u",
+                "(SET), SELECT t, DELETE u!",
+            ),
         ] {
-            assert_eq!(named(&MySqlDialect {}, text), expected, "{text}");
+            assert_eq!(named(Dialect::MySql, text), expected, "{text}");
         }
     }
 
@@ -269,7 +250,7 @@ mod tests {
             let text =
                 format!("SELECT '{}', '{}' FROM t; INSERT INTO u VALUES ('{}')", value(), value(), value());
 
-            for dialect in [&PostgreSqlDialect {} as &dyn Dialect, &MySqlDialect {}] {
+            for dialect in [Dialect::Postgres, Dialect::MySql] {
                 assert!(!named(dialect, &text).to_lowercase().contains("secret"), "{text}");
             }
         }
