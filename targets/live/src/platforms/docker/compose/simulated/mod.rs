@@ -365,7 +365,10 @@ impl SimulatedProject {
         let fixed =
             shared_networks.iter().find_map(|(_, network)| network["ipv4_address"].as_str()?.parse().ok());
         let address = fixed.unwrap_or(address_of(other.host));
-        let has_twin = replicas.iter().any(|replica| replica.host != other.host && !replica.is_idle);
+        let has_twin = self.containers.iter().any(|twin| {
+            let shares_name = twin.name == *name || share_an_alias(of_other, self.service(twin));
+            twin.host != other.host && !twin.is_idle && shares_name
+        });
         let mark = if has_twin { REPLICA } else { "" };
         Some(format!(
             "{address} {host_name} {} {} n{}{mark}",
@@ -374,6 +377,14 @@ impl SimulatedProject {
             other.host
         ))
     }
+}
+
+/// Returns whether two services have the same alias in one network, so that a lookup of it finds both.
+fn share_an_alias(first: &Value, second: &Value) -> bool {
+    fields(&first["networks"]).any(|(key, network)| {
+        let of_second: Vec<&Value> = items(&second["networks"][key]["aliases"]).collect();
+        items(&network["aliases"]).any(|alias| of_second.contains(&alias))
+    })
 }
 
 /// Returns whether a volume binds a directory that is not just configuration or data for a stock image.
@@ -386,4 +397,17 @@ fn may_have_code(volume: &Value) -> bool {
 /// Returns a port, or the first of a range such as `8000-8002`.
 fn first_port(ports: &Value) -> Option<u16> {
     text(ports).split('-').next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn services_share_an_alias_only_within_one_network() {
+        let blue = json!({"networks": {"front": {"aliases": ["blue", "web"]}}});
+        assert!(share_an_alias(&blue, &json!({"networks": {"front": {"aliases": ["web"]}}})));
+        assert!(!share_an_alias(&blue, &json!({"networks": {"back": {"aliases": ["web"]}, "front": null}})));
+    }
 }
