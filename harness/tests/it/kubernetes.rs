@@ -146,7 +146,7 @@ fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
     assert!(!cluster.kubectl("get jobs,pods --output=json").contains("sesame"));
     let ended = ProgramResult::of(sweep.wait_with_output().unwrap());
     assert!(
-        ended.code == Some(0) && ended.out.contains("4 runs: 4 valid") && ended.out.contains("partition:"),
+        ended.code == Some(0) && ended.out.contains("4 runs: 4 valid") && ended.out.contains("partition 4"),
         "{}",
         ended.transcript()
     );
