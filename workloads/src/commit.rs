@@ -4,8 +4,9 @@
 //! phase, after nodes had time to decide, every key is read, and then the transaction log of every node. So
 //! all the evidence is in the history, and can be checked again later.
 //!
-//! A system without such logs gets the same transactions, and is checked against an isolation level. So a
-//! replicated log can be compared with a commit protocol.
+//! A system without such logs gets the same transactions. At the level `all-or-nothing`, only the final reads
+//! are compared with them. It can also be checked against an isolation level, so that a replicated log can be
+//! compared with a commit protocol.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
@@ -15,6 +16,7 @@ use crate::txns::read_txn;
 use crate::{Context, Edge, Generator, GeneratorStep, Settings};
 use checkers::atomicity::AtomicityWithAborts;
 use checkers::{Atomicity, TornCommit};
+use history::ledger::Step;
 use history::{Call, CallKind, Event, Key, Mop, NodeId, Outcome, Phase, ProcessId, Reply, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,10 +28,14 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
     levels: || {
-        [&ATOMIC_LEVELS[..], &["strict-serializable", "strong-session-serializable", "serializable"]].concat()
+        let isolation = ["strict-serializable", "strong-session-serializable", "serializable"];
+        [&ATOMIC_LEVELS[..], &isolation, &[ALL_OR_NOTHING]].concat()
     },
     make,
     checkers: |level| {
+        if level == ALL_OR_NOTHING {
+            return vec![Box::new(TornCommit)];
+        }
         if !reads_ledgers(level) {
             return vec![crate::txns::isolation(level).register_checker()];
         }
@@ -48,6 +54,9 @@ const ATOMIC_LEVELS: [&str; 4] = [NONBLOCKING, "atomic", "atomic-nonblocking-may
 /// No node aborts once another has passed the point after which it can only commit.
 const NONBLOCKING: &str = "atomic-nonblocking";
 
+/// The level at which the final reads must show each transaction as a whole or not at all.
+const ALL_OR_NOTHING: &str = "all-or-nothing";
+
 /// The end of the levels at which a transaction may abort although no fault was injected.
 const MAY_ABORT: &str = "-may-abort";
 
@@ -63,13 +72,18 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 /// With 15 keys, transactions conflict on some keys, but seldom on all of them.
 const KEYS: KeyUse = KeyUse { count: Some(15), calls: 256, ..KeyUse::DEFAULT };
 
+/// Without logs, a later write of a key hides a torn commit. So each key gets only two calls, which still
+/// lets transactions conflict.
+const SHORT_LIVED_KEYS: KeyUse = KeyUse { calls: 2, ..KEYS };
+
 /// Returns whether the final phase reads the transaction logs at this level.
 pub(crate) fn reads_ledgers(level: &str) -> bool {
     ATOMIC_LEVELS.contains(&level)
 }
 
 fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
-    let main = main_phase(DistributedWrites, Keys::new(settings.key_use(KEYS)), settings, &rng);
+    let keys = if level == ALL_OR_NOTHING { SHORT_LIVED_KEYS } else { KEYS };
+    let main = main_phase(DistributedWrites, Keys::new(settings.key_use(keys)), settings, &rng);
     (main, Box::new(FinalReads { skips_ledgers: !reads_ledgers(level), ..FinalReads::default() }))
 }
 
@@ -162,6 +176,7 @@ impl Generator for FinalReads {
                 if let Some(ledger) = ledger {
                     ledger.completed(outcome);
                 }
+                self.add_participants(outcome);
             }
             _ => {}
         }
@@ -169,6 +184,17 @@ impl Generator for FinalReads {
 }
 
 impl FinalReads {
+    /// Adds the participants that a page of a log names. They may have a role that serves no other calls.
+    fn add_participants(&mut self, outcome: &Outcome) {
+        let Outcome::Ok(Reply::Ledger(page)) = outcome else { return };
+        for record in &page.records {
+            let Step::Began(participants) = &record.step else { continue };
+            for node in participants {
+                self.ledgers.entry(*node).or_default();
+            }
+        }
+    }
+
     /// Requests the next page of a node's transaction log (its *ledger*), or waits until a request is due.
     fn request_log(&mut self, context: &Context<'_>) -> GeneratorStep {
         let now = context.now;
@@ -204,7 +230,8 @@ impl NodeLog {
         match outcome {
             Outcome::Ok(Reply::Ledger(page)) => {
                 self.after += page.records.len() as u64;
-                self.done = !page.more;
+                // An empty page that is not the last one means that the node cannot show its whole log.
+                self.done = !page.more || page.records.is_empty();
                 self.give_up = None;
             }
             _ => self.failed = true,

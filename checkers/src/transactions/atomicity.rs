@@ -20,10 +20,13 @@
 //!
 //! An *attempt* is one run of the commit protocol for a transaction; a retry is a new attempt. The checker
 //! groups the records by attempt and checks each attempt separately. A transaction is identified by the first
-//! value that it writes. A node is *in doubt* from its yes vote until its decision.
+//! value that it writes, and a record may name it by any of its values. A node is *in doubt* from its yes
+//! vote until its decision.
 //!
 //! If the ledger of a node was not read to its end, a record that it lacks is no anomaly, and the verdict is
 //! unknown. Wall clocks decide nothing: within one log, the order of the records counts.
+
+mod ledger_gaps;
 
 use crate::explanation::hints;
 use crate::faults::{fault_spans, settled};
@@ -86,6 +89,8 @@ struct NodeLogs<'r> {
     read_at: Option<BTreeMap<NodeId, Time>>,
     /// For each transaction, the event that completed the last ledger read with one of its records.
     last_reads: BTreeMap<Value, usize>,
+    /// For each value that a client wrote in a transaction, the value that identifies this transaction.
+    txn_ids: BTreeMap<Value, Value>,
 }
 
 /// The end of a ledger, as a read has reported it.
@@ -103,6 +108,7 @@ impl<'r> NodeLogs<'r> {
         let mut ends: BTreeMap<NodeId, LedgerEnd> = BTreeMap::new();
         let mut has_ledgers = false;
         let mut last_reads = BTreeMap::new();
+        let txn_ids = txn_ids(history);
         for op in history.ops() {
             let Call::Ledger { after } = *op.call else { continue };
             has_ledgers = true;
@@ -110,7 +116,8 @@ impl<'r> NodeLogs<'r> {
             let ledger = ledgers.entry(page.node).or_default();
             ledger.extend((after..).zip(&page.records));
             for record in &page.records {
-                last_reads.insert(record.txn, op.completed.unwrap_or(op.invoked));
+                let txn = txn_ids.get(&record.txn).unwrap_or(&record.txn);
+                last_reads.insert(*txn, op.completed.unwrap_or(op.invoked));
             }
             if !page.more {
                 let length = after + page.records.len() as u64;
@@ -128,7 +135,12 @@ impl<'r> NodeLogs<'r> {
         }
         let read_at = if has_ledgers { Some(read_at) } else { None };
         let records = given.iter().chain(ledgers.values().flat_map(|ledger| ledger.values().copied()));
-        NodeLogs { records: records.collect(), read_at, last_reads }
+        NodeLogs { records: records.collect(), read_at, last_reads, txn_ids }
+    }
+
+    /// Returns the value that identifies the transaction of a record.
+    fn txn_of(&self, record: &Record) -> Value {
+        self.txn_ids.get(&record.txn).copied().unwrap_or(record.txn)
     }
 
     /// Whether the complete log of this node is known.
@@ -173,6 +185,10 @@ impl Atomicity {
     fn report_with(&self, history: &History, disturbances: &[(Time, Time)]) -> Report {
         let logs = NodeLogs::collect(&self.records, history);
         let attempts = attempts(&logs, history);
+        if let Some(why) = ledger_gaps::misnamed_transaction(&logs, &attempts) {
+            return Report::unknown(self.name(), why);
+        }
+
         let mut anomalies = lost_commits(&logs, &attempts, history);
         let settled = settled(history, self.grace);
         for ((txn, _), attempt) in &attempts {
@@ -200,7 +216,9 @@ impl Atomicity {
             attempts.values().filter(|attempt| !attempt.nodes(&Step::Committed).is_empty()).count();
         let undecided_votes: usize = attempts.values().map(|attempt| attempt.undecided().len()).sum();
         let unread: BTreeSet<NodeId> = attempts.values().flat_map(|attempt| attempt.unread(&logs)).collect();
+        let gap = ledger_gaps::first_gap(&logs, &attempts, &unread, history);
         let unknown_reason = match (committed, undecided_votes) {
+            _ if gap.is_some() => gap,
             (0, _) => Some(hints::too_little("no transaction was seen to commit")),
             _ if !unread.is_empty() => Some(hints::ends_early(format!(
                 "the transaction log of {} was not read to its end",
@@ -260,13 +278,32 @@ pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
     longest
 }
 
-/// Returns the first value that a transaction writes, if any: it identifies the transaction.
-fn txn_id(call: &Call) -> Option<Value> {
-    let Call::Txn { mops } = call else { return None };
-    mops.iter().find_map(|mop| match mop {
+/// Returns the values that a transaction writes, in order.
+fn written_values(call: &Call) -> impl Iterator<Item = Value> {
+    let mops = if let Call::Txn { mops } = call { mops.as_slice() } else { &[] };
+    mops.iter().filter_map(|mop| match mop {
         Mop::Write { value, .. } | Mop::Append { value, .. } => Some(*value),
         _ => None,
     })
+}
+
+/// Returns the first value that a transaction writes, if any: it identifies the transaction.
+pub(crate) fn txn_id(call: &Call) -> Option<Value> {
+    written_values(call).next()
+}
+
+/// Maps each value that a transaction writes to the value that identifies the transaction. A participant may
+/// know only its own writes.
+fn txn_ids(history: &History) -> BTreeMap<Value, Value> {
+    let mut ids = BTreeMap::new();
+    for op in history.ops() {
+        let Some(txn) = txn_id(op.call) else { continue };
+        ids.insert(txn, txn);
+        for value in written_values(op.call) {
+            ids.entry(value).or_insert(txn);
+        }
+    }
+    ids
 }
 
 /// Groups the records of the nodes by transaction and attempt, and adds what the client observed.
@@ -274,11 +311,12 @@ fn attempts<'r>(logs: &NodeLogs<'r>, history: &History) -> BTreeMap<AttemptId, A
     let mut attempts: BTreeMap<AttemptId, Attempt<'r>> = BTreeMap::new();
     let mut committed: BTreeMap<Value, BTreeSet<u64>> = BTreeMap::new();
     for record in &logs.records {
-        let attempt = attempts.entry((record.txn, record.attempt)).or_default();
+        let txn = logs.txn_of(record);
+        let attempt = attempts.entry((txn, record.attempt)).or_default();
         match &record.step {
             Step::Began(participants) => attempt.participants.extend(participants),
             Step::Committed => {
-                committed.entry(record.txn).or_default().insert(record.attempt);
+                committed.entry(txn).or_default().insert(record.attempt);
             }
             _ => {}
         }

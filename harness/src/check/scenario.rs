@@ -42,6 +42,14 @@ pub struct Course {
     pub failover_ms: Option<u64>,
     pub has_load: bool,
     pub likely_mistake: Option<String>,
+    /// The isolation level that the system documents for transactions on registers, if there is one.
+    #[serde(default = "isolation_of_older_runs")]
+    pub isolation: Option<String>,
+}
+
+/// Only built-in protocols had records when runs did not store their isolation level.
+fn isolation_of_older_runs() -> Option<String> {
+    Some("strict-serializable".to_owned())
 }
 
 /// What has happened at a step.
@@ -73,9 +81,10 @@ pub fn conclude(
         return;
     };
     if !course.has_load
+        && let Some(level) = &course.isolation
         && let Some(read_of_log) = history.ops().find(|op| op.call.kind() == CallKind::Ledger)
     {
-        reports.extend(isolation(&history.entries()[..read_of_log.invoked]));
+        reports.extend(isolation(&history.entries()[..read_of_log.invoked], level));
     }
     if course.stuck.is_some() {
         // These would only list what the missing steps have not done.
@@ -89,15 +98,15 @@ pub fn conclude(
     reports.push(report(course, has_anomaly, history));
 }
 
-/// Checks what the transactions of a built-in commit protocol have read. The workload `commit` compares only
+/// Checks what the transactions of a commit protocol have read. The workload `commit` compares only
 /// the logs of the nodes and the final state, so it would miss a torn read between two steps.
-fn isolation(events: &[TimedEvent]) -> Vec<Report> {
+fn isolation(events: &[TimedEvent], level: &str) -> Vec<Report> {
     let mut history = History::new();
     for entry in events {
         history.push(entry.time, entry.event.clone()).expect("the beginning of a history is a history");
     }
-    let workload = workloads::lookup("rw")
-        .and_then(|rw| rw.workload(&Settings::default(), Some("strict-serializable"), Rng::new(0)));
+    let workload =
+        workloads::lookup("rw").and_then(|rw| rw.workload(&Settings::default(), Some(level), Rng::new(0)));
     let checkers = match workload {
         Ok(workload) => workload.checkers,
         Err(why) => return vec![Report::unknown("isolation", why)],

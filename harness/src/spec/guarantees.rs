@@ -4,10 +4,11 @@
 use crate::spec::rules::Rules;
 use crate::spec::suggest;
 use cluster::HarnessError;
+use history::{CallKind, Rng};
 use std::path::Path;
 use systems::drivers::RunFacts;
 use systems::internal::Description;
-use workloads::{SINGLE_LEVEL, WorkloadInfo};
+use workloads::{SINGLE_LEVEL, Settings, WorkloadInfo};
 
 /// A workload, and the consistency level that a system documents for it.
 pub type Guarantee = (&'static WorkloadInfo, &'static str);
@@ -57,15 +58,29 @@ pub fn check(definition: &Description) -> Result<Vec<Guarantee>, HarnessError> {
     // No client is started.
     let driver = definition.driver(Path::new(""), &RunFacts::default());
     let served = driver.map_err(|why| HarnessError::new(&doing, why))?.serves();
-    for (workload, _) in &guarantees {
-        if let Some(call) = workload.calls.iter().find(|call| !served.contains(call)) {
+    for (workload, level) in &guarantees {
+        if let Some(call) = calls_at(workload, level).into_iter().find(|call| !served.contains(call)) {
             let name = workload.name;
             let why = format!("it does not support {call}, which the workload {name} needs");
-            let advice = format!("Remove {name} from [guarantees], or give [client] this operation.");
+            let advice = if call == CallKind::Ledger {
+                "Give [client] this operation (docs/guides/own-commit.md), or write commit = \"all-or-nothing\", \
+                 which needs no records."
+                    .to_owned()
+            } else {
+                format!("Remove {name} from [guarantees], or give [client] this operation.")
+            };
             return Err(HarnessError::new(doing, why).advise(advice));
         }
     }
     Ok(guarantees)
+}
+
+/// Returns the kinds of calls that a workload makes if it checks this level.
+pub fn calls_at(workload: &WorkloadInfo, level: &str) -> Vec<CallKind> {
+    match workload.workload(&Settings::default(), Some(level), Rng::new(0)) {
+        Ok(made) => made.calls,
+        Err(_) => workload.calls.to_vec(),
+    }
 }
 
 #[cfg(test)]

@@ -249,6 +249,12 @@ pub fn documented_level<'a>(system: &'a SystemSpec, workload: &WorkloadInfo) -> 
     })
 }
 
+/// Returns the isolation level that the system documents for transactions on registers.
+pub fn documented_isolation(system: &SystemSpec) -> Option<String> {
+    let level = documented_level(system, workloads::lookup("rw").ok()?).ok()?;
+    Some(level.to_owned())
+}
+
 /// Returns whether the system supports all calls of a workload, as far as that is known before the test, and
 /// documents a guarantee that the workload checks.
 pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {

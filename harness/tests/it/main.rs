@@ -47,6 +47,7 @@ mod members;
 mod model_histories;
 mod netns;
 mod outside_files;
+mod own_protocols;
 mod packages;
 mod page;
 mod presets;

@@ -10,15 +10,16 @@
 //! ```
 
 use crate::drivers::excerpt;
+use crate::node_state::{Reporter, node_named};
 use crate::variables::NodeVariables;
 use history::{
-    Call, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
+    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
 };
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 /// The kinds of operations that client programs may receive.
-pub const CALLS: [CallKind; 20] = [
+pub const CALLS: [CallKind; 22] = [
     CallKind::Read,
     CallKind::Write,
     CallKind::Cas,
@@ -39,6 +40,8 @@ pub const CALLS: [CallKind; 20] = [
     CallKind::NextId,
     CallKind::Transfer,
     CallKind::Balances,
+    CallKind::Leader,
+    CallKind::Ledger,
 ];
 
 /// A line that a client program writes.
@@ -67,14 +70,28 @@ enum Kind {
 }
 
 /// Returns the line by which a client program is requested to execute a call; `None` if client programs do
-/// not support this kind of call. The program's response repeats `id`.
-pub fn request(id: u64, call: &Call) -> Option<String> {
-    if let Some((name, arguments)) = call.own_text() {
-        return Some(format!("{{\"f\":{},\"id\":{id},\"value\":{arguments}}}\n", Json::from(name)));
+/// not support this kind of call. The program's response repeats `id`. `numbers` are given only to a program
+/// that has requested them, because an older one may refuse unknown fields.
+pub fn request(id: u64, call: &Call, numbers: Option<CallId>) -> Option<String> {
+    let mut line = match call.own_text() {
+        Some((name, arguments)) => {
+            format!("{{\"f\":{},\"id\":{id},\"value\":{arguments}}}", Json::from(name))
+        }
+        None => {
+            let mut line = call_as_json(call)?;
+            line["id"] = json!(id);
+            line.to_string()
+        }
+    };
+    if let Some(CallId { process, number }) = numbers {
+        line.insert_str(1, &format!("\"client\":{},\"request\":{number},", process.0));
     }
-    let mut line = call_as_json(call)?;
-    line["id"] = json!(id);
-    Some(line.to_string() + "\n")
+    Some(line + "\n")
+}
+
+/// Returns whether a response to the setup requests the numbers of clients and their requests.
+pub fn requests_numbers(line: &str) -> bool {
+    serde_json::from_str::<Json>(line).is_ok_and(|response| response["numbers"] == true)
 }
 
 /// Returns an operation for checks: `f`, `value` and `key` as client programs get them, `type`, and `result`
@@ -148,6 +165,8 @@ fn call_as_json(call: &Call) -> Option<Json> {
         Call::Transfer { from, to, amount } => {
             ("transfer", json!({"from": from, "to": to, "amount": amount}))
         }
+        Call::Leader => ("leader", Json::Null),
+        Call::Ledger { .. } => ("ledger", Json::Null),
         _ => return None,
     };
     let mut line = json!({"f": f, "value": value});
@@ -157,7 +176,8 @@ fn call_as_json(call: &Call) -> Option<Json> {
     Some(line)
 }
 
-fn mop(mop: &Mop) -> Option<Json> {
+/// Returns a micro-operation as client programs get it; `None` if they get none of its kind.
+pub fn mop(mop: &Mop) -> Option<Json> {
     Some(match mop {
         Mop::Read { key } => json!(["r", key, null]),
         Mop::Write { key, value } => json!(["w", key, value]),
@@ -172,7 +192,7 @@ fn unknown(why: String) -> Outcome {
 
 /// Returns the outcome of the call with this id, which a client program has reported in `line`. If the line
 /// is invalid, the outcome is unknown.
-pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
+pub fn outcome(id: u64, call: &Call, line: &str, reporter: Reporter<'_>) -> Outcome {
     let expected = format!("expected JSON such as {{\"id\":{id},\"type\":\"ok\"}}");
     let response: Response = match serde_json::from_str(line) {
         Ok(response) => response,
@@ -197,6 +217,9 @@ pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
         Kind::Ok if matches!(call, Call::Cas { .. }) && response.value == false => unknown(
             "the client answered ok with the value false; a cas that changed nothing is `fail`".to_owned(),
         ),
+        Kind::Ok if call.reads_node_state() => {
+            reporter.reply(call, &response.value).map_or_else(unknown, Outcome::Ok)
+        }
         Kind::Ok => success_outcome(call, &response.value),
     }
 }
@@ -209,11 +232,8 @@ pub fn redirect(line: &str, nodes: &[NodeVariables]) -> Option<Outcome> {
         redirect: String,
     }
     let Redirected { redirect } = serde_json::from_str(line).ok()?;
-    // Systems report an address, often with a port.
-    let host = redirect.rsplit_once(':').map_or(&*redirect, |(host, _)| host);
-    let node = nodes.iter().find(|node| node.name == host || node.ip.to_string() == host);
-    Some(Outcome::Fail(match node {
-        Some(node) => FailReason::NotLeader { hint: Some(NodeId(node.id)) },
+    Some(Outcome::Fail(match node_named(&redirect, nodes) {
+        Some(node) => FailReason::NotLeader { hint: Some(node) },
         None => {
             FailReason::Other(format!("the client redirected to {:?}, which is no node", excerpt(&redirect)))
         }
@@ -251,7 +271,7 @@ fn success_outcome(call: &Call, value: &Json) -> Outcome {
 /// If the line is invalid or reports no success: the reason.
 pub fn acknowledged(id: u64, line: &str) -> Result<(), String> {
     // Any call without a result would do here: a release accepts every value.
-    match outcome(id, &Call::Release { key: Key(0) }, line) {
+    match outcome(id, &Call::Release { key: Key(0) }, line, Reporter { node: NodeId(0), nodes: &[] }) {
         Outcome::Ok(_) => Ok(()),
         other => Err(other.to_string()),
     }
@@ -276,6 +296,9 @@ pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
             let balances = accounts.map(|(key, balance)| Some((Key(key.parse().ok()?), balance.as_i64()?)));
             Reply::Balances(balances.collect::<Option<_>>()?)
         }
+        Call::Txn { mops } if *value == no_value() && !has_reads(mops) => {
+            Reply::Txn(vec![MopResult::Done; mops.len()])
+        }
         Call::Txn { mops } => {
             let results = value.as_array().filter(|results| results.len() == mops.len())?;
             Reply::Txn(
@@ -287,6 +310,11 @@ pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
         }
         _ => Reply::Done,
     })
+}
+
+/// Returns whether a transaction has a read, and so a result.
+pub fn has_reads(mops: &[Mop]) -> bool {
+    mops.iter().any(|mop| matches!(mop, Mop::Read { .. }))
 }
 
 fn mop_result(call: &Mop, result: &Json) -> Option<MopResult> {
@@ -331,18 +359,23 @@ mod tests {
 
     const READ: Call = Call::Read { key: Key(3) };
 
+    fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
+        super::outcome(id, call, line, Reporter { node: NodeId(1), nodes: &[] })
+    }
+
     fn txn() -> Call {
         Call::Txn { mops: vec![Mop::Read { key: Key(3) }, Mop::Append { key: Key(3), value: Value(5) }] }
     }
 
     #[test]
     fn calls_are_operations_of_jepsen() {
-        let line = |call: &Call| request(1, call).unwrap().trim().to_owned();
+        let line = |call: &Call| request(1, call, None).unwrap().trim().to_owned();
         assert_eq!(line(&READ), r#"{"f":"read","id":1,"key":3,"value":null}"#);
         let cas = Call::Cas { key: Key(3), expected: Some(Value(41)), new: Value(42) };
         assert_eq!(line(&cas), r#"{"f":"cas","id":1,"key":3,"value":[41,42]}"#);
         assert_eq!(line(&txn()), r#"{"f":"txn","id":1,"value":[["r",3,null],["append",3,5]]}"#);
-        assert_eq!(request(1, &Call::Leader), None);
+        assert_eq!(line(&Call::Ledger { after: 0 }), r#"{"f":"ledger","id":1,"value":null}"#);
+        assert_eq!(request(1, &Call::Txn { mops: vec![Mop::Poll] }, None), None);
     }
 
     #[test]
@@ -362,7 +395,7 @@ mod tests {
         assert_eq!(lines.len(), 2 * calls.len());
         for ((id, (call, expected)), lines) in (1..).zip(calls).zip(lines.chunks(2)) {
             let json = |line: &str| serde_json::from_str::<Json>(line).unwrap();
-            assert_eq!(json(&request(id, &call).unwrap()), json(lines[0]));
+            assert_eq!(json(&request(id, &call, None).unwrap()), json(lines[0]));
             assert_eq!(outcome(id, &call, lines[1]).to_string(), expected);
         }
     }
@@ -370,7 +403,7 @@ mod tests {
     #[test]
     fn operations_of_the_user_have_any_result_and_failures_may_name_another_node() {
         let buy = Call::own("buy", &json!({"seat": 3}));
-        assert_eq!(request(7, &buy).unwrap().trim(), r#"{"f":"buy","id":7,"value":{"seat":3}}"#);
+        assert_eq!(request(7, &buy, None).unwrap().trim(), r#"{"f":"buy","id":7,"value":{"seat":3}}"#);
         let bought = outcome(7, &buy, r#"{"id":7,"type":"ok","value":{"ticket":"A-3"}}"#);
         let expected = json!({"f": "buy", "value": {"seat": 3}, "type": "ok", "result": {"ticket": "A-3"}});
         assert_eq!(operation_as_json(&buy, &bought), expected);

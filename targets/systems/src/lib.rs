@@ -15,6 +15,7 @@ pub mod drivers;
 mod frames;
 mod json_lines;
 mod line_breaks;
+mod node_state;
 mod outside_files;
 mod own_faults;
 mod probe;
@@ -46,5 +47,6 @@ pub mod internal {
     pub use crate::description::Description;
     pub use crate::description::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
     pub use crate::description::sections::{CheckSection, When};
+    pub use crate::node_state::read_node_state;
     pub use crate::system_spec::{SystemSpec, find, shipped_definitions};
 }

@@ -209,3 +209,18 @@ fn attempts_at_one_transaction_are_distinguished() {
         assert_eq!(names.join(","), name, "{report:?}");
     }
 }
+
+#[test]
+fn records_that_do_not_fit_the_clients_or_name_no_participants_allow_no_verdict() {
+    let torn = "1:began(1,2) 1:yes 2:yes 1:commit 2:abort";
+    for (clients, log, verdict, summary) in [
+        ("A txn w1=6 w2=7", torn, Verdict::Invalid, "AC1"),
+        ("A txn w1=8 w2=8", torn, Verdict::Unknown, "transaction 7, which no client sent"),
+        ("A txn w1=7 w2=7", &format!("{torn} 2:began(2,3)"), Verdict::Unknown, "n1 and n2 each have"),
+        ("A txn w1=7 w2=7", "1:yes 1:commit 2:yes 2:commit", Verdict::Unknown, "a record `began`"),
+    ] {
+        let history = with_ledgers(clients, &records(log), &[1, 2, 3], &[]);
+        let report = Atomicity::default().check(&history, &Budget::default());
+        assert!(report.verdict == verdict && report.summary.contains(summary), "{log}: {report:?}");
+    }
+}

@@ -16,6 +16,7 @@
 //! transaction.
 
 use crate::explanation::hints;
+use crate::transactions::atomicity::txn_id;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,7 @@ impl Checker for TornCommit {
         let mut partly_read = 0;
         // Compare the writes of each transaction with the final reads.
         for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
+            let Some(txn) = txn_id(op.call) else { continue };
             let present = written
                 .iter()
                 .filter(|(key, value)| final_values.get(key).is_some_and(|found| found.has_value(*value)));
@@ -105,18 +107,22 @@ impl Checker for TornCommit {
             let (name, explanation) = match (present.first(), lacking.first()) {
                 (Some((x, _)), _) if op.outcome.is_fail() => (
                     "aborted read",
-                    format!("A transaction certainly failed, but the final read of {x} contains its write."),
+                    format!(
+                        "Transaction {txn} certainly failed, but the final read of {x} contains its write."
+                    ),
                 ),
                 (Some((x, value)), Some((y, missing))) => (
                     "torn commit",
                     format!(
-                        "The final read of {x} contains {value}, but that of {y} lacks {missing} of the same \
-                         transaction."
+                        "Transaction {txn} took effect only in part: the final read of {x} contains its {value}, \
+                         but that of {y} lacks its {missing}."
                     ),
                 ),
                 (None, Some((y, missing))) if op.outcome.is_ok() => (
                     "lost commit",
-                    format!("A transaction was acknowledged, but the final read of {y} lacks its {missing}."),
+                    format!(
+                        "Transaction {txn} was acknowledged, but the final read of {y} lacks its {missing}."
+                    ),
                 ),
                 _ => continue,
             };

@@ -3,6 +3,7 @@
 
 use super::classics::{Classic, Family};
 use super::faults::{fault_step, with_nodes_and_times};
+use super::fit::{has_guarantee, shows_records};
 use super::{ALL, Nodes, Pick, Scenario, Step};
 use crate::spec::faults::{has_elected_leaders, number_of_nodes, promise, registry};
 use crate::spec::{TestSpec, preset, setup};
@@ -40,6 +41,13 @@ impl Classic {
         let slows_clock = self.text.lines().any(|line| line.starts_with("clock:drift"));
         if slows_clock && matches!(system, SystemSpec::Defined(_)) {
             return Some("only the wall clock was slow; a lease on a monotonic clock is not tested");
+        }
+        if self.family == Family::Commit && !has_guarantee(system, "rw") {
+            return Some(if shows_records(system) {
+                "isolation is not checked without `rw` in [guarantees]"
+            } else {
+                "only the last writes are checked without `ledger`, or `rw` in [guarantees]"
+            });
         }
         None
     }

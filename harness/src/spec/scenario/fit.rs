@@ -4,7 +4,7 @@ use super::faults::{fault_step, with_nodes_and_times};
 use super::{ALL, Length, Line, Mistake, Nodes, Pick, Scenario, Step, Target, Wait};
 use crate::spec::faults::{has_elected_leaders, registry};
 use crate::spec::rules::Rules;
-use crate::spec::{TestSpec, setup, suggest};
+use crate::spec::{TestSpec, guarantees, setup, suggest};
 use history::internal::CallName;
 use history::{Call, CallKind, Mop, NodeId, Rng};
 use nemesis::internal::{Plan, Registry};
@@ -14,8 +14,8 @@ use systems::internal::SystemSpec;
 use workloads::Workload;
 
 /// The workloads from which one is chosen if the default one lacks a call of the scenario.
-const WORKLOADS: [&str; 9] =
-    ["register", "atomic", "set", "set-full", "set-remove", "list", "counter", "queue", "rw"];
+const WORKLOADS: [&str; 10] =
+    ["register", "atomic", "set", "set-full", "set-remove", "list", "counter", "queue", "rw", "commit"];
 
 impl Scenario {
     /// Returns each call with its line.
@@ -57,6 +57,10 @@ impl Scenario {
         }
         if self.calls().any(|(_, call)| appends_in_transaction(call)) {
             return Some("append".to_owned());
+        }
+        // The records of the nodes show more than reads do, and the reads are then checked as well.
+        if default != "commit" && kinds == BTreeSet::from([CallKind::Txn]) && shows_records(system) {
+            return Some("commit".to_owned());
         }
         // The checker of `append` knows no registers.
         if kinds.is_empty() || default != "append" && has_calls(&default, &kinds) {
@@ -116,8 +120,15 @@ fn has_calls(workload: &str, kinds: &BTreeSet<CallKind>) -> bool {
     workloads::lookup(workload).is_ok_and(|workload| kinds.iter().all(|kind| workload.calls.contains(kind)))
 }
 
-fn has_guarantee(system: &SystemSpec, workload: &str) -> bool {
+pub(super) fn has_guarantee(system: &SystemSpec, workload: &str) -> bool {
     workloads::lookup(workload).is_ok_and(|workload| setup::documented_level(system, workload).is_ok())
+}
+
+/// Returns whether a system documents a guarantee that is checked in the records of its nodes.
+pub(super) fn shows_records(system: &SystemSpec) -> bool {
+    let Ok(commit) = workloads::lookup("commit") else { return false };
+    setup::documented_level(system, commit)
+        .is_ok_and(|level| guarantees::calls_at(commit, level).contains(&CallKind::Ledger))
 }
 
 fn appends_in_transaction(call: &Call) -> bool {

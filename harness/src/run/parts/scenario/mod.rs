@@ -13,6 +13,7 @@ use crate::check::scenario::{Course, Remark};
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
 use crate::spec::faults::registry;
 use crate::spec::scenario::{Line, Pick, Scenario, Step, Wait};
+use crate::spec::setup::documented_isolation;
 use calls::{CallProgress, Calls};
 use cluster::HarnessError;
 use faults::Faults;
@@ -87,6 +88,7 @@ impl<'r> ScenarioSteps<'r> {
             steps: scenario.lines.len(),
             has_load: scenario.has_load,
             likely_mistake: scenario.likely_mistake.clone(),
+            isolation: documented_isolation(system),
             ..Course::default()
         };
         let start_seconds = match system {

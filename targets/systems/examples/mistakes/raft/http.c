@@ -1,6 +1,6 @@
 // The HTTP interface. Requests have no body, and a client sends one request at a time.
 //
-//   GET /kv/KEY    PUT /kv/KEY/VALUE    PUT /kv/KEY/VALUE/EXPECTED    GET /leader    GET /ready
+//   GET /kv/KEY    PUT /kv/KEY/VALUE    PUT /kv/KEY/VALUE/EXPECTED    GET /leader    GET /term    GET /ready
 //
 // The statuses 409 and 503 mean that the call had no effect. After 504, its outcome is unknown.
 #include <stdio.h>
@@ -26,6 +26,13 @@ static int parse_path(char *path, int64_t numbers[3]) {
     return count;
 }
 
+// Reports the term, and whether this node leads in it.
+static void respond_term(ClientId client) {
+    char body[64];
+    snprintf(body, sizeof body, "{\"leader\": %s, \"term\": %ld}", raft.role == LEADER ? "true" : "false", raft.term);
+    respond(client, 200, body);
+}
+
 int on_client_input(ClientId client, const char *input) {
     const char *end = strstr(input, "\r\n\r\n");
     if (!end) return 0;
@@ -39,6 +46,7 @@ int on_client_input(ClientId client, const char *input) {
     if (is_get && count == 1) submit_read(client, numbers[0]);
     else if (is_put && count >= 2) submit_update(client, update);
     else if (is_get && !strcmp(path, "/leader")) respond(client, 200, raft.role == LEADER ? "true" : "false");
+    else if (is_get && !strcmp(path, "/term")) respond_term(client);
     else if (is_get && !strcmp(path, "/ready")) respond(client, 200, "true");
     else respond(client, 400, "unknown request");
     return end + 4 - input;

@@ -15,11 +15,14 @@ use super::tls::Tls;
 use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, excerpt, try_login};
 use crate::application::Application;
+use crate::node_state::Reporter;
 use crate::typed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use cluster::{BoxFuture, Client, Connecting};
-use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome, Reply, UnknownReason};
+use history::{
+    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
+};
 use hyper::Uri;
 use hyper::header::HeaderName;
 use operation::{Operation, TemplateValues};
@@ -31,7 +34,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 /// The calls that one request can express.
-const CALLS: [CallKind; 14] = [
+const CALLS: [CallKind; 17] = [
     CallKind::Read,
     CallKind::Write,
     CallKind::Cas,
@@ -46,6 +49,9 @@ const CALLS: [CallKind; 14] = [
     CallKind::Dequeue,
     CallKind::Drain,
     CallKind::NextId,
+    CallKind::Txn,
+    CallKind::Leader,
+    CallKind::Ledger,
 ];
 
 /// The calls with a result for an object that does not exist.
@@ -122,7 +128,7 @@ impl Http {
         }
         for (name, section) in sections {
             let (kind, operation) = read_section(&name, section)?;
-            let sample = TemplateValues::default().with(password.as_deref(), None);
+            let sample = sample_values(kind).with(password.as_deref(), None);
             let operation = complete(&name, operation, &headers, &sample)?;
             if operations.insert(kind, operation).is_some() {
                 return Err(format!("[client.{name}] is there twice, in different spellings: remove one"));
@@ -142,6 +148,14 @@ impl Http {
                 return Err("`read_first` is only for [client.cas], and needs [client.read]".to_owned());
             }
         }
+        if let Some(txn) = operations.get(&CallKind::Txn)
+            && !txn.uses("mops")
+            && !(txn.uses("writes") && operations.contains_key(&CallKind::Read))
+        {
+            return Err("[client.txn] must send `mops`, as with body = \"{{ mops | tojson }}\"; or else it \
+                        must send `writes`, and [client.read] must read a key"
+                .to_owned());
+        }
         if password.is_some()
             && user.is_none()
             && blank.is_none()
@@ -159,6 +173,14 @@ impl Http {
             value_bytes,
         })
     }
+}
+
+/// Returns the values with which the templates for this kind of call are checked.
+fn sample_values(kind: CallKind) -> TemplateValues<'static> {
+    if kind != CallKind::Txn {
+        return TemplateValues::default();
+    }
+    TemplateValues::of(&Call::Txn { mops: vec![Mop::Write { key: Key(0), value: Value(1) }] })
 }
 
 /// Adds the headers of `[client]` that an operation does not set itself, and checks it with sample values.
@@ -248,9 +270,9 @@ struct Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
+    fn call(&mut self, id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
         let call = call.clone();
-        Box::pin(async move { self.execute(&call).await.unwrap_or_else(|outcome| outcome) })
+        Box::pin(async move { self.execute(id, &call).await.unwrap_or_else(|outcome| outcome) })
     }
 
     fn may_have_effect(&self) -> bool {
@@ -264,7 +286,7 @@ impl Client for Connection {
 
 impl Connection {
     /// Executes a call. The error is the outcome if there was no response to interpret.
-    async fn execute(&mut self, call: &Call) -> Result<Outcome, Outcome> {
+    async fn execute(&mut self, id: CallId, call: &Call) -> Result<Outcome, Outcome> {
         let operations = Arc::clone(&self.driver.operations);
         let custom = Arc::clone(&self.driver.custom);
         let operation = match call.own_text() {
@@ -273,6 +295,13 @@ impl Connection {
         };
         let Some(operation) = operation else { return self.execute_generated(call).await };
 
+        if let Call::Txn { mops } = call
+            && !operation.uses("mops")
+            && !mops.iter().all(|mop| matches!(mop, Mop::Write { .. }))
+        {
+            return self.execute_as_read(id, mops).await;
+        }
+
         let mut read = None;
         self.is_reading_first = operation.read_first;
         if operation.read_first
@@ -280,8 +309,8 @@ impl Connection {
         {
             let first = Call::Read { key: *key };
             let operation = &operations[&CallKind::Read];
-            let response = self.request(operation, &first, None).await?;
-            match response::outcome(operation, &first, &response) {
+            let response = self.request(operation, id, &first, None).await?;
+            match response::outcome(operation, &first, &response, self.reporter()) {
                 Outcome::Ok(Reply::Read(found)) if found == *expected => read = Some(response),
                 Outcome::Ok(_) => return Ok(failed(cluster::internal::CAS_MISMATCH.to_owned())),
                 other => return Ok(failed(format!("the read before it ended with {other}"))),
@@ -289,8 +318,27 @@ impl Connection {
             self.is_reading_first = false;
             self.reopen().await?;
         }
-        let response = self.request(operation, call, read.as_ref()).await?;
-        Ok(response::outcome(operation, call, &response))
+        let response = self.request(operation, id, call, read.as_ref()).await?;
+        Ok(response::outcome(operation, call, &response, self.reporter()))
+    }
+
+    /// Executes a transaction of one read with `[client.read]`, for a service whose transactions only write.
+    async fn execute_as_read(&mut self, id: CallId, mops: &[Mop]) -> Result<Outcome, Outcome> {
+        let operations = Arc::clone(&self.driver.operations);
+        let ([Mop::Read { key }], Some(operation)) = (mops, operations.get(&CallKind::Read)) else {
+            let why = "without `mops` in [client.txn], a transaction can only write, or read one key";
+            return Err(failed(why.to_owned()));
+        };
+        let read = Call::Read { key: *key };
+        let response = self.request(operation, id, &read, None).await?;
+        Ok(match response::outcome(operation, &read, &response, self.reporter()) {
+            Outcome::Ok(Reply::Read(value)) => Outcome::Ok(Reply::Txn(vec![MopResult::Value(value)])),
+            other => other,
+        })
+    }
+
+    fn reporter(&self) -> Reporter<'_> {
+        Reporter { node: self.endpoint.node, nodes: &self.endpoint.variables.nodes }
     }
 
     /// Sends the request that a call contains. No redirect is followed, since it could lead to an endpoint
@@ -335,10 +383,11 @@ impl Connection {
     async fn request(
         &mut self,
         operation: &Operation,
+        id: CallId,
         call: &Call,
         read: Option<&Response>,
     ) -> Result<Response, Outcome> {
-        let values = TemplateValues::of(call).with(self.driver.password.as_deref(), read);
+        let values = TemplateValues::of(call).numbered(id).with(self.driver.password.as_deref(), read);
         let mut request = operation.request(&values).map_err(failed)?;
         if operation.sends_only_value() && !call.is_own() && !matches!(call, Call::Increment { .. }) {
             request.body = self.driver.value_bytes.text(values.value).into();
@@ -361,6 +410,11 @@ impl Connection {
 
             let Some((node, location)) = self.redirect(&request, &response) else { return Ok(response) };
             match node {
+                Some(node) if node != self.endpoint.node && call.reads_node_state() => {
+                    return Err(failed(format!(
+                        "it was redirected to {node}, but each node must answer itself"
+                    )));
+                }
                 Some(node) if node != self.endpoint.node => {
                     return Err(Outcome::Fail(FailReason::NotLeader { hint: Some(node) }));
                 }
@@ -427,7 +481,7 @@ fn path_of(location: &Uri) -> &str {
 mod tests {
     use super::super::mock_server;
     use super::*;
-    use history::{Key, ProcessId, Value};
+    use history::ProcessId;
 
     const KEY: Key = Key(3);
     const WRITE: Call = Call::Write { key: KEY, value: Value(1) };
@@ -464,6 +518,31 @@ mod tests {
     }
 
     #[test]
+    fn a_transaction_is_sent_with_the_numbers_of_its_client_and_request() {
+        let http = http(
+            "txn = { request = 'PUT /{{ value }}?c={{ client }}&r={{ request }}', \
+                     body = '[{{ mops | tojson }}, {{ writes | tojson }}]' }",
+        );
+        let call = Call::Txn { mops: vec![Mop::Read { key: KEY }, Mop::Write { key: KEY, value: Value(5) }] };
+        let values = TemplateValues::of(&call).numbered(CallId { process: ProcessId(2), number: 9 });
+        let request = http.unwrap().operations[&CallKind::Txn].request(&values).unwrap();
+        assert_eq!(request.path, "/5?c=2&r=9");
+        assert_eq!(&*request.body, br#"[[["r",3,null],["w",3,5]], [{"key":3,"value":5}]]"#);
+    }
+
+    #[tokio::test]
+    async fn a_service_whose_transactions_only_write_reads_one_key_at_a_time() {
+        let driver =
+            http("txn = { request = 'PUT /', body = '{{ writes | tojson }}' }\nread.request = 'GET /'");
+        let driver = driver.unwrap();
+        for (reads, expected) in [(1, "ok [41]"), (2, "fail: without `mops`")] {
+            let call = Call::Txn { mops: vec![Mop::Read { key: KEY }; reads] };
+            let outcome = mock_server::call(&driver, b"", &[response("200 OK", "41")], &call).await;
+            assert!(outcome.to_string().starts_with(expected), "{outcome}");
+        }
+    }
+
+    #[test]
     fn invalid_operations_are_refused_with_the_reason() {
         for (toml, why) in [
             ("", "no operation such as [client.read]"),
@@ -471,7 +550,11 @@ mod tests {
             ("tls = { cert = 'a.pem' }", "unknown field `cert`, expected one of `ca`"),
             ("tls = { key = 'a.pem' }", "but no `certificate`"),
             ("reed = { request = \"GET /\" }", "unknown field \"reed\""),
-            ("txn = { request = \"GET /\" }", "other operations need a client program"),
+            ("acquire = { request = \"GET /\" }", "other operations need a client program"),
+            ("txn = { request = \"GET /\" }", "must send `mops`"),
+            ("txn = { request = 'PUT /', body = '{{ writes | tojson }}' }", "[client.read] must read a key"),
+            ("txn = { request = 'PUT /{{ key }}' }", "variables are mops, writes"),
+            ("leader = { request = 'GET /', result = '{{ json. }}' }", "syntax error"),
             ("read = { request = \"/kv\" }", "is not like \"GET /kv/{{ key }}\""),
             ("read = { request = \"GET /{{ keys }}\" }", "variables are key, value and expected"),
             ("read = { request = \"GET /kv/k#{{ key }}\" }", "such as %23 for #"),

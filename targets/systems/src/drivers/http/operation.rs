@@ -1,13 +1,15 @@
 //! The section of a definition for one kind of operation, and the requests that it describes.
 
 use super::escaping;
+use crate::drivers::excerpt;
 use crate::drivers::http_connection::{Request, Response};
-use crate::typed;
-use history::{Call, Value};
+use crate::{json_lines, typed};
+use history::{Call, CallId, Mop, Value};
 use hyper::Uri;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use minijinja::{Environment, context};
 use serde::Deserialize;
+use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The variables of conditions.
@@ -26,8 +28,8 @@ pub struct Operation {
     /// The headers of the request, by name.
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
-    /// Where the result is in the JSON of the response, such as `/data/value`. By default it is the whole
-    /// response.
+    /// Where the result is in the JSON of the response, such as `/data/value`, or a template that renders
+    /// the result as JSON. By default it is the whole response.
     #[serde(default)]
     pub result: String,
     /// Statuses which mean that the object does not exist yet; for `contains`, that the value is not in the
@@ -85,9 +87,15 @@ impl Condition {
 #[derive(Clone, Default)]
 pub struct TemplateValues<'a> {
     key: u64,
-    /// The value to write, add or look for.
+    /// The value to write, add or look for; for a transaction, the first value that it writes.
     pub value: i64,
     expected: Option<i64>,
+    /// The micro-operations of a transaction; `None` for other calls.
+    mops: Option<Vec<Mop>>,
+    /// The number of the client.
+    client: u32,
+    /// The client's number of the call, which stays the same after a redirect.
+    request: u64,
     /// The option `password` of the driver.
     password: Option<&'a str>,
     /// The response to the read before a compare-and-set.
@@ -128,16 +136,22 @@ impl TemplateValues<'_> {
             | Call::Enqueue { value, .. } => (value.0, None),
             Call::Increment { by, .. } => (*by, None),
             Call::Cas { expected, new, .. } => (new.0, expected.map(|Value(value)| value)),
+            Call::Txn { mops } => (mops.iter().find_map(written_value).unwrap_or(0), None),
             _ => (0, None),
         };
         TemplateValues {
             key,
             value,
             expected,
-            password: None,
-            read: None,
+            mops: if let Call::Txn { mops } = call { Some(mops.clone()) } else { None },
             arguments: call.as_own().map(|own| own.arguments),
+            ..TemplateValues::default()
         }
+    }
+
+    /// Adds the numbers of the client and of its call.
+    pub fn numbered(self, id: CallId) -> Self {
+        TemplateValues { client: id.process.0, request: id.number, ..self }
     }
 
     /// Adds the password, and the response to the read before a compare-and-set.
@@ -146,6 +160,9 @@ impl TemplateValues<'_> {
             key: self.key,
             value: self.value,
             expected: self.expected,
+            mops: self.mops,
+            client: self.client,
+            request: self.request,
             password,
             read,
             arguments: self.arguments,
@@ -171,23 +188,65 @@ impl TemplateValues<'_> {
 
     /// Renders a template. Its values are marked for the functions of [`escaping`].
     fn render(&self, template: &str) -> Result<String, String> {
-        let TemplateValues { key, value, .. } = self;
+        let TemplateValues { key, value, client, request, .. } = self;
         let expected = self.expected.map_or_else(|| "null".to_owned(), |value| value.to_string());
         let password = self.password.map_or(minijinja::Value::UNDEFINED, minijinja::Value::from);
         if let Some(arguments) = &self.arguments {
-            let values = context! { password, arguments => arguments.to_string(), ..minijinja::Value::from_serialize(arguments) };
+            // An argument may be called `client` or `request` too.
+            let mut variables = arguments.as_object().cloned().unwrap_or_default();
+            variables.entry("client").or_insert(json!(client));
+            variables.entry("request").or_insert(json!(request));
+            let variables = minijinja::Value::from_serialize(variables);
+            let values = context! { password, arguments => arguments.to_string(), ..variables };
             return environment().render_str(template, values).map_err(|error| {
                 format!("{template:?}: {error}; variables are the arguments of the operation, and `arguments`, their JSON")
             });
         }
+        if let Some(mops) = &self.mops {
+            let writes: Vec<Json> = mops.iter().filter_map(write_as_json).collect();
+            let mops: Vec<Json> = mops.iter().filter_map(json_lines::mop).collect();
+            let values = context! { mops, writes, value, client, request, password };
+            return environment().render_str(template, values).map_err(|error| {
+                format!("{template:?}: {error}; variables are mops, writes, value, client and request")
+            });
+        }
+
         let read = self.read.map_or(minijinja::Value::UNDEFINED, variables_of);
-        environment().render_str(template, context! { key, value, expected, password, read }).map_err(
-            |error| {
-                let others = "password, if [client] has one; read, with `read_first`";
-                format!("{template:?}: {error}; variables are key, value and expected; {others}")
-            },
-        )
+        let values = context! { key, value, expected, client, request, password, read };
+        environment().render_str(template, values).map_err(|error| {
+            let others = "client and request; password, if [client] has one; read, with `read_first`";
+            format!("{template:?}: {error}; variables are key, value and expected; {others}")
+        })
     }
+}
+
+fn written_value(mop: &Mop) -> Option<i64> {
+    match mop {
+        Mop::Write { value, .. } | Mop::Append { value, .. } => Some(value.0),
+        _ => None,
+    }
+}
+
+fn write_as_json(mop: &Mop) -> Option<Json> {
+    let Mop::Write { key, value } = mop else { return None };
+    Some(json!({"key": key, "value": value}))
+}
+
+/// Returns the environment for a template in `result`. It writes each value as JSON.
+fn result_environment() -> Environment<'static> {
+    let mut environment = environment();
+    environment.set_formatter(|output, _, value| {
+        if value.is_undefined() {
+            return Err(minijinja::ErrorKind::UndefinedError.into());
+        }
+        let text = if value.is_safe() {
+            value.to_string()
+        } else {
+            serde_json::to_string(value).unwrap_or_default()
+        };
+        Ok(output.write_str(&text)?)
+    });
+    environment
 }
 
 impl Operation {
@@ -216,10 +275,33 @@ impl Operation {
                 self.request
             ));
         }
-        if !self.result.is_empty() && !self.result.starts_with('/') {
+        if self.has_result_template() {
+            if let Err(error) = result_environment().template_from_str(&self.result) {
+                return Err(format!("result = {:?}: {error}", self.result));
+            }
+        } else if !self.result.is_empty() && !self.result.starts_with('/') {
             return Err(format!("result = {0:?}: write it with a slash as \"/{0}\"", self.result));
         }
         Ok(())
+    }
+
+    fn has_result_template(&self) -> bool {
+        !self.result.starts_with('/') && (self.result.contains("{{") || self.result.contains("{%"))
+    }
+
+    /// Returns the part of a response that `result` selects or renders. `body` is the JSON or the text of the
+    /// response.
+    ///
+    /// # Errors
+    /// If the response lacks that part, so that a misspelt path is not taken for a missing object.
+    pub fn result_in(&self, response: &Response, body: &Json) -> Result<Json, String> {
+        if !self.has_result_template() {
+            return body.pointer(&self.result).cloned().ok_or_else(|| format!("it has no {}", self.result));
+        }
+        let text = result_environment().render_str(&self.result, variables_of(response));
+        let text = text.map_err(|error| format!("`result` does not fit it: {error}"))?;
+        serde_json::from_str(&text)
+            .map_err(|_| format!("`result` renders {}, which is no JSON", excerpt(&text)))
     }
 
     /// Returns whether the definition says how the service reports an object that does not exist.

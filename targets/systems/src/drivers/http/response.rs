@@ -8,7 +8,8 @@ use super::operation::{Condition, Operation, TemplateValues};
 use crate::drivers::excerpt;
 use crate::drivers::http_connection::Response;
 use crate::json_lines;
-use history::{Call, FailReason, Outcome, Reply, UnknownReason};
+use crate::node_state::Reporter;
+use history::{Call, FailReason, MopResult, Outcome, Reply, UnknownReason};
 use serde_json::Value as Json;
 
 /// The statuses by which a server reports that it has finished a request. 202 only means that it was
@@ -74,9 +75,9 @@ enum Meaning {
 }
 
 /// Returns the outcome of a call that has got this response. Any other than a success quotes the response.
-pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outcome {
+pub fn outcome(operation: &Operation, call: &Call, response: &Response, reporter: Reporter<'_>) -> Outcome {
     let quoted = format!("status {}: {}", response.status, excerpt(&response.text));
-    match interpret(operation, call, response) {
+    match interpret(operation, call, response, reporter) {
         Ok(Some(reply)) => Outcome::Ok(reply),
         Ok(None) => Outcome::Fail(FailReason::Other(quoted)),
         Err(why) if why.is_empty() => Outcome::Unknown(UnknownReason::Other(quoted)),
@@ -99,7 +100,12 @@ fn holds(
 
 /// Returns the reply to a successful call, or `None` if the call certainly had no effect. An error means that
 /// the outcome is unknown. Its text is the reason, and is empty if the status alone is the reason.
-fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
+fn interpret(
+    operation: &Operation,
+    call: &Call,
+    response: &Response,
+    reporter: Reporter<'_>,
+) -> Result<Option<Reply>, String> {
     let values = TemplateValues::of(call);
     let status = response.status;
     let is_finished = FINISHED.contains(&status);
@@ -123,11 +129,14 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     match (has_failed, is_confirmed) {
         (true, true) => return Err("both `ok_if` and `fail_if` hold".to_owned()),
         (true, false) => return Ok(None),
-        (false, true) if !has_result(call) => return Ok(Some(Reply::Done)),
+        (false, true) if !has_result(call) => return Ok(Some(done(call))),
         (false, _) => {}
     }
 
-    let is_error = !is_finished || response.json.as_ref().is_some_and(|json| reports_error("", json));
+    // Records may have any further fields, such as the error that caused an abort.
+    let may_report_error = !matches!(call, Call::Ledger { .. });
+    let is_error = !is_finished
+        || (may_report_error && response.json.as_ref().is_some_and(|json| reports_error("", json)));
     // A read has no effect, whatever went wrong.
     if !is_confirmed && call.is_read() && (is_error || operation.ok_if.is_some()) {
         return Ok(None);
@@ -143,8 +152,10 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     }
 
     let body = response.json.clone().unwrap_or_else(|| Json::from(response.text.trim()));
-    // So that a misspelt path is not taken for a missing object.
-    let result = body.pointer(&operation.result).ok_or_else(|| format!("it has no {}", operation.result))?;
+    let result = &operation.result_in(response, &body)?;
+    if call.reads_node_state() {
+        return reporter.reply(call, result).map(Some);
+    }
     if call.is_own() {
         let result = if response.text.trim().is_empty() { &Json::Null } else { result };
         return if is_confirmed || !is_error {
@@ -171,10 +182,20 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     if matches!(call, Call::Cas { .. }) && result == false && !has_message("", &body) {
         return Ok(None);
     }
-    if is_error || !is_done(operation, call, &result) {
+    // A service may answer each transaction with its micro-operations, even if none of them reads.
+    let is_repeated = matches!(call, Call::Txn { .. }) && result.is_array() && reply(call, &result).is_ok();
+    if is_error || !(is_repeated || is_done(operation, call, &result)) {
         return Err(CONDITIONS.to_owned());
     }
-    Ok(Some(Reply::Done))
+    Ok(Some(done(call)))
+}
+
+/// Returns the reply to a successful call without a result.
+fn done(call: &Call) -> Reply {
+    match call {
+        Call::Txn { mops } => Reply::Txn(vec![MopResult::Done; mops.len()]),
+        _ => Reply::Done,
+    }
 }
 
 /// Returns whether the result of a change says that it was executed.
@@ -270,6 +291,7 @@ fn has_result(call: &Call) -> bool {
     call.is_read()
         || call.is_own()
         || matches!(call, Call::Dequeue { .. } | Call::Drain { .. } | Call::NextId { .. })
+        || matches!(call, Call::Txn { mops } if json_lines::has_reads(mops))
 }
 
 fn reply(call: &Call, result: &Json) -> Result<Reply, String> {
@@ -295,7 +317,7 @@ fn numbers(result: Json) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{Key, Value};
+    use history::{Key, Mop, NodeId, Value};
 
     const KEY: Key = Key(3);
     const READ: Call = Call::Read { key: KEY };
@@ -307,7 +329,7 @@ mod tests {
         for (options, status, body, expected) in cases {
             let operation: Operation = toml::from_str(&format!("request = \"GET /\"\n{options}")).unwrap();
             let response = Response::new(*status, Default::default(), body.as_bytes(), true);
-            let outcome = outcome(&operation, call, &response);
+            let outcome = outcome(&operation, call, &response, Reporter { node: NodeId(1), nodes: &[] });
             assert!(outcome.to_string().starts_with(expected), "{options} {status} {body}: {outcome}");
             assert!(outcome.is_ok() || outcome.to_string().contains(body.trim()), "{outcome} lacks {body}");
         }
@@ -444,6 +466,38 @@ mod tests {
         check(&Call::Elements { key: KEY }, &[("", 200, "[1, \"2\"]", "ok [1 2]")]);
         let empty = r#"{"value": null, "error": "timeout"}"#;
         check(&Call::Dequeue { key: KEY }, &[("result = \"/value\"", 200, empty, "unknown")]);
+    }
+
+    #[test]
+    fn a_transaction_needs_the_results_of_its_reads() {
+        let write = Mop::Write { key: KEY, value: Value(5) };
+        check(
+            &Call::Txn { mops: vec![write.clone()] },
+            &[
+                ("", 200, r#"{"status": "committed"}"#, "ok [done]"),
+                ("", 200, r#"[["w", 3, 5]]"#, "ok [done]"),
+                ("", 200, r#"{"status": "aborted"}"#, "unknown"),
+                ("ok_if = 'json.state == 2'", 200, r#"{"state": 2}"#, "ok [done]"),
+            ],
+        );
+        check(
+            &Call::Txn { mops: vec![write, Mop::Read { key: KEY }] },
+            &[("", 200, r#"[["w", 3, 5], ["r", 3, "5"]]"#, "ok [done 5]"), ("", 200, "OK", "unknown")],
+        );
+    }
+
+    #[test]
+    fn a_template_can_render_the_result() {
+        let result = r#"result = '{"leader": {{ json.role == "leader" }}, "term": {{ json.epoch }}}'"#;
+        check(
+            &Call::Leader,
+            &[
+                (result, 200, r#"{"role": "leader", "epoch": "4"}"#, "ok n1"),
+                (result, 200, r#"{"role": "leader"}"#, "unknown"),
+                (result, 503, "", "fail"),
+                ("", 200, "", "unknown"),
+            ],
+        );
     }
 
     #[test]

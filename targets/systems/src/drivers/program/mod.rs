@@ -125,7 +125,7 @@ impl Drop for Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
+    fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
         let call = call.clone();
         Box::pin(async move {
             let Connection { driver, pool, endpoint, program } = self;
@@ -137,7 +137,7 @@ impl Client for Connection {
                     Err(error) => return Outcome::Fail(FailReason::Other(error.to_string())),
                 },
             };
-            program.execute(&call, &endpoint.variables).await
+            program.execute(call_id, &call, &endpoint.variables).await
         })
     }
 
@@ -222,6 +222,18 @@ mod tests {
             assert_eq!(script.call(&WRITE).await, "unknown: no reason given");
         }
         assert_eq!(script.starts(), 3);
+    }
+
+    #[tokio::test]
+    async fn only_a_program_that_requests_the_numbers_gets_them() {
+        let with_numbers = r#"read line; echo '{"id":0,"type":"ok","numbers":true}'; id=1
+            read line; echo "$line" > request; say ok; exit"#;
+        for (before, numbers) in [("", ""), (with_numbers, r#""client":0,"request":1,"#)] {
+            let script = Script::new(before, r#"echo "$line" > request; say ok"#);
+            assert_eq!(script.call(&WRITE).await, "ok");
+            let request = fs::read_to_string(script.home.path().join("request")).unwrap();
+            assert_eq!(request.trim(), format!(r#"{{{numbers}"f":"write","id":1,"key":1,"value":2}}"#));
+        }
     }
 
     #[tokio::test]

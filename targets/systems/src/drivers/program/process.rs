@@ -6,8 +6,9 @@
 
 use crate::drivers::{ClientEndpoint, MAX_RESPONSE, RunFacts, excerpt};
 use crate::json_lines;
+use crate::node_state::Reporter;
 use crate::variables::Variables;
-use history::{Call, FailReason, Outcome, UnknownReason};
+use history::{Call, CallId, FailReason, NodeId, Outcome, UnknownReason};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,6 +41,8 @@ pub struct Program {
     /// The number of the last request.
     id: u64,
     state: State,
+    /// Whether it has requested the numbers of clients and their requests in its setup.
+    gets_numbers: bool,
     /// Whether it was asked to acquire a lock. It may hold that in the name of its client, so no other client
     /// can take it over.
     has_locked: bool,
@@ -103,6 +106,7 @@ impl Program {
             log_begin,
             id: 0,
             state: State::Idle,
+            gets_numbers: false,
             has_locked: false,
             unknown_since: None,
             node: Arc::clone(variables),
@@ -118,6 +122,7 @@ impl Program {
         // The setup has no result, like a write.
         let accepted = json_lines::acknowledged(0, &line);
         accepted.map_err(|why| io::Error::other(format!("the client's setup failed: {why}")))?;
+        program.gets_numbers = json_lines::requests_numbers(&line);
         Ok(program)
     }
 
@@ -132,15 +137,20 @@ impl Program {
     }
 
     /// Lets the program execute a call on the node with these variables.
-    pub async fn execute(&mut self, call: &Call, node: &Arc<Variables>) -> Outcome {
-        let Some(request) = json_lines::request(self.id + 1, call) else {
+    pub async fn execute(&mut self, call_id: CallId, call: &Call, node: &Arc<Variables>) -> Outcome {
+        let numbers = if self.gets_numbers { Some(call_id) } else { None };
+        let Some(request) = json_lines::request(self.id + 1, call, numbers) else {
             return Outcome::Fail(FailReason::Unserved);
         };
         self.id += 1;
         self.has_locked |= matches!(call, Call::Acquire { .. });
+        let reporter = Reporter { node: NodeId(node.node.id), nodes: &node.nodes };
         let outcome = match self.exchange(&request).await {
-            Ok(line) => match json_lines::outcome(self.id, call, &line) {
-                failed @ Outcome::Fail(_) => json_lines::redirect(&line, &node.nodes).unwrap_or(failed),
+            Ok(line) => match json_lines::outcome(self.id, call, &line, reporter) {
+                // No other node can report the state of this one.
+                failed @ Outcome::Fail(_) if !call.reads_node_state() => {
+                    json_lines::redirect(&line, &node.nodes).unwrap_or(failed)
+                }
                 other => other,
             },
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {

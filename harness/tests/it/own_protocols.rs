@@ -1,0 +1,109 @@
+//! The workloads `commit` and `election` on servers with a definition.
+
+use crate::applications::Project;
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples");
+const COMMIT: &str = "test twopc.toml --on sim -w commit --rate 20 --time-limit 6s --nemesis-interval 1s";
+
+fn two_phase_commit() -> Project {
+    let project = Project::empty();
+    project.shell(&format!("cp {EXAMPLES}/twopc/twopc.* ."));
+    project
+}
+
+fn replace(project: &Project, file: &str, old: &str, new: &str) {
+    let text = project.read(file);
+    assert!(text.contains(old), "{file} lacks {old}");
+    project.write(file, &text.replace(old, new));
+}
+
+/// Returns the explanation of the first anomaly with this name in the latest run.
+fn explanation(project: &Project, checker: &str, name: &str) -> String {
+    let report = &project.reports()[checker];
+    let anomaly =
+        report["anomalies"].as_array().into_iter().flatten().find(|anomaly| anomaly["name"] == name);
+    anomaly.unwrap_or_else(|| panic!("no {name}: {report}"))["story"].to_string()
+}
+
+#[test]
+fn a_definition_without_records_is_pointed_to_all_or_nothing() {
+    let project = two_phase_commit();
+    replace(&project, "twopc.toml", "ledger = ", "# ");
+    assert!(project.expect(254, COMMIT).err.contains("all-or-nothing"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_sound_two_phase_commit_passes_with_records_and_without() {
+    let project = two_phase_commit();
+    for seed in 1..=3 {
+        project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed {seed}"));
+        assert_eq!(project.reports()["atomicity"]["verdict"], "valid");
+    }
+    replace(&project, "twopc.toml", "ledger = ", "# ");
+    replace(&project, "twopc.toml", "\"atomic\"", "\"all-or-nothing\"");
+    project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed 1"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn mistakes_in_two_phase_commit_are_named_with_their_transaction() {
+    let project = two_phase_commit();
+    for (options, checker, anomaly) in [
+        ("--scenario coordinator-forgets --set mistake=decision-forgotten", "atomicity", "AC1"),
+        ("--scenario votes-lost --set mistake=missing-vote-is-yes", "atomicity", "AC3"),
+        ("--scenario decision-lost --set mistake=never-queries", "atomicity", "AC5"),
+    ] {
+        project.expect(1, &format!("test twopc.toml --on sim --seed 1 {options}"));
+        assert!(explanation(&project, checker, anomaly).contains("Transaction "));
+    }
+
+    let options = "--nemesis partition --seed 1 --set mistake=missing-vote-is-yes --expect all-or-nothing";
+    project.expect(1, &format!("{COMMIT} {options}"));
+    assert!(explanation(&project, "torn commit", "torn commit").contains("Transaction "));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn wrong_records_of_a_sound_system_give_no_verdict() {
+    for (ledger, reason) in [
+        ("[]", "do not show both"),
+        ("[] if options.name == 'n2' else records", "the records of n2 do not show both"),
+        ("[r for r in records if r['step'] != 'voted_yes']", "do not show both"),
+        ("[r for r in records if isinstance(r['step'], str)]", "a record `began`"),
+        ("[{**r, 'txn': int(r['id'][:8], 16)} for r in records]", "which no client sent"),
+        ("[{**r, 'step': 'done'} for r in records]", "no valid `step`"),
+    ] {
+        let project = two_phase_commit();
+        replace(&project, "twopc.py", "list(records)", ledger);
+        project.expect(
+            2,
+            "test twopc.toml --on sim -w commit --rate 20 --time-limit 2s --nemesis none --seed 1",
+        );
+        let summary = project.reports()["atomicity"]["summary"].to_string();
+        assert!(summary.contains(reason), "{ledger}: {summary}");
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and a C compiler"]
+fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
+    let project = Project::empty();
+    let raft = format!("{EXAMPLES}/mistakes/raft");
+    project.shell(&format!("cp {raft}/raft.toml . && cc {raft}/*.c {raft}/../runtime/*.c -o server"));
+    let test = "test raft.toml --on sim -w election --expect all --rate 100 --time-limit 6s --nemesis kill \
+                --nemesis-interval 1s --seed 1";
+    project.expect(0, test);
+
+    // Each node that has voted now claims to lead.
+    project.shell(&format!("cp -r {raft} {raft}/../runtime ."));
+    replace(
+        &project,
+        "raft/http.c",
+        "raft.role == LEADER ? \"true\" : \"false\", raft.term",
+        "raft.voted_for ? \"true\" : \"false\", raft.term",
+    );
+    project.shell("cc raft/*.c runtime/*.c -o server");
+    project.expect(1, test);
+    assert!(explanation(&project, "election", "two leaders in one term").contains("In term "));
+}
