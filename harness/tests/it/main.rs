@@ -82,6 +82,7 @@ mod systems;
 mod test_program;
 mod tidy;
 mod tutorial;
+mod unusual_hosts;
 mod version_0_1;
 mod viewstamped;
 mod vm;

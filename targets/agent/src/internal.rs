@@ -4,10 +4,11 @@
 //! `Any…` enums here add the newer requests and answers. They wrap the released ones without a tag, so that
 //! the JSON of those does not change.
 
+pub use crate::ports::closed_ports;
 use crate::protocol::{AgentMessage, Answer, Request};
 use linux::disk::internal::{DiskModel, PowerCut};
 use serde::{Deserialize, Serialize};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// How long an agent that is removing the faults of a killed run may still hold its lock.
@@ -27,6 +28,22 @@ pub enum AnyRequest {
     EndSilence,
     /// Change or inspect the lossy disk.
     LossyDisk(DiskRequest),
+    /// Listen on these ports, until [`AnyRequest::StopListening`].
+    Listen {
+        /// The address of the node.
+        address: IpAddr,
+        /// The ports that the node will use.
+        ports: Vec<u16>,
+    },
+    /// Close the ports of [`AnyRequest::Listen`].
+    StopListening,
+    /// Try a connection to each of these addresses.
+    Connect {
+        /// The address of the node, from which the connections leave.
+        from: IpAddr,
+        /// The addresses on which other agents listen.
+        to: Vec<SocketAddr>,
+    },
     /// A request of the released protocol.
     #[serde(untagged)]
     Released(Request),
@@ -39,9 +56,24 @@ pub enum AnyRequest {
 pub enum AnyAnswer {
     /// The answer of the lossy disk.
     LossyDisk(DiskAnswer),
+    /// The addresses on which the agent listens now.
+    Listening(Vec<SocketAddr>),
+    /// The agent's machine does not have the requested address, but these.
+    OtherAddresses(Vec<IpAddr>),
+    /// The connections that have failed.
+    ClosedPorts(Vec<ClosedPort>),
     /// An answer of the released protocol.
     #[serde(untagged)]
     Released(Answer),
+}
+
+/// An address to which no connection could be made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedPort {
+    /// The address with its port.
+    pub address: SocketAddr,
+    /// How the connection has failed.
+    pub why: String,
 }
 
 /// A request to the lossy disk of a node.

@@ -6,8 +6,8 @@
 //! fault remains without a controller. If the agent itself is killed, its guard, which has started it,
 //! removes what the kernel does not.
 //!
-//! It reads requests on standard input and writes answers to standard output (see [`protocol`]); it opens no
-//! port.
+//! It reads requests on standard input and writes answers to standard output (see [`protocol`]); it takes no
+//! requests from the network.
 
 mod args;
 mod earlier_runs;
@@ -17,6 +17,7 @@ mod guard;
 pub mod internal;
 mod node;
 mod parent_death;
+mod ports;
 mod probe;
 pub mod protocol;
 mod requests;

@@ -15,7 +15,7 @@ use std::net::IpAddr;
 
 /// The version of this protocol. Both ends are the same program, so versions differ only if an old agent was
 /// left behind.
-pub const VERSION: u32 = 8;
+pub const VERSION: u32 = 9;
 
 /// A request of the controller, with an id by which its answer is recognised.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

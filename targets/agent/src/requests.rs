@@ -12,9 +12,9 @@ use crate::faults::source_addresses;
 use crate::internal::{AnyAnswer, AnyRequest};
 use crate::node::Node;
 use crate::protocol::{Answer, ProcessExit, ProcessState, Request};
-use crate::{earlier_runs, probe};
+use crate::{earlier_runs, ports, probe};
 use linux::disk::DiskFaults;
-use std::net::IpAddr;
+use std::net::{IpAddr, TcpListener};
 use std::path::PathBuf;
 
 /// Executes the requests of the controller, the process that runs the test and has started this agent. The
@@ -26,6 +26,8 @@ pub struct RequestHandler {
     packets: PacketFaults,
     faults: NodeFaults,
     home: PathBuf,
+    /// The ports that are open so that the controller and other agents can try them.
+    listeners: Vec<TcpListener>,
 }
 
 impl RequestHandler {
@@ -40,7 +42,14 @@ impl RequestHandler {
             .map_err(|why| format!("cannot determine the path of this program: {why}"))?;
         let node = Node::new(home.clone());
         let packets = PacketFaults::new(spared.to_vec());
-        Ok(RequestHandler { own_program, node, packets, faults: NodeFaults::default(), home })
+        Ok(RequestHandler {
+            own_program,
+            node,
+            packets,
+            faults: NodeFaults::default(),
+            home,
+            listeners: Vec::new(),
+        })
     }
 
     /// Executes a request, and returns its result.
@@ -60,6 +69,21 @@ impl RequestHandler {
                 Ok(AnyAnswer::Released(Answer::Done))
             }
             AnyRequest::LossyDisk(request) => self.faults.run_on_disk(request).map(AnyAnswer::LossyDisk),
+            AnyRequest::Listen { address, ports } => match ports::listen(address, &ports) {
+                Ok(listeners) => {
+                    self.listeners = listeners;
+                    let open = self.listeners.iter().filter_map(|listener| listener.local_addr().ok());
+                    Ok(AnyAnswer::Listening(open.collect()))
+                }
+                Err(own_addresses) => Ok(AnyAnswer::OtherAddresses(own_addresses)),
+            },
+            AnyRequest::StopListening => {
+                self.listeners.clear();
+                Ok(AnyAnswer::Released(Answer::Done))
+            }
+            AnyRequest::Connect { from, to } => {
+                Ok(AnyAnswer::ClosedPorts(ports::closed_ports(Some(from), &to)))
+            }
             AnyRequest::Released(request) => self.run_released(request).map(AnyAnswer::Released),
         }
     }

@@ -545,7 +545,9 @@ impl Node {
                             let opened = self.open(pid, addresses.clients, addresses.control, status.clone());
                             return opened.map(|()| status);
                         }
-                        None => "the node did not report its status".clone_into(&mut problem),
+                        None => {
+                            problem = format!("the node did not report its status at {}", addresses.control)
+                        }
                     }
                 }
                 Ok(None) => {}

@@ -6,11 +6,12 @@ use crate::backends::interface::Support;
 use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
 use crate::backends::{Backend, Request};
-use cluster::HarnessError;
 use cluster::internal::Cluster;
-use history::FaultKind;
-use live::ssh::{HostLine, NEEDS_SPARES, Route, SshOptions};
+use cluster::{HarnessError, Ports};
+use history::{FaultKind, NodeId};
+use live::ssh::{HostLine, NEEDS_SPARES, NodePorts, Route, SshOptions};
 use live::{LiveCluster, SshPlatform};
+use systems::internal::SystemSpec;
 
 impl HostOptions {
     /// Reads the hosts, and refuses those for which `ssh_config` has an unsupported setting.
@@ -75,9 +76,26 @@ pub fn cluster(options: &HostOptions, request: &Request<'_>) -> Result<Box<dyn C
         None => program::find()?,
     };
 
+    let nodes = NodeId::all(request.nodes + request.spares).into_iter();
+    let ports = nodes.map(|node| (node, node_ports(&request.system, node, connection.ports))).collect();
+    let platform = SshPlatform::new(lines, connection).with_ports(ports);
     processes::cluster(request, program, StartedBy::Tribunal, |system, nodes, home, seed| {
-        LiveCluster::with_platform(SshPlatform::new(lines, connection), system, nodes, home, seed)
+        LiveCluster::with_platform(platform, system, nodes, home, seed)
     })
+}
+
+/// Returns the ports of a node. `own` are the ports of Tribunal's own processes.
+fn node_ports(system: &SystemSpec, node: NodeId, own: Ports) -> NodePorts {
+    let SystemSpec::Defined(definition) = system else { return NodePorts::of_reference_node(own) };
+    let mut ports = NodePorts { for_controller: vec![own.control], ..NodePorts::default() };
+    for (name, port) in definition.processes_of(node).into_iter().flat_map(|process| process.ports) {
+        if name == definition.client.port && definition.application().serves_clients(node) {
+            ports.for_controller.push(port);
+        }
+        // A definition does not say which ports the nodes use among each other.
+        ports.maybe_for_peers.push(port);
+    }
+    ports
 }
 
 /// Asks each host which faults it can inject. Without a number of `nodes`, all hosts are nodes.

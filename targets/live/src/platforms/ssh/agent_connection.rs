@@ -93,7 +93,6 @@ impl AgentConnection {
         on_event: impl Fn(AgentEvent) + Send + 'static,
     ) -> Result<AgentConnection, HarnessError> {
         let doing = format!("start the agent on {}", host.label());
-        let mut channel = host.session.channel_session().map_err(|why| HarnessError::new(&doing, why))?;
 
         let AgentLaunch { program, home, lock, sudo, silence_timeout: silence } = launch;
         let become_root = if *sudo { "sudo -n " } else { "" };
@@ -105,7 +104,7 @@ impl AgentConnection {
             host.local_address,
             silence.as_secs().max(1)
         );
-        channel.exec(&command).map_err(|why| HarnessError::new(&doing, why))?;
+        let channel = host.start(&command)?;
         host.session.set_blocking(false);
 
         let (waker, woken) = UnixStream::pair().map_err(|why| HarnessError::new(&doing, why))?;
@@ -125,14 +124,8 @@ impl AgentConnection {
 
         // First the guard may wait for its lock, and then the agent. Neither is silence of the host.
         let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + *silence).map_err(|why| {
-            let error = HarnessError::new(&doing, why);
-            if *sudo {
-                error.advise(
-                    "if sudo needs a password: configure sudo on the host so that it needs none (`sudo -n`)",
-                )
-            } else {
-                error
-            }
+            let error = HarnessError::new(&doing, &why);
+            if *sudo { error.advise(sudo_advice(&why)) } else { error }
         })?;
 
         let (sender, requests) = mpsc::channel();
@@ -186,12 +179,30 @@ impl AgentConnection {
         PendingAnswer { answer, limit: self.limit, received: Arc::clone(&self.received) }
     }
 
+    /// Like [`AgentConnection::request`], also for requests that are not part of the released protocol.
+    pub(crate) fn request_any(&self, request: AnyRequest) -> Result<AnyAnswer, String> {
+        self.send_any(request).wait_for_any(&|| {})
+    }
+
     /// Sends the agent a request, and waits for the answer.
     ///
     /// # Errors
     /// Why the request failed.
     pub fn request(&self, request: Request) -> Result<Answer, String> {
         self.send_request(request).wait()
+    }
+}
+
+/// Returns the remedy for an agent that sudo has not started, with this error.
+fn sudo_advice(error: &str) -> &'static str {
+    // The translations of sudo's message keep the word, or call it a terminal.
+    let error = error.to_lowercase();
+    if error.split(|letter: char| !letter.is_alphabetic()).any(|word| word == "tty" || word == "terminal") {
+        "sudo on the host has `requiretty`: add the line `Defaults:USER !requiretty` with visudo, or log in as root"
+    } else if error.contains("sudo: not found") {
+        "install sudo on the host, or log in as root and leave out --sudo"
+    } else {
+        "if sudo needs a password: configure sudo on the host so that it needs none (`sudo -n`)"
     }
 }
 
@@ -324,7 +335,7 @@ impl AgentChannel {
         let mut messages = Vec::new();
         while let Some(end) = self.incoming.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = self.incoming.drain(..=end).collect();
-            // The output of a login shell is not a message.
+            // The output of sudo and its modules is not a message.
             match serde_json::from_slice(&line) {
                 Ok(message) => messages.push(message),
                 Err(_) => self.error_output = String::from_utf8_lossy(&line).into_owned(),

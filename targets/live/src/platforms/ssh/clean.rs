@@ -45,8 +45,7 @@ fn remove_program(host: &HostLine, options: &SshOptions) -> Result<(), HarnessEr
          {{ test -n \"$(ls -A {directory})\" || rmdir {directory}; }}"
     );
     let connection = Connection::open(host, options)?;
-    // Some login shells refuse patterns without a match.
-    let output = connection.run(&format!("sh -c {}", shell_word(&script)))?;
+    let output = connection.run(&script)?;
     if output.code == 0 {
         return Ok(());
     }

@@ -2,21 +2,22 @@
 //!
 //! The program runs there as the agent. Its file name contains a hash of its content and of its libraries,
 //! which are copied into a folder beside it. One shell command reports the size of each file on the host, and
-//! only files that are missing or have another size are sent, over SFTP.
+//! only files that are missing or have another size are sent. SFTP is not used for that,
+//! because it fails if the login shell prints a greeting.
 
 use super::session::Connection;
 use cluster::HarnessError;
 use history::typed::shell_word;
 use linux::portable_program::PortableProgram;
-use ssh2::{OpenFlags, OpenType};
-
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// How to build a program that runs on any Linux system.
 const STATIC: &str = "build a static program: RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile dist \
                       --target $(uname -m)-unknown-linux-gnu, and name it with --static-binary";
+
+/// The exit code of a shell that has found a program, but cannot execute it.
+const NOT_EXECUTABLE: i32 = 126;
 
 /// The program that is copied to the hosts, where it runs as the agent. Its file is read once for all hosts.
 pub struct AgentProgram {
@@ -100,14 +101,20 @@ impl AgentProgram {
         let machine = lines.next().unwrap_or_default();
         for (path, content) in &files {
             if lines.next().unwrap_or_default().trim() != content.len().to_string() {
-                let sent = AgentProgram::send(host, path, content);
-                sent.map_err(|why| {
-                    HarnessError::new(&doing, format!("copying it to {path} by sftp failed: {why}"))
-                })?;
+                AgentProgram::send(host, path, content)?;
             }
         }
 
-        let version = host.run(&format!("{quoted_path} --version"))?;
+        let version = host.run(&format!("LC_ALL=C; export LC_ALL; {quoted_path} --version"))?;
+        if version.code == NOT_EXECUTABLE && version.err.contains("Permission denied") {
+            let why = format!(
+                "the host forbids running programs in {directory}, as the mount option noexec does: {}",
+                version.err.trim()
+            );
+            return Err(HarnessError::new(doing, why).advise(
+                "choose a directory in which programs may run, such as one in the user's home: --remote-dir DIR",
+            ));
+        }
         if version.code != 0 {
             let supported = format!("Linux {}", std::env::consts::ARCH);
             let foreign = machine != supported;
@@ -124,18 +131,22 @@ impl AgentProgram {
     }
 
     /// Uploads a file under a temporary name, and renames it to `place` when it is complete.
-    fn send(host: &Connection, place: &str, content: &[u8]) -> std::io::Result<()> {
-        let files = host.session.sftp()?;
-        let draft = format!("{place}.{}", std::process::id());
-        let flags = OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::TRUNCATE;
-        let mut file = files.open_mode(Path::new(&draft), flags, 0o700, OpenType::File)?;
-        for chunk in content.chunks(1 << 20) {
-            file.write_all(chunk)?;
+    fn send(host: &Connection, place: &str, content: &[u8]) -> Result<(), HarnessError> {
+        let draft = shell_word(&format!("{place}.{}", std::process::id()));
+        // A lost connection also ends the input, so the size is compared. After an error, the rest of the
+        // input is discarded, so that the sender gets to read the error.
+        let script = format!(
+            "umask 077; cat > {draft} && test $(wc -c < {draft}) -eq {} && chmod 700 {draft} && mv -f {draft} {} \
+             || {{ cat > /dev/null; rm -f {draft}; exit 1; }}",
+            content.len(),
+            shell_word(place)
+        );
+        let output = host.run_with_input(&script, content)?;
+        if output.code == 0 {
+            return Ok(());
         }
-        file.close()?;
-        // A plain rename, because not every SFTP server can replace a file. What exists there is incomplete.
-        let _absent = files.unlink(Path::new(place));
-        Ok(files.rename(Path::new(&draft), Path::new(place), None)?)
+        Err(HarnessError::new(format!("copy Tribunal to {place} on {}", host.label()), output.err.trim())
+            .advise("make room there, or choose another directory on the hosts: --remote-dir"))
     }
 }
 

@@ -18,6 +18,7 @@ mod options;
 mod pattern;
 pub(crate) mod platform;
 mod probe;
+mod reachability;
 mod remote_host;
 mod route;
 mod session;
@@ -32,5 +33,7 @@ pub use deploy::AgentProgram;
 pub use host_line::HostLine;
 pub use options::SshOptions;
 pub use probe::{HostAbility, probe};
+#[doc(hidden)]
+pub use reachability::NodePorts;
 pub use remote_host::{RemoteHost, RemoteProcess};
 pub use route::Route;

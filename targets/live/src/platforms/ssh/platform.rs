@@ -3,7 +3,9 @@
 //! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of
 //! other hosts. Other traffic is not affected, so the controller's connections keep working.
 
-use super::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
+use super::probe::probe_with_ports;
+use super::reachability::{self, IdleHost, NodePorts};
+use super::{AgentProgram, HostLine, RemoteHost, SshOptions};
 use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::link::{LinkCondition, LinkCounts};
@@ -38,19 +40,40 @@ use tokio::task::block_in_place;
 pub struct SshPlatform {
     lines: Vec<HostLine>,
     options: SshOptions,
+    /// The ports that are tried before the nodes start.
+    ports: BTreeMap<NodeId, NodePorts>,
     abilities: OnceLock<BTreeMap<FaultKind, Result<(), String>>>,
 }
 
 impl SshPlatform {
     /// Creates a platform of these hosts, the first for the first node, without connecting to them.
     pub fn new(lines: Vec<HostLine>, options: SshOptions) -> SshPlatform {
-        SshPlatform { lines, options, abilities: OnceLock::new() }
+        SshPlatform { lines, options, ports: BTreeMap::new(), abilities: OnceLock::new() }
+    }
+
+    /// Names the ports of the nodes, so that a firewall is found before they start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_ports(self, ports: BTreeMap<NodeId, NodePorts>) -> SshPlatform {
+        SshPlatform { ports, ..self }
+    }
+
+    /// Returns an error for each of the connected hosts on which a node could not be reached.
+    fn unreachable(&self, hosts: &SshHosts) -> Vec<HarnessError> {
+        let mut idle = Vec::new();
+        for (node, host) in &hosts.hosts {
+            let Ok(agent) = host.agent() else { continue };
+            let ports = self.ports.get(node).cloned().unwrap_or_default();
+            idle.push(IdleHost { name: &host.line.name, address: host.listen, ports, agent });
+        }
+        reachability::check(&idle).into_iter().filter_map(Result::err).collect()
     }
 
     /// Returns which faults are available on all hosts. Hosts that cannot be reached are ignored here: the
     /// start of the cluster reports them.
     fn probe_hosts(&self) -> BTreeMap<FaultKind, Result<(), String>> {
-        let abilities = probe(&self.lines, &self.options).unwrap_or_default();
+        let abilities =
+            probe_with_ports(&self.lines, &self.options, &NodePorts::default()).unwrap_or_default();
         // A host that was reached can at least kill its node.
         let reached: BTreeSet<&str> = abilities
             .iter()
@@ -91,8 +114,9 @@ impl Platform for SshPlatform {
         refuse_shared_addresses(&hosts)?;
 
         let hosts = SshHosts { hosts, options, links: Mutex::default() };
-        let errors: Vec<HarnessError> =
+        let mut errors: Vec<HarnessError> =
             hosts.everywhere(|host| host.connect()).into_iter().flat_map(Result::err).collect();
+        errors.extend(self.unreachable(&hosts));
         match errors.as_slice() {
             [] => Ok((runtime, Arc::new(hosts))),
             [error] => Err(error.clone()),

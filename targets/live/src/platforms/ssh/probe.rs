@@ -2,12 +2,14 @@
 
 use super::agent_connection::{AgentConnection, AgentLaunch};
 use super::deploy::AgentProgram;
+use super::reachability::{self, IdleHost, NodePorts};
 use super::session::Connection;
 use super::{HostLine, SshOptions};
 use agent::protocol::{Answer, Request};
 use cluster::HarnessError;
 use history::FaultKind;
 use std::panic::resume_unwind;
+use std::sync::Arc;
 use std::thread;
 
 /// Whether one kind of fault can be injected on one host.
@@ -22,25 +24,51 @@ pub struct HostAbility {
 }
 
 /// Checks on every host which faults can be injected there. This copies the program to the host and injects
-/// nothing. The results are in the order of the hosts; if a host cannot be used at all, each of its results
-/// says why.
+/// nothing. The results are in the order of the hosts; if a host cannot be used at all, or a reference node
+/// could not be reached there, each of its results says why.
 ///
 /// # Errors
 /// If the program to deploy cannot be read.
 pub fn probe(hosts: &[HostLine], options: &SshOptions) -> Result<Vec<HostAbility>, HarnessError> {
-    let deployment = AgentProgram::load(options.program.as_deref())?;
-    Ok(thread::scope(|scope| {
-        let threads = hosts.iter().map(|host| scope.spawn(|| probe_host(host, options, &deployment)));
-        let threads: Vec<_> = threads.collect();
-        threads
-            .into_iter()
-            .flat_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
-    }))
+    probe_with_ports(hosts, options, &NodePorts::of_reference_node(options.ports))
 }
 
-fn probe_host(host: &HostLine, options: &SshOptions, deployment: &AgentProgram) -> Vec<HostAbility> {
-    let reached = start_agent(host, options, deployment, "probe").map_err(|why| why.to_string());
+/// Like [`probe`], for nodes with these ports.
+pub(super) fn probe_with_ports(
+    hosts: &[HostLine],
+    options: &SshOptions,
+    ports: &NodePorts,
+) -> Result<Vec<HostAbility>, HarnessError> {
+    let deployment = AgentProgram::load(options.program.as_deref())?;
+    let started = in_parallel(hosts, |host| -> Result<_, HarnessError> {
+        let agent = Arc::new(start_agent(host, options, &deployment, "probe")?);
+        Ok(IdleHost { name: &host.name, address: host.data(options)?, ports: ports.clone(), agent })
+    });
+
+    let idle: Vec<IdleHost<'_>> = started.iter().flatten().cloned().collect();
+    let mut checks = reachability::check(&idle).into_iter();
+    drop(idle);
+    let mut usable = Vec::new();
+    for (host, started) in hosts.iter().zip(started) {
+        let agent = started.and_then(|idle| checks.next().unwrap_or(Ok(())).map(|()| idle.agent));
+        usable.push((host, agent));
+    }
+    Ok(in_parallel(usable, |(host, agent)| abilities(host, agent)).concat())
+}
+
+/// Calls `action` for each item in a thread of its own, and returns the results in the same order.
+fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    action: impl Fn(I) -> T + Sync,
+) -> Vec<T> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| action(item))).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
+    })
+}
+
+fn abilities(host: &HostLine, agent: Result<Arc<AgentConnection>, HarnessError>) -> Vec<HostAbility> {
+    let reached = agent.map_err(|why| why.to_string());
     let abilities: Vec<_> = match reached.and_then(|remote| remote.request(Request::Probe)) {
         Ok(Answer::Abilities(abilities)) => {
             abilities.into_iter().map(|ability| (ability.fault, ability.able)).collect()

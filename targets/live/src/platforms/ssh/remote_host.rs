@@ -278,8 +278,7 @@ impl RemoteHost {
     /// # Errors
     /// If it is not connected.
     pub fn send_request(&self, request: Request) -> Result<PendingAnswer, String> {
-        let remote = locked(&self.agent).clone();
-        Ok(remote.ok_or("the node's host is disconnected")?.send_request(request))
+        Ok(self.agent()?.send_request(request))
     }
 
     /// Sends the host's agent a request, and waits for the answer.
@@ -292,8 +291,12 @@ impl RemoteHost {
 
     /// Like [`RemoteHost::request`], also for requests that are not part of the released protocol.
     pub(crate) fn request_any(&self, request: AnyRequest) -> Result<AnyAnswer, String> {
-        let remote = locked(&self.agent).clone();
-        remote.ok_or("the node's host is disconnected")?.send_any(request).wait_for_any(&|| {})
+        self.agent()?.request_any(request)
+    }
+
+    /// Returns the connection to the agent, or an error if there is none.
+    pub(super) fn agent(&self) -> Result<Arc<AgentConnection>, String> {
+        locked(&self.agent).clone().ok_or_else(|| "the node's host is disconnected".to_owned())
     }
 
     /// Requests the agent to set the link faults for packets from these addresses, without waiting for the

@@ -8,9 +8,9 @@ use super::{HostLine, SshOptions};
 use cluster::HarnessError;
 use history::typed::shell_word;
 use nix::sys::signal::Signal;
-use ssh2::{HashType, MethodType, Session};
+use ssh2::{Channel, HashType, MethodType, Session};
 use std::error::Error;
-use std::io::Read;
+use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
 
@@ -36,6 +36,13 @@ pub struct CommandOutput {
     /// The exit code of the command; if a signal ended it, 128 plus the signal's number, as in shells.
     pub code: i32,
 }
+
+/// The only command that a login shell gets. All shells read it alike, whatever their syntax.
+const START_SH: &str = "exec /bin/sh";
+/// The line that a script prints first. What comes before it is a greeting of the login shell.
+const BEGIN: &str = "tribunal: the script begins";
+/// The length of the longest greeting, in bytes.
+const MAX_GREETING: usize = 1 << 20;
 
 /// Held while a host's key is looked up and added, because other threads connect at the same time.
 static KNOWN_HOSTS: Mutex<()> = Mutex::new(());
@@ -92,25 +99,66 @@ impl Connection {
         Ok(Connection { session, local_address, socket, place: place.to_owned() })
     }
 
-    /// Runs a command in the login shell of the host, and waits for its exit.
+    /// Starts a script in `/bin/sh`, and returns its channel, without the greeting of the login shell.
+    ///
+    /// The script is sent as the input of `sh`, because shells such as tcsh and fish have other rules for
+    /// quoting. What is written to the channel afterwards is the input of the script.
     ///
     /// # Errors
-    /// If the connection fails. A command that fails is not an error.
-    pub fn run(&self, command: &str) -> Result<CommandOutput, HarnessError> {
-        self.try_run(command)
-            .map_err(|why| HarnessError::new(format!("run {command:?} on {}", self.place), why))
+    /// If the connection fails, or the login shell does not start `sh`.
+    pub fn start(&self, script: &str) -> Result<Channel, HarnessError> {
+        let doing = format!("run /bin/sh on {}", self.place);
+        let mut channel = self.session.channel_session().map_err(|why| HarnessError::new(&doing, why))?;
+        channel.exec(START_SH).map_err(|why| HarnessError::new(&doing, why))?;
+
+        // `sh` reads this whole list before it runs a part of it, and never takes later input for commands.
+        let list = format!("{{ echo '{BEGIN}'; echo '{BEGIN}' >&2; {script}\n}}; exit\n");
+        // If the login shell has exited already, its output has the reason.
+        let _exited = channel.write_all(list.as_bytes());
+
+        let mut greeting = Vec::new();
+        let skipped = skip_greeting(&mut channel, &mut greeting)
+            .and_then(|()| skip_greeting(&mut channel.stderr(), &mut Vec::new()));
+        let Err(error) = skipped else { return Ok(channel) };
+        if error.kind() == io::ErrorKind::UnexpectedEof {
+            let _incomplete = channel.stderr().read_to_end(&mut greeting);
+        }
+        let printed = String::from_utf8_lossy(&greeting);
+        let why = match printed.lines().rfind(|line| !line.trim().is_empty()) {
+            Some(line) => format!("{error}; the login shell printed {:?}", line.trim()),
+            None => error.to_string(),
+        };
+        Err(HarnessError::new(doing, why).advise(
+            "`ssh HOST /bin/sh` must work: use an account without a restricted login shell or a forced command \
+             (--ssh-user), and let its startup files neither read input nor start another shell",
+        ))
     }
 
-    fn try_run(&self, command: &str) -> Result<CommandOutput, Box<dyn Error>> {
-        let mut channel = self.session.channel_session()?;
-        channel.exec(command)?;
+    /// Runs a script in `/bin/sh`, and waits for its exit.
+    ///
+    /// # Errors
+    /// If the connection fails. A script that fails is not an error.
+    pub fn run(&self, script: &str) -> Result<CommandOutput, HarnessError> {
+        self.run_with_input(script, &[])
+    }
+
+    /// Like [`Connection::run`], for a script that reads `input`.
+    pub fn run_with_input(&self, script: &str, input: &[u8]) -> Result<CommandOutput, HarnessError> {
+        Connection::finish(self.start(script)?, input)
+            .map_err(|why| HarnessError::new(format!("run {script:?} on {}", self.place), why))
+    }
+
+    fn finish(mut channel: Channel, input: &[u8]) -> Result<CommandOutput, Box<dyn Error>> {
+        for chunk in input.chunks(1 << 20) {
+            channel.write_all(chunk)?;
+        }
+        channel.send_eof()?;
         let mut out = String::new();
         let mut err = String::new();
         channel.read_to_string(&mut out)?;
         channel.stderr().read_to_string(&mut err)?;
 
         // The order matters: libssh2 fails later if a channel is dropped while it is open.
-        channel.send_eof()?;
         channel.wait_eof()?;
         channel.close()?;
         channel.wait_close()?;
@@ -130,6 +178,22 @@ impl Connection {
     pub fn label(&self) -> &str {
         &self.place
     }
+}
+
+/// Reads a stream into `greeting`, up to the end of the line [`BEGIN`] and no further.
+fn skip_greeting(stream: &mut impl Read, greeting: &mut Vec<u8>) -> io::Result<()> {
+    let end = format!("{BEGIN}\n");
+    while !greeting.ends_with(end.as_bytes()) {
+        let mut byte = [0];
+        if stream.read(&mut byte)? == 0 {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the session has ended"));
+        }
+        if greeting.len() == MAX_GREETING {
+            return Err(io::Error::other("the greeting does not end"));
+        }
+        greeting.push(byte[0]);
+    }
+    Ok(())
 }
 
 /// Performs the SSH handshake. It prefers the types of host key that `known_hosts` has for the host.
@@ -248,6 +312,18 @@ mod tests {
     use super::*;
     use std::fs;
     use std::process::Command;
+
+    #[test]
+    fn only_the_greeting_is_skipped() {
+        for greeting in [&b""[..], b"Welcome\n", b"no line end", b"\xff\x1b[1m"] {
+            let stream = [greeting, BEGIN.as_bytes(), b"\nLinux\n"].concat();
+            let mut rest = stream.as_slice();
+            skip_greeting(&mut rest, &mut Vec::new()).unwrap();
+            assert_eq!(rest, b"Linux\n");
+        }
+        assert!(skip_greeting(&mut &b"This account is not available.\n"[..], &mut Vec::new()).is_err());
+        assert!(skip_greeting(&mut io::repeat(b'y'), &mut Vec::new()).is_err());
+    }
 
     #[test]
     fn a_command_that_a_signal_ended_has_failed() {
