@@ -4,7 +4,7 @@
 //! port.client }}`. [`Variables`] holds the values for one node and renders the templates.
 //!
 //! Each template of a command normally gives one word. The template function `args(list)` gives any number of
-//! words: it returns them between NUL characters, at which the rendered text is split afterwards.
+//! words: it returns each between two NUL characters, at which the rendered text is split afterwards.
 
 use crate::description::Description;
 use crate::description::sections::Process;
@@ -20,8 +20,10 @@ use std::path::{Path, PathBuf};
 const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, first, joins, role, roles.NAME[0], settings.NAME; in \
                      the commands of [members] also node";
 
-/// Surrounds the words that the function `args` returns. No argument can contain it.
+/// Surrounds each word that the function `args` returns. No argument can contain it.
 const SEPARATOR: char = '\0';
+/// Precedes each of these words, so that an empty word differs from an empty list.
+const WORD: char = '=';
 
 /// The variables that describe one node in the templates of a definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,12 +243,15 @@ impl Variables {
         let mut words = Vec::new();
         for text in texts {
             let rendered = self.render_with(text, extras)?;
-            match rendered.strip_prefix(SEPARATOR) {
-                Some(list) => words.extend(list.split_terminator(SEPARATOR).map(str::to_owned)),
-                None if rendered.contains(SEPARATOR) => {
-                    return Err(format!("{:?}: args(…) must stand alone", shortened(text)));
-                }
-                None => words.push(rendered),
+            // In a loop or a condition, `args` may not have been called at all.
+            let has_no_words = text.contains('{') && text.contains("args(") && rendered.trim().is_empty();
+            if rendered.contains(SEPARATOR) {
+                let listed = listed_words(&rendered);
+                words.extend(
+                    listed.ok_or_else(|| format!("{:?}: args(…) must stand alone", shortened(text)))?,
+                );
+            } else if !has_no_words {
+                words.push(rendered);
             }
         }
         Ok(words)
@@ -267,7 +272,8 @@ impl Variables {
         environment.set_trim_blocks(true);
         environment.set_lstrip_blocks(true);
         environment.add_function("args", |words: Vec<Value>| {
-            words.iter().fold(SEPARATOR.to_string(), |list, word| format!("{list}{word}{SEPARATOR}"))
+            let words: Vec<String> = words.iter().map(|word| format!("{WORD}{word}")).collect();
+            format!("{SEPARATOR}{}{SEPARATOR}", words.join(&format!("{SEPARATOR}{SEPARATOR}")))
         });
 
         let mut nodes_of_roles = BTreeMap::<&str, Vec<NodeOfRole<'_>>>::new();
@@ -331,6 +337,24 @@ impl Variables {
     pub fn address(&self, port: &str) -> Option<SocketAddr> {
         Some(SocketAddr::new(self.node.ip, *self.node.port.get(port)?))
     }
+}
+
+/// Returns the words of a rendered text in which `args` was called; `None` if other text precedes them. Text
+/// after a call is a word too, unless it is only the white space of the template.
+fn listed_words(rendered: &str) -> Option<Vec<String>> {
+    let mut words = Vec::new();
+    for (index, part) in rendered.split(SEPARATOR).enumerate() {
+        let is_from_args = index % 2 == 1;
+        if is_from_args {
+            words.extend(part.strip_prefix(WORD).map(str::to_owned));
+        } else if !part.trim().is_empty() {
+            if index == 0 {
+                return None;
+            }
+            words.push(part.to_owned());
+        }
+    }
+    Some(words)
 }
 
 /// Returns what all templates of a definition have in common: unknown variables are errors, and there are the
@@ -458,6 +482,21 @@ mod tests {
         ];
         assert_eq!(words(&texts).unwrap(), ["kv", "", "a b", "", "2", "n1", "n3"]);
         assert!(words(&["--peers={{ args([1]) }}"]).unwrap_err().contains("must stand alone"));
+    }
+
+    #[test]
+    fn args_in_loops_and_conditions_gives_exactly_its_words() {
+        for (text, expected) in [
+            ("{% for p in peers %}{{ args(['-r', p.name]) }}{% endfor %}", &["-r", "n1", "-r", "n3"][..]),
+            ("{% for p in peers %}\n  {{ args([p.name, '']) }}\n{% endfor %}\n", &["n1", "", "n3", ""]),
+            ("{% for p in peers %}{{ args(['-r']) }}{{ p.name }}{% endfor %}", &["-r", "n1", "-r", "n3"]),
+            ("{{ args([]) }} {{ args(['=']) }} {{ args([]) }}", &["="]),
+            ("{% for p in [] %}{{ args([p]) }}{% endfor %}", &[]),
+            ("{% if id == 1 %}{{ args(['--first']) }}{% endif %}", &[]),
+            ("{% if id == 1 %}--first{% endif %}", &[""]),
+        ] {
+            assert_eq!(variables("10.0.0.2").render_all(&[text.to_owned()]).unwrap(), expected, "{text:?}");
+        }
     }
 
     #[test]
