@@ -30,6 +30,7 @@ pub mod syntax;
 mod system_check;
 mod terminal;
 mod test;
+mod trial_client;
 mod up;
 
 use crate::run::{program, warden};

@@ -11,6 +11,7 @@ use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
+use crate::cli::trial_client::{Attempt, NEVER_WRITTEN, TrialClient};
 use crate::report::count::counted;
 use crate::spec::faults;
 use crate::spec::guarantees::{self, Guarantee};
@@ -23,8 +24,7 @@ use checkers::{Budget, Verdict};
 use cluster::internal::{Cluster, FaultSupport};
 use cluster::{ClusterEvent, HarnessError};
 use history::{
-    Call, Event, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng,
-    Time, Value,
+    Call, Event, Fault, FaultKind, History, Injection, Key, Mop, Outcome, ProcessId, Reply, Rng, Time, Value,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -36,23 +36,14 @@ use systems::internal::{Description, SystemSpec};
 use workloads::own::OwnWorkload;
 use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
-/// How long an operation may take.
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// How long nodes may refuse every operation after they count as ready, for example because they elect a
-/// leader.
-const WARM_UP: Duration = Duration::from_secs(5);
-/// What to do if no operation has succeeded yet.
-const NOT_READY: &str = "If the nodes need longer before they serve clients, give the process a probe `ready`, or wait in `init` of [cluster].";
-/// A value that no register holds.
-const NEVER_WRITTEN: Value = Value(9);
+/// The value that the sample of a compare-and-set writes.
+const SWAPPED: Value = Value(2);
 /// The largest number of operations with which a workload of the definition is tried.
 const CUSTOM_OPERATIONS: u64 = 200;
 /// How long a membership change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a custom fault may take. It is generous, because each step of the fault has its own limit.
 const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The pause before a refused operation is repeated.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
 /// prints what works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
@@ -174,7 +165,7 @@ fn try_workloads(
         rules.checks.iter().cloned().partition(|check| can_be_tried(check, first_name));
 
     let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;
-    let client = &mut Client { warm_up_end: Some(cluster.now() + WARM_UP) };
+    let client = &mut TrialClient::new(cluster);
     let history = match first {
         Some((name, workload)) => try_custom_workload(cluster, client, name, workload)?,
         None => History::new(),
@@ -237,11 +228,10 @@ fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) 
 /// Executes each kind of operation of a workload on this key.
 fn try_workload(
     cluster: &mut dyn Cluster,
-    client: &mut Client,
+    client: &mut TrialClient,
     workload: &WorkloadInfo,
     key: Key,
 ) -> Result<(), HarnessError> {
-    let nodes = cluster.client_nodes();
     // The fencing token of the last lock that was acquired.
     let mut token = 0;
     let mut untried = workload.calls.to_vec();
@@ -250,20 +240,16 @@ fn try_workload(
             Call::Guarded { key, value, .. } => Call::Guarded { key, value, token },
             other => other,
         };
-        let outcome = client.execute(cluster, &nodes, &call)?;
-        if let Outcome::Ok(Reply::Held(Some(held))) = outcome {
+        if matches!(call, Call::Cas { expected: Some(NEVER_WRITTEN), .. }) {
+            let outcome = client.fail_to_swap(cluster, &call, key, SWAPPED)?;
+            step(workload.name, &format!("{call}: {outcome}"));
+            continue;
+        }
+        let attempt = client.succeed(cluster, &call)?;
+        if let Outcome::Ok(Reply::Held(Some(held))) = attempt.outcome {
             token = held;
         }
-        let must_fail = matches!(call, Call::Cas { expected: Some(NEVER_WRITTEN), .. });
-        if outcome.is_ok() == must_fail {
-            let why = if must_fail {
-                "it succeeded, but the register had another value".to_owned()
-            } else {
-                outcome.to_string()
-            };
-            return Err(client.advised(HarnessError::new(format!("execute {call}"), why)));
-        }
-        step(workload.name, &format!("{call}: {outcome}"));
+        step(workload.name, &described(&call, &attempt, client));
         untried.retain(|kind| *kind != call.kind());
     }
     for kind in untried {
@@ -272,11 +258,24 @@ fn try_workload(
     Ok(())
 }
 
+/// Describes the last operation of the client, with the outcomes on other nodes if there are any.
+fn described(call: &Call, attempt: &Attempt, client: &TrialClient) -> String {
+    let Attempt { node, outcome, .. } = attempt;
+    let refusals = client.refusals();
+    if refusals.is_empty() {
+        format!("{call}: {outcome}")
+    } else if outcome.is_ok() {
+        format!("{call}: {outcome} (on {node}, after {refusals})")
+    } else {
+        format!("{call}: {refusals}")
+    }
+}
+
 /// Executes operations of a workload of the definition, one after the other, until each has succeeded.
 /// Returns their history.
 fn try_custom_workload(
     cluster: &mut dyn Cluster,
-    client: &mut Client,
+    client: &mut TrialClient,
     name: &str,
     custom: &OwnWorkload,
 ) -> Result<History, HarnessError> {
@@ -297,22 +296,25 @@ fn try_custom_workload(
         while (is_finale || !untried.is_empty())
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
-            let outcome = client.execute(cluster, &nodes, &call)?;
+            let attempt = client.execute(cluster, &call, true)?;
             let (operation, _) = call.own_text().unwrap_or_default();
             if let Some(last_result) = untried.get_mut(&operation) {
-                *last_result = format!("{call}: {outcome}");
-                if outcome.is_ok() {
+                *last_result = described(&call, &attempt, client);
+                if attempt.outcome.is_ok() {
                     step(name, last_result);
                     untried.remove(&operation);
                 }
             }
 
-            for event in
-                [Event::Invoke { process, node: nodes[0], call }, Event::Complete { process, outcome }]
-            {
+            // Generators see one client and one attempt. Checks must see all that may have taken effect.
+            for event in events(&call, Attempt { process, ..attempt.clone() }) {
                 for generator in &mut generators {
                     generator.observe(&event);
                 }
+            }
+            for event in
+                client.unknown.iter().chain([&attempt]).flat_map(|attempt| events(&call, attempt.clone()))
+            {
                 let time = time_of_next_event(&history, cluster.now());
                 history.push(time, event).map_err(|error| workload_error(name, error.to_string()))?;
             }
@@ -323,6 +325,10 @@ fn try_custom_workload(
         return Err(client.advised(workload_error(name, format!("no {operation} succeeded: {why}"))));
     }
     Ok(history)
+}
+
+fn events(call: &Call, Attempt { process, node, outcome }: Attempt) -> [Event; 2] {
+    [Event::Invoke { process, node, call: call.clone() }, Event::Complete { process, outcome }]
 }
 
 /// Returns `now`, or a later time if that is needed to come after the last event of the history.
@@ -390,83 +396,13 @@ fn try_fault(
     }
 }
 
-/// The one client that tries the operations.
-struct Client {
-    /// Until when a refused operation is repeated; `None` once an operation has succeeded.
-    warm_up_end: Option<Time>,
-}
-
-impl Client {
-    /// Executes an operation. Until the first success or the end of the warm-up, a failed operation is
-    /// repeated, because the cluster may still be starting. That is safe: a failed operation has no effect.
-    fn execute(
-        &mut self,
-        cluster: &mut dyn Cluster,
-        nodes: &[NodeId],
-        call: &Call,
-    ) -> Result<Outcome, HarnessError> {
-        loop {
-            let outcome = execute(cluster, nodes, call).map_err(|error| self.advised(error))?;
-            if outcome.is_ok() {
-                self.warm_up_end = None;
-            }
-            if self.warm_up_end.is_none_or(|end| cluster.now() >= end) {
-                return Ok(outcome);
-            }
-
-            let until = cluster.now() + RETRY_PAUSE;
-            while let Some(event) = cluster.next(until)? {
-                if let ClusterEvent::Exited { node, how } = event {
-                    return Err(exited(call, node, &how));
-                }
-            }
-        }
-    }
-
-    /// Adds the advice for nodes that are not ready, if no operation has succeeded yet.
-    fn advised(&self, error: HarnessError) -> HarnessError {
-        if self.warm_up_end.is_some() { error.advise(NOT_READY) } else { error }
-    }
-}
-
-fn exited(call: &Call, node: NodeId, how: &str) -> HarnessError {
-    HarnessError::new(format!("execute {call}"), format!("{node} exited: {how}"))
-}
-
-/// Executes an operation on the first node that accepts it. If none does, returns the last failure.
-fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<Outcome, HarnessError> {
-    let mut last = None;
-    for node in nodes {
-        let doing = format!("execute {call} on {node}");
-        cluster.invoke(ProcessId(0), *node, call.clone(), TIMEOUT)?;
-        let until = cluster.now() + 2 * TIMEOUT;
-        while let Some(event) = cluster.next(until)? {
-            match event {
-                ClusterEvent::Completed { outcome, .. } => {
-                    last = Some(outcome);
-                    break;
-                }
-                ClusterEvent::Exited { node, how } => return Err(exited(call, node, &how)),
-                _ => {}
-            }
-        }
-        match &last {
-            Some(Outcome::Ok(_)) => break,
-            Some(Outcome::Fail(_)) => {}
-            Some(Outcome::Unknown(why)) => return Err(HarnessError::new(doing, why)),
-            None => return Err(HarnessError::new(doing, "the node did not respond")),
-        }
-    }
-    last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
-}
-
 /// Returns an operation of each kind that needs no other client. In this order all of them can succeed,
 /// except the compare-and-set that expects `NEVER_WRITTEN`.
 fn samples(key: Key) -> Vec<Call> {
     let value = Value(1);
     vec![
         Call::Write { key, value },
-        Call::Cas { key, expected: Some(value), new: Value(2) },
+        Call::Cas { key, expected: Some(value), new: SWAPPED },
         Call::Cas { key, expected: Some(NEVER_WRITTEN), new: Value(3) },
         Call::Acquire { key, lease_ms: Some(10_000) },
         Call::Guarded { key, value, token: 0 },
