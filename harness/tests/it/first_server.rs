@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use tempfile::TempDir;
 
-const CLIENT: &str = r#"
+pub const CLIENT: &str = r#"
     [client]
     driver = "http"
     read = { request = "GET /{{ key }}", missing = [404], fail = [503] }
@@ -21,7 +21,7 @@ const SHORT: &str = "--seed 1 --nemesis none --time-limit 1s --rate 30 --timeout
 
 /// Returns a project whose `app.toml` has this head, and a process for each role with these further keys and
 /// arguments.
-fn project(head: &str, processes: &[(&str, &str)]) -> Project {
+pub fn project(head: &str, processes: &[(&str, &str)]) -> Project {
     let process = |(keys, habit): &(&str, &str)| {
         let start = format!(
             "start = [\"sh\", \"-c\", \"\"\"\nset -e\nexec python3 server.py {{{{ ip }}}} {habit}\n\"\"\"]"
@@ -101,6 +101,53 @@ fn the_doctor_waits_for_an_election_and_names_the_remedy_for_a_long_one() {
 
     let ended = one_node("elects 1000").expect(2, "doctor app.toml --on local");
     assert!(ended.err.contains("503") && ended.err.contains("a probe `ready`"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs Python"]
+fn the_doctor_finds_the_leader_and_takes_only_its_answer_for_a_mismatch() {
+    let cas = "cas = { request = \"PUT /{{ key }}/{{ expected }}/{{ value }}\", fail = [409] }\n[guarantees]";
+    let unknown = format!("nodes = 3\n{}", CLIENT.replace("[guarantees]", cas).replace("atomic", "register"));
+    let refused = unknown.replace("fail = [", "fail = [500, ");
+    for head in [&unknown, &refused] {
+        let ended = project(head, &[("", "follows {{ id }} 2")]).expect(0, "doctor app.toml --on local");
+        assert!(ended.out.contains("9→3: fail: status 409"), "{}", ended.transcript());
+    }
+
+    let ended = project(&unknown, &[("", "hides-mismatches")]).expect(2, "doctor app.toml --on local");
+    assert!(ended.err.contains("must report `fail`"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs Python"]
+fn an_error_shows_the_command_as_it_was_run_without_secrets() {
+    let project = one_node("");
+    let definition = format!("{}[settings]\npassword = \"\"\n", project.read("app.toml"));
+    let fails = r#"["false", "{{ name }}", "", "-p{{ settings.password }}"]"#;
+    for (key, old, new) in [
+        (
+            "`start` of server2",
+            "[settings]",
+            format!("[[process]]\nname = \"server2\"\nstart = {fails}\n[settings]"),
+        ),
+        ("`setup` of server", "ports =", format!("setup = {fails}\nports =")),
+        ("`ready` of server", "ports =", format!("ready.command = {fails}\nports =")),
+        ("`init`", "[client]", format!("cluster.init = {fails}\n[client]")),
+        (
+            "`command` of [client]",
+            &CLIENT[..CLIENT.find("[guarantees]").unwrap()],
+            format!("[client]\ncommand = {fails}\n"),
+        ),
+    ] {
+        let mut changed = definition.replace(old, &new);
+        if key.contains("ready") || key.contains("init") {
+            changed = changed.replace("nodes = 1", "nodes = 1\ncluster.start_seconds = 3");
+        }
+        project.write("app.toml", &changed);
+        let ended = project.expect(255, &format!("test app.toml --on local --set password=o'sesame {SHORT}"));
+        let is_shown = |line: &str| line.contains(key) && line.ends_with("&& false n1 '' \"-p********\"");
+        assert!(ended.err.lines().any(is_shown) && !ended.err.contains("sesame"), "{}", ended.transcript());
+    }
 }
 
 #[test]

@@ -166,6 +166,19 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(format!("there is no fault {name}"))))
     }
 
+    /// Returns lines that show the commands with which a node was last started, for the error of a failed
+    /// start.
+    #[doc(hidden)]
+    fn start_commands(&self, _: NodeId) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the command or the URL that checks whether a node is the leader, for an error.
+    #[doc(hidden)]
+    fn leader_probe(&self, _: NodeId) -> Option<String> {
+        None
+    }
+
     /// Returns what the user calls a node.
     #[doc(hidden)]
     fn node_name(&self, node: NodeId) -> String {

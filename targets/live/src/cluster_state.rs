@@ -25,6 +25,24 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
+/// What to do if the dynamic loader cannot start this program in the image of a system.
+const NEEDS_STATIC_BUILD: &str = "The image probably preloads a library (LD_PRELOAD or /etc/ld.so.preload) that does \
+    not fit the C library of this build of Tribunal. Name a static build with --static-binary FILE \
+    (docs/guides/install.md), or set LD_PRELOAD in `env` of the process instead of the image.";
+
+/// Returns whether a line of a log is an error of the dynamic loader about this program in an image.
+fn is_error_of_loader(line: &str) -> bool {
+    let Some(error) = line.strip_prefix("/.tribunal: ") else { return false };
+    [
+        "error while loading shared libraries",
+        "symbol lookup error",
+        "relocation error",
+        "not found (required by",
+    ]
+    .iter()
+    .any(|words| error.contains(words))
+}
+
 /// The state of a running cluster, which all its tasks share: hosts, nodes and members.
 pub struct ClusterState {
     /// The adapter of the system under test.
@@ -161,7 +179,11 @@ impl ClusterState {
                 let why = format!("none of {count} nodes became leader within {} s", limit.as_secs());
                 let error = HarnessError::new("start the cluster", why);
                 return Err(if self.system.starts_other_programs() {
-                    error.advise(NO_LEADER)
+                    let probe = self.nodes.keys().find_map(|node| self.system.leader_probe(*node));
+                    match probe {
+                        Some(probe) => error.advise(format!("{NO_LEADER}\n  `leader` of [cluster]: {probe}")),
+                        None => error.advise(NO_LEADER),
+                    }
                 } else {
                     error
                 });
@@ -224,13 +246,20 @@ impl ClusterState {
     fn not_started(&self, node: &Node, why: &str) -> HarnessError {
         let is_reference_node = !self.system.starts_other_programs();
         let advice = if is_reference_node { self.hosts.reference_node_advice() } else { "" };
-        let log = match node.log_tail(5) {
-            lines if lines.is_empty() => "its log is empty".to_owned(),
-            lines => format!("its log ends:\n  {}", lines.join("\n  ")),
-        };
-
-        let error = HarnessError::new(format!("start node {}", node.id()), why);
-        error.advise(format!("{advice}{log}"))
+        let lines = node.log_tail(5);
+        let mut text = advice.to_owned();
+        if lines.is_empty() {
+            text += "its log is empty";
+        } else {
+            text += &format!("its log ends:\n  {}", lines.join("\n  "));
+        }
+        for command in self.system.start_commands(node.id()) {
+            text += &format!("\n  {command}");
+        }
+        if lines.iter().any(|line| is_error_of_loader(line)) {
+            text += &format!("\n  {NEEDS_STATIC_BUILD}");
+        }
+        HarnessError::new(format!("start node {}", node.id()), why).advise(text)
     }
 
     /// Checks by this read that the system holds no data yet. With data of an earlier run, the recorded
@@ -402,5 +431,12 @@ mod tests {
         ] {
             assert_eq!(found_nothing(&reply), is_empty, "{reply}");
         }
+    }
+
+    #[test]
+    fn only_errors_of_the_loader_about_this_program_call_for_a_static_build() {
+        let error = "symbol lookup error: /lib64/libpthread.so.0: undefined symbol: __libc_dl_error_tsd";
+        assert!(is_error_of_loader(&format!("/.tribunal: {error}")));
+        assert!(!is_error_of_loader(&format!("/usr/bin/server: {error}")));
     }
 }

@@ -1,5 +1,6 @@
 //! Runs a short command of a definition, such as a probe or a check, and collects its output.
 
+use history::typed::shell_word;
 use linux::process;
 use linux::tether::Tether;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -17,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_OUTPUT: u64 = 64 << 20;
 /// The number of lines of the longest stack trace that may follow an error.
 const MAX_TRACE: usize = 50;
+/// The number of characters of a command that an error shows.
+const MAX_SHOWN: usize = 1000;
 
 /// A command that has exited.
 #[derive(Debug)]
@@ -39,6 +42,26 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
     let mut command = Command::new(program);
     command.args(args).current_dir(directory).stdin(Stdio::null());
     Ok(command)
+}
+
+/// Returns a command with its working directory as one line, for an error.
+pub(crate) fn shown(words: &[String], directory: &Path) -> String {
+    let words: Vec<String> = words.iter().map(|word| shown_word(word)).collect();
+    let mut line = words.join(" ");
+    if let Some((end, _)) = line.char_indices().nth(MAX_SHOWN) {
+        line.replace_range(end.., "…");
+    }
+    format!("cd {} && {line}", shown_word(&directory.display().to_string()))
+}
+
+/// Quotes a word for a shell, unless that needs escapes. Then it is written as in JSON, because secrets are
+/// only found and masked in spellings that are known.
+fn shown_word(word: &str) -> String {
+    if word.contains(|letter: char| letter == '\'' || letter.is_control()) {
+        serde_json::Value::from(word).to_string()
+    } else {
+        shell_word(word)
+    }
 }
 
 /// What follows the error of the kernel if a script has the line ends of Windows.
@@ -159,6 +182,13 @@ fn read(mut file: File) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_shown_command_is_one_line_in_which_each_argument_can_be_seen() {
+        let words = ["kv", "", "a b", "it's\nlong"].map(str::to_owned);
+        assert_eq!(super::shown(&words, "/my kv".as_ref()), r#"cd '/my kv' && kv '' 'a b' "it's\nlong""#);
+        assert!(super::shown(&["é".repeat(2000)], "/".as_ref()).ends_with("é…"));
+    }
+
     #[test]
     fn the_cause_is_the_error_and_not_the_stack_trace_after_it() {
         assert_eq!(super::cause("x\nError: no module\n  at a.js\n}\n\nNode.js v20\n"), "Error: no module");

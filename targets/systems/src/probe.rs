@@ -160,6 +160,16 @@ impl Probe {
         Err(format!("the response does not contain {expected:?}: {answer:?}"))
     }
 
+    /// Returns the command or the URL with the variables of a node, for an error; `None` for a TCP probe.
+    pub(crate) fn shown(&self, variables: &Variables) -> Option<String> {
+        if let Some(url) = &self.http {
+            let url = url.rsplit_once(STATUSES).map_or(url.as_str(), |(url, _)| url);
+            return Some(format!("GET {}", variables.render(url).ok()?));
+        }
+        let words = variables.render_all(self.command.as_ref()?).ok()?;
+        Some(command::shown(&words, &variables.home))
+    }
+
     /// Connects to a port, and sends the text `send`, if there is one. Returns the response, which is
     /// complete as soon as it contains `expected`; if that is `None`, any response will do.
     fn query_port(

@@ -19,8 +19,13 @@ class Registers(BaseHTTPRequestHandler):
             os._exit(3)
         if habit[:1] == ["elects"] and requests[-1] < requests[0] + float(habit[1]):
             return self.reply(503)
+        if habit[:1] == ["follows"] and habit[1] != habit[2]:
+            return self.reply(500, "not the leader")
 
         _, key, *value = self.path.split("/")
+        if len(value) == 2 and values.get(key) != value.pop(0):
+            # This server turns the request away, and does not say whether the value was another one.
+            return self.reply(500 if habit == ["hides-mismatches"] else 409)
         if value:
             values[key] = value[0]
         self.reply(200 if key in values else 404, values.get(key, ""))

@@ -10,6 +10,7 @@ mod leadership;
 mod members;
 mod names;
 mod simulated_setup;
+mod start_commands;
 mod unit;
 mod user;
 mod working_directory;
@@ -19,6 +20,7 @@ pub use crate::probe::Probe;
 #[doc(hidden)]
 pub use container::commands as test_commands;
 pub use members::{MembersRequest, MembersSpec};
+pub(crate) use start_commands::start_commands;
 pub use unit::{UnitArgs, run as run_unit};
 
 use crate::command;
@@ -421,7 +423,7 @@ impl NodeSpec {
 
     /// Logs why a command of a process with `directory` may have failed at the first start.
     fn advise_on_directory(&self, process: &Process, command: &[String]) {
-        let words = self.words(process, command).unwrap_or_default();
+        let words = working_directory::words(process, command, &self.variables).unwrap_or_default();
         eprintln!("{}", working_directory::advice(&process.name, &self.variables.home, &words));
     }
 
@@ -471,17 +473,8 @@ impl NodeSpec {
         format!("cannot run {program:?}: {error}{advice}")
     }
 
-    /// Returns the program and the arguments of a command of a process.
-    fn words(&self, process: &Process, command: &[String]) -> Result<Vec<String>, String> {
-        let words = self.variables.render_all(command)?;
-        match process.directory {
-            Some(_) => Ok(working_directory::with_programs_of(&self.variables.home, words)),
-            None => Ok(words),
-        }
-    }
-
     fn command(&self, process: &Process, command: &[String]) -> Result<Command, String> {
-        let command = self.words(process, command)?;
+        let command = working_directory::words(process, command, &self.variables)?;
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());

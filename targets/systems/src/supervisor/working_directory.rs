@@ -21,12 +21,24 @@ pub fn of<'v>(process: &Process, variables: &'v Variables) -> Result<Cow<'v, Pat
     }
 }
 
+/// Returns the program and the arguments of a command of a process.
+///
+/// # Errors
+/// If the command is not a valid template.
+pub fn words(process: &Process, command: &[String], variables: &Variables) -> Result<Vec<String>, String> {
+    let words = variables.render_all(command)?;
+    match process.directory {
+        Some(_) => Ok(with_programs_of(&variables.home, words)),
+        None => Ok(words),
+    }
+}
+
 /// Returns the words of a command with absolute paths for the programs and scripts that are in `home`, the
 /// directory of the definition.
 ///
 /// Other files keep their relative paths. An earlier run may have left a data file in `home`, and the
 /// process must not get that one.
-pub fn with_programs_of(home: &Path, mut words: Vec<String>) -> Vec<String> {
+fn with_programs_of(home: &Path, mut words: Vec<String>) -> Vec<String> {
     for word in &mut words {
         let path = home.join(word.trim_start_matches("./"));
         if Path::new(word).is_relative() && is_program(word, &path) {
