@@ -195,16 +195,17 @@ fn probed_status(node: &Variables, ready: Option<Probe>, leader: Option<Probe>) 
 /// Repeats the command `init` until it succeeds, for at most `limit`.
 fn run_init(init: &[String], variables: &Variables, limit: Duration) -> Result<(), String> {
     let words = variables.render_all(init)?;
+    let shown = command::shown(&words, &variables.home);
     let begin = Instant::now();
     loop {
         let finished =
             command::run(command::prepare(&words, &variables.home)?, limit, Some(&AtomicBool::new(false)));
-        match finished.map_err(|why| format!("`init` in [cluster]: {why}"))?.success() {
+        match finished.map_err(|why| format!("`init` in [cluster]: {why}\n  `init`: {shown}"))?.success() {
             Ok(_) => return Ok(()),
             Err(why) if begin.elapsed() >= limit => {
                 let seconds = limit.as_secs();
                 return Err(format!(
-                    "`init` in [cluster] has not succeeded within `start_seconds` ({seconds}): {why}"
+                    "`init` in [cluster] has not succeeded within `start_seconds` ({seconds}): {why}\n  `init`: {shown}"
                 ));
             }
             Err(_) => std::thread::sleep(Duration::from_millis(250)),
@@ -358,6 +359,24 @@ impl System for DefinedSystem {
             .into_iter()
             .filter_map(|(node, address, clients)| Some((self.endpoint(node, address)?, clients)));
         self.driver.start_clients(endpoints.collect())
+    }
+
+    fn start_commands(&self, node: NodeId) -> Vec<String> {
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        match nodes.get(&node) {
+            Some(started) if !self.external => {
+                crate::supervisor::start_commands(&self.definition.processes_of(node), &started.variables)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn leader_probe(&self, node: NodeId) -> Option<String> {
+        if !self.definition.application.may_lead(node) {
+            return None;
+        }
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        self.definition.cluster.leader.as_ref()?.shown(&nodes.get(&node)?.variables)
     }
 
     fn has_leader(&self) -> bool {

@@ -86,7 +86,10 @@ impl Driver for ClientProgram {
         let driver = self.clone();
         Box::pin(async move {
             let Some(first) = nodes.first() else { return Ok(()) };
-            let program = driver.start(first).await.map_err(|error| error.to_string())?;
+            let shown =
+                crate::command::shown(&first.variables.render_all(&driver.command)?, &first.variables.home);
+            let started = driver.start(first).await;
+            let program = started.map_err(|error| format!("{error}\n  `command` of [client]: {shown}"))?;
             driver.pool(first.node).put(program);
             Ok(())
         })
