@@ -65,6 +65,8 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
 
     // Errors quote the logs of nodes and their responses.
     let secrets = Secrets::of(&spec::TestSpec::new(name), &system);
+    secrets.hide_in_log_lines();
+    terminal::start_logging();
     try_system(name, system, args).map_err(|error| secrets.masked_error(error))
 }
 

@@ -11,7 +11,7 @@ fn run_in(project: &Project, setup: &str, line: &str) -> ProgramResult {
     project.write("with-hosts.sh", include_str!("unusual_hosts/with-hosts.sh"));
     let mut command = Command::new("bash");
     command.args(["with-hosts.sh", setup, env!("CARGO_BIN_EXE_tribunal")]).args(line.split(' '));
-    command.current_dir(project.path("")).env("TRIBUNAL_STORE", project.path("store"));
+    command.current_dir(project.path("")).env("TRIBUNAL_STORE", project.path("store")).env_remove("RUST_LOG");
     ProgramResult::of(command.output().expect("there is a shell"))
 }
 

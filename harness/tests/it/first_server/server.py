@@ -28,6 +28,7 @@ class Registers(BaseHTTPRequestHandler):
             return self.reply(500 if habit == ["hides-mismatches"] else 409)
         if value:
             values[key] = value[0]
+            return self.reply(200)
         self.reply(200 if key in values else 404, values.get(key, ""))
 
     do_PUT = do_GET

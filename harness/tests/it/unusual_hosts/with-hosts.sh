@@ -39,4 +39,5 @@ for host in 1 2; do
     nsenter --net="/run/netns/m$host" unshare --mount env "host=$host" bash -e host.sh
 done
 
-"$@" --on ssh --hosts hosts --key key --known-hosts known --ssh-config none --ssh-user root --remote-dir "/run/remote/it's here!"
+[ "$2" = clean ] || set -- "$@" --on ssh
+"$@" --hosts hosts --key key --known-hosts known --ssh-config none --ssh-user root --remote-dir "/run/remote/it's here!"
