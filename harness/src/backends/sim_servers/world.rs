@@ -292,6 +292,9 @@ impl Guest for Loaded {
             std::fs::write(self.layout.run.join(ASSERTION_TIMES), serde_json::json!(times).to_string())
                 .map_err(|why| failed(format!("{ASSERTION_TIMES}: {why}")))?;
         }
+        if let Err(why) = world.save_log_times() {
+            notify(Notice::Warning(&format!("log lines lack the times of their writes: {why}")));
+        }
         if let Some(why) = world.without_layer() {
             notify(Notice::Warning(&format!(
                 "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \

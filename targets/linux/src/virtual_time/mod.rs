@@ -68,7 +68,8 @@ pub use {sandbox::Sandbox, supervisor::Supervisor};
 pub mod internal {
     pub use super::layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
     pub use super::place_data::{
-        ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, PlaceHit, Survey, Visit, Watch,
+        ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, LOG_TIMES, PlaceHit, Survey, Visit,
+        Watch,
     };
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,

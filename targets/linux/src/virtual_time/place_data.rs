@@ -63,6 +63,10 @@ pub struct PlaceHit {
     pub location: String,
 }
 
+/// The file beside the log of a node that dates its lines. Each line has the true time of a write, in
+/// nanoseconds since 1970, and the size of the log after it.
+pub const LOG_TIMES: &str = "log.times";
+
 /// The folder in the directory of a node in which processes write their assertions.
 pub const ASSERTIONS_FOLDER: &str = "assertions";
 

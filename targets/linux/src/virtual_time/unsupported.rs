@@ -90,6 +90,10 @@ impl World {
         match self.0 {}
     }
 
+    pub fn save_log_times(&self) -> std::io::Result<()> {
+        match self.0 {}
+    }
+
     pub fn save_assertions(&self) -> std::io::Result<super::place_data::AssertionTimes> {
         match self.0 {}
     }

@@ -9,6 +9,7 @@
 //! since the world began; the clocks of each machine are derived from it.
 
 mod first_start;
+mod log_times;
 mod rehearsal;
 
 use super::calls::{Machine, Shared};
@@ -31,12 +32,12 @@ use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_o
 use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
 use crate::world_mark::VARIABLE;
 use history::Rng;
+use log_times::LogTimes;
 use rehearsal::PendingSetup;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -75,6 +76,7 @@ pub struct World {
     inexact: Option<String>,
     /// The differences from Linux that programs have met, each with their machines.
     differences: BTreeMap<String, BTreeSet<String>>,
+    log_times: LogTimes,
     supervisor: Supervisor,
 }
 
@@ -184,6 +186,7 @@ impl World {
             awaiting_hits: None,
             inexact: None,
             differences: BTreeMap::new(),
+            log_times: LogTimes::default(),
             supervisor,
         })
     }
@@ -323,7 +326,8 @@ impl World {
         let result = sandbox
             .run(Clocks { monotonic, wall_offset }, if host == self.main { of_main } else { &mut of_node })?;
         if let Some(log) = &mut state.log {
-            log.write_all(&of_node.data).map_err(|error| format!("cannot write its log: {error}"))?;
+            let appended = self.log_times.append(host, log, &of_node.data, now);
+            appended.map_err(|error| format!("cannot write its log: {error}"))?;
         }
         if self.inexact.is_none()
             && let Some(why) = sandbox.inexact()
