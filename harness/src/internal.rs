@@ -2,10 +2,20 @@
 
 use crate::spec::scenario::Scenario;
 use crate::spec::{TestSpec, setup};
+use crate::store::node_logs::{self, stack_traces};
 
 /// Parses a scenario, and checks it against five nodes of Raft. Returns the line of its first mistake.
 pub fn line_of_mistake_in_scenario(text: &str) -> Option<usize> {
     let raft = setup::system(&TestSpec::new("raft")).expect("Raft is built in");
     let checked = Scenario::parse(text).and_then(|scenario| scenario.sample_plan(&raft, 5));
     checked.err().map(|mistake| mistake.line)
+}
+
+/// Splits a log into stack traces and other lines. Returns the message of each trace.
+pub fn messages_of_stack_traces(log: &[u8]) -> Vec<String> {
+    let mut messages = Vec::new();
+    stack_traces::split(node_logs::lines(log), |lines, kind| {
+        messages.extend(kind.map(|kind| stack_traces::message(lines, kind)));
+    });
+    messages
 }

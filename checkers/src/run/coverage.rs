@@ -233,8 +233,12 @@ impl Coverage {
             return unknown_reasons;
         }
         if !summary.nodes.is_empty() && summary.nodes.iter().all(|node| summary.is_down(*node)) {
-            unknown_reasons
-                .push(format!("all {} nodes were down and were not started again", summary.nodes.len()));
+            // The history names only the nodes that got a call or a fault, so the cluster may have more.
+            let names: Vec<String> = summary.nodes.iter().map(NodeId::to_string).collect();
+            unknown_reasons.push(match &names[..] {
+                [only] => format!("{only} was down and was not started again, and no other node got a call"),
+                _ => format!("{} were all down and were not started again", names.join(", ")),
+            });
         }
         match summary.count(Phase::Main) {
             0 => {
@@ -548,7 +552,7 @@ mod tests {
         for end in [Fault::Kill { nodes: nodes() }, Fault::Terminate { nodes: nodes() }] {
             let run = main().reads(20).fault(end, installed());
             let failed = run.clone().phase(Phase::Final).read(0, false).phase(Phase::Done);
-            failed.assert_unknown(&[FaultKind::Kill], "all 3 nodes were down");
+            failed.assert_unknown(&[FaultKind::Kill], "n1, n2, n3 were all down");
             let repair = Fault::Repair { kind: FaultKind::Kill };
             assert_eq!(
                 run.fault(repair, installed()).good_end().checked(&[FaultKind::Kill]).0,

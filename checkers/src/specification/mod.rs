@@ -190,6 +190,7 @@ where
             return Report::unknown(NAME, why);
         }
         let report = match linearized {
+            Linearized::Valid if count == 1 => Report::valid(NAME, "1 call"),
             Linearized::Valid => Report::valid(NAME, format!("all {count} calls")),
             Linearized::Unknown(why) => Report::unknown(NAME, why),
             Linearized::Invalid(no_order) => {

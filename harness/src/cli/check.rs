@@ -25,6 +25,7 @@ use crate::report::page::ReportPage;
 use crate::report::{results, text};
 use crate::store::files;
 use crate::store::history_file::HistoryFile;
+use crate::store::observations::Observations;
 use crate::store::portable::Portable;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::catalog::{self, ExtraInput, RequiredInput};
@@ -240,7 +241,7 @@ fn check_run(
         let printed = if args.json {
             terminal::print_result(&format!("{}\n", run_line(source, spec, &analysis)))
         } else {
-            terminal::print_result(&run_text(args, source, test, &analysis))
+            terminal::print_result(&run_text(args, source, test, &analysis, &history))
         };
         explain(args, source, &analysis, || Ok(Some(history)))?;
         Ok(Exit::from(analysis.verdict).combine(printed))
@@ -253,6 +254,7 @@ fn run_text(
     source: &HistoryFile,
     test: Option<&TestFile>,
     analysis: &Analysis,
+    history: &History,
 ) -> String {
     let headline = if args.files.len() > 1 { text::headline(&source.name, analysis) } else { String::new() };
     let Some(test) = test else { return headline + &text::analysis(analysis) };
@@ -260,7 +262,7 @@ fn run_text(
     let directory = source.file.parent().unwrap_or(&source.file);
     let summary = match other_check(args, directory, test) {
         Some(words) => text::summary_of_other_check(analysis, test, directory, &words),
-        None => text::summary(analysis, test, directory),
+        None => text::summary(analysis, history, &Observations::read(directory), test, directory),
     };
     headline + &summary
 }

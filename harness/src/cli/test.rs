@@ -114,7 +114,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     // An anomaly decides the exit code even if the results cannot be written.
     let written = run.write().inspect_err(|error| terminal::warn(&error.to_string()));
     if !quiet || run.verdict() != Verdict::Valid {
-        terminal::print(&text::summary(&run.analysis, &run.file, &run.run_directory.path));
+        terminal::print(&run.summary());
     }
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
     terminal::data(|| json_line(&run, error));

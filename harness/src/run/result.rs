@@ -87,6 +87,11 @@ impl RunResult {
         Some(history::naming::with_nodes(&self.file.application.nodes, || sources.course(first)))
     }
 
+    /// Returns the result as `tribunal test` prints it.
+    pub(crate) fn summary(&self) -> String {
+        text::summary(&self.analysis, &self.history, &self.observations, &self.file, &self.run_directory.path)
+    }
+
     pub(crate) fn decision(&self) -> Option<(&str, &str)> {
         decision(&self.analysis.reports, self.verdict())
     }
@@ -143,7 +148,7 @@ pub(super) fn reason(reports: &[Report], verdict: Verdict) -> Option<String> {
 
 impl Display for RunResult {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&text::summary(&self.analysis, &self.file, &self.run_directory.path))?;
+        f.write_str(&self.summary())?;
         if let Some(error) = &self.failure {
             writeln!(f, "error:      {error}")?;
         }

@@ -40,6 +40,7 @@ mod library;
 mod liveness;
 mod local;
 mod log_damage;
+mod logs;
 mod maelstrom;
 mod malformed;
 mod manual;

@@ -269,6 +269,7 @@ pub fn with_coverage(
     for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
         checkers::internal::blame_old_data(&mut anomaly.story);
     }
+    super::panic_places::add(&mut reports, &run.path, history);
     reports.extend(fault_reports(test, history));
     match test.spec() {
         Some(spec) if spec.scenario.is_some() => {

@@ -6,7 +6,7 @@
 //! and does not explain runs that are far more frequent than it was (`frequency.rs`).
 
 use super::frequency::Seen;
-use crate::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family};
+use crate::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family, is_exit};
 use crate::explore::Conclusion;
 use crate::explore::sweep::results::TestLine;
 use cluster::HarnessError;
@@ -242,7 +242,8 @@ impl Entry {
             if let Some(symptom) =
                 line.symptoms().find(|symptom| !self.has(symptom) && self.has_earlier_name(line, symptom))
             {
-                return Some(format!("it excuses any failure of its test, such as {symptom:?}"));
+                let what = if is_exit(symptom) { "its panic in any line" } else { "any failure of its test" };
+                return Some(format!("it excuses {what}, such as {symptom:?}"));
             }
         }
 
