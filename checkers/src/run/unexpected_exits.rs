@@ -73,8 +73,7 @@ fn anomaly(exit: &Exit<'_>, injections: &Injections<'_>, history: &History) -> A
     };
 
     let cut = history.entries()[losses.requested_at].time;
-    let files = losses.files.unwrap_or("nothing was lost");
-    let _ = write!(explanation, "{POWER_CUT} at {cut}: {files}.");
+    let _ = write!(explanation, "{POWER_CUT} at {cut}: {}.", losses.words());
     let name = if losses.include_first_start() && !has_recovered {
         explanation.push_str(" With `--first-start synced`, the files of the first start survive.");
         "unexpected exit after unsynced first start"

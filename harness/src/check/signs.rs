@@ -2,11 +2,12 @@
 //!
 //! A *symptom* is a text of the form `CHECKER: ANOMALY`, followed by a message where that helps. Numbers,
 //! times and ids in the message are replaced by `*`, so that the text is the same in each run:
-//! `deaths: exit: * panicked at wal.rs:*: no entry *`. A *family* joins the symptoms that one bug causes in
+//! `deaths: exit: * panicked at wal.rs:9: no entry *`. A *family* joins the symptoms that one bug causes in
 //! different workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a
 //! program at which a thread was stopped for a while.
 
 use super::claims::{self, FaultEvidence};
+use super::panic_places;
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
 use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
@@ -59,7 +60,8 @@ pub struct Signs {
     /// `gets append, sends ack`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub steps: BTreeSet<String>,
-    /// For each symptom of a suite, the names that it may have in known findings of version 417a6f0d.
+    /// For each symptom of a suite or of a Go panic, the names that it may have in known findings of earlier
+    /// versions.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, [String; 2]>,
     /// The failures of the command after `--` that `--expect recovery` has excused, although they could be
@@ -118,6 +120,11 @@ impl Signs {
                 if let Some(messages) = rules::earlier_messages(anomaly) {
                     let names = messages.map(|message| earlier_name(checker, &message));
                     self.earlier_names.insert(symptom.clone(), names);
+                }
+                if let (_, Some(place)) = panic_places::split(&anomaly.story)
+                    && let Some(name) = symptom.strip_suffix(&format!(" at {place}"))
+                {
+                    self.earlier_names.insert(symptom.clone(), [name; 2].map(str::to_owned));
                 }
                 found.entry(symptom).or_insert_with(|| shortened(&anomaly.story));
             }
@@ -192,7 +199,12 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
 
     let mut messages = Vec::new();
     if is_exit(&plain) {
-        messages.push(masked(checkers::internal::message_of_exit(story), &[]));
+        let (story, place) = panic_places::split(story);
+        let message = masked_exit(checkers::internal::message_of_exit(story));
+        if let Some(place) = place {
+            return vec![format!("{plain}: {} at {place}", shortened(&message))];
+        }
+        messages.push(message);
     } else if story.starts_with(OF_SUITE) {
         for test in FAILED_TEST.captures_iter(story).filter_map(rules::first_group) {
             messages.push(test.as_str().to_owned());
@@ -247,21 +259,37 @@ fn is_plain_word(word: &str) -> bool {
     word.trim_end_matches([',', '.', ':']).chars().all(char::is_alphabetic)
 }
 
+/// Matches a UUID, or a sequence of words that each have a digit. The optional prefix is a day and a month,
+/// as in `14 Mar `.
+static VARYING: LazyLock<Regex> = LazyLock::new(|| {
+    let uuid = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
+    Regex::new(&format!(r"(?-u){uuid}|(?:[0-9]+ [A-Z][a-z][a-z] )?\w*[0-9]\w*(?:[-:.,/ ]\w*[0-9]\w*)*"))
+        .expect("the pattern is constant")
+});
+
 /// Replaces numbers, times and ids by `*`, except for those to be `kept`.
 pub fn masked(text: &str, kept: &[&str]) -> String {
-    static VARYING: LazyLock<Regex> = LazyLock::new(|| {
-        // Matches a UUID, or a sequence of words that each have a digit. The optional prefix is a day and a
-        // month, as in `14 Mar `.
-        let uuid = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
-        Regex::new(&format!(r"(?-u){uuid}|(?:[0-9]+ [A-Z][a-z][a-z] )?\w*[0-9]\w*(?:[-:.,/ ]\w*[0-9]\w*)*"))
-            .expect("the pattern is constant")
-    });
     VARYING
         .replace_all(text.trim(), |found: &Captures<'_>| {
             let shown = if kept.contains(&&found[0]) { &found[0] } else { "*" };
             shown.to_owned()
         })
         .into_owned()
+}
+
+/// Masks the message of an exit, except for the lines of source files, which tell two panics apart. Each line
+/// stands where [`masked`] has a `*`, so the patterns of earlier known findings still match.
+fn masked_exit(message: &str) -> String {
+    const SOURCES: [&str; 9] = [".rs:", ".go:", ".c:", ".h:", ".cc:", ".cpp:", ".java:", ".js:", ".py:"];
+    let message = message.trim();
+    let with_lines = VARYING.replace_all(message, |found: &Captures<'_>| {
+        let before = &message[..found.get(0).map_or(0, |whole| whole.start())];
+        let line = found[0].split(|character: char| !character.is_ascii_digit()).next().unwrap_or_default();
+        let is_line = !line.is_empty() && SOURCES.iter().any(|ending| before.ends_with(ending));
+        if is_line { line.to_owned() } else { "*".to_owned() }
+    });
+    // A longer message would be cut at another word than in those patterns.
+    if with_lines.chars().count() > LONGEST_TEXT { masked(message, &[]) } else { with_lines.into_owned() }
 }
 
 pub fn shortened(text: &str) -> String {
@@ -294,7 +322,7 @@ mod tests {
             symptoms(checker, &anomaly).join(" & ")
         };
         let exit = "n2 exited at 1.5s: last log line: 2030-01-01 10:00:00 panicked at wal.rs:9:5: no entry 8e9e05c5. It had a power cut at 1s";
-        assert_eq!(of("deaths", "exit", exit), "deaths: exit: * panicked at wal.rs:*: no entry *");
+        assert_eq!(of("deaths", "exit", exit), "deaths: exit: * panicked at wal.rs:9: no entry *");
         assert_eq!(
             of("c", "c", "The command ran from 1s\nFAILED a.py::t1 - x\n--- FAIL: TestB (1s)\n2 failed"),
             "c: a.py::t1 & c: TestB"

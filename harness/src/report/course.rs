@@ -27,7 +27,7 @@ use std::time::Duration;
 const SHOWN: usize = 3;
 /// The largest time between related events. Anomalies that begin further apart are listed as separate spans,
 /// and log lines that are older than this are not shown with a moment.
-const GAP: Duration = Duration::from_secs(2);
+pub(super) const GAP: Duration = Duration::from_secs(2);
 /// A fault that is this close to an operation or a period counts as one during it.
 const NEAR: Duration = Duration::from_millis(200);
 /// How long a hold counts as being in force.
@@ -35,8 +35,6 @@ const LENGTH_OF_HOLD: Duration = Duration::from_millis(400);
 
 /// How long after a hit its evidence may be recorded.
 const DELAY_OF_HITS: Duration = Duration::from_millis(25);
-/// How long after it was written a line of a log that has no time may be noticed.
-const DELAY_OF_LOGS: Duration = Duration::from_millis(100);
 /// How long after a power cut an acknowledgement from before it may reach its client.
 const DELAY_OF_ACKNOWLEDGEMENTS: Duration = Duration::from_millis(5);
 
@@ -73,7 +71,10 @@ pub struct Moment {
     pub log: Vec<String>,
     /// Whether it is a power cut that has lost data.
     #[serde(skip)]
-    is_loss: bool,
+    pub(super) is_loss: bool,
+    /// For a fault, the index of the event with its result.
+    #[serde(skip)]
+    pub(super) result: Option<usize>,
     /// Whether it is the successful completion of a write.
     #[serde(skip)]
     is_acknowledgement: bool,
@@ -148,7 +149,16 @@ impl<'s> Sources<'s> {
             .filter(|faults| faults.anomaly == anomaly.name && faults.events == anomaly.events)
     }
 
+    /// Returns the course of an anomaly, with the log lines of its moments.
     pub fn course(self, anomaly: &Anomaly) -> Course {
+        let mut course = self.course_without_logs(anomaly);
+        for moment in &mut course.moments {
+            moment.log = self.log(moment).unwrap_or_default();
+        }
+        course
+    }
+
+    pub(super) fn course_without_logs(self, anomaly: &Anomaly) -> Course {
         let ops = self.ops_of(&anomaly.events);
         let (from, to) = self.period_of_anomaly(anomaly, &ops).into_inner();
 
@@ -171,9 +181,6 @@ impl<'s> Sources<'s> {
         moments.extend(self.leaders().filter(|change| around_faults.contains(&change.time)).take(SHOWN));
         moments.extend(self.of_events(anomaly, &ops));
         moments.sort_by_key(|moment| moment.time);
-        for moment in &mut moments {
-            moment.log = self.log(moment).unwrap_or_default();
-        }
 
         let elsewhere = self.faults_that_suffice_elsewhere(anomaly);
         Course {
@@ -186,7 +193,7 @@ impl<'s> Sources<'s> {
     }
 
     /// Returns the period in which faults may have caused an anomaly with these operations.
-    fn period_of_anomaly(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> RangeInclusive<Time> {
+    pub(super) fn period_of_anomaly(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> RangeInclusive<Time> {
         if ops.is_empty()
             && let Some(period) = stated_period(&anomaly.story)
         {
@@ -352,17 +359,21 @@ impl<'s> Sources<'s> {
 
     /// Returns the changes of leader; none if the protocol has no single leader.
     pub(super) fn leaders(self) -> impl Iterator<Item = Moment> {
-        // Where every node coordinates, the first to start is alone only for a moment.
-        let has_terms = !self.observations.terms.is_empty();
-        let has_single_leader = self.time_with_leaders(1..=1) > self.time_with_leaders(2..)
-            || has_terms && self.time_with_leaders(3..).is_zero();
-
-        let changes = if has_single_leader { &self.observations.leaders[..] } else { &[] };
+        let changes = self.changes_of_leader();
         changes.windows(2).filter_map(|pair| {
             let (_, before) = &pair[0];
             let (time, now) = &pair[1];
             change_of_leader(*time, before, now)
         })
+    }
+
+    /// Returns the leaders after each change; none if the protocol has no single leader.
+    pub(super) fn changes_of_leader(self) -> &'s [(Time, Vec<NodeId>)] {
+        // Where every node coordinates, the first to start is alone only for a moment.
+        let has_terms = !self.observations.terms.is_empty();
+        let has_single_leader = self.time_with_leaders(1..=1) > self.time_with_leaders(2..)
+            || has_terms && self.time_with_leaders(3..).is_zero();
+        if has_single_leader { &self.observations.leaders } else { &[] }
     }
 
     /// Returns for how long the number of leaders was in this range.
@@ -383,7 +394,7 @@ impl<'s> Sources<'s> {
     /// Returns what the node of a moment has logged just before it.
     fn log(self, moment: &Moment) -> Option<Vec<String>> {
         const SHOWN_LINES: usize = 2;
-        let until = moment.time + DELAY_OF_LOGS;
+        let until = moment.time + node_logs::delay(self.run?);
         let lines =
             node_logs::last_lines(self.run?, self.observations.epoch_ns?, moment.node?, &[until]).pop()?;
         let last = &lines[lines.len().saturating_sub(SHOWN_LINES)..];
@@ -476,6 +487,7 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
         fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count();
     Some(Moment {
         evidence: Some(shortened(&fault.evidence)),
+        result: Some(fault.index),
         is_loss: fault.kind == history::FaultKind::Crash && has_lost_data,
         until: if is_hold { fault.at + LENGTH_OF_HOLD } else { fault.until.unwrap_or(Time::NEVER) },
         node: if let [only] = fault.victims[..] { Some(only) } else { None },

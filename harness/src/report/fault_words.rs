@@ -3,7 +3,7 @@
 //! `verdict.json` and `--json` describe a fault as `cut isolate: n1→n2 n2→n1,n3 n3→n2`, and programs read
 //! that. People get `partition:isolate (n2 is cut off from n1, n3)`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The shapes of partitions, which tell a partition from a custom fault with the name `cut`.
 const SHAPES: [&str; 9] =
@@ -61,8 +61,28 @@ fn of_links(links: &str) -> String {
             let verb = if smaller.len() == 1 { "is" } else { "are" };
             format!("{} {verb} cut off from {}", smaller.join(", "), larger.join(", "))
         }
-        _ => links.to_owned(),
+        _ => of_pairs(&groups).unwrap_or_else(|| links.to_owned()),
     }
+}
+
+/// Names each pair of nodes once, if all links are cut in both directions. Each group has receivers and their
+/// senders.
+fn of_pairs(groups: &[(Vec<&str>, Vec<&str>)]) -> Option<String> {
+    let mut links = BTreeSet::new();
+    for (receivers, senders) in groups {
+        for sender in senders {
+            links.extend(receivers.iter().map(|receiver| (*sender, *receiver)));
+        }
+    }
+    if links.iter().any(|(sender, receiver)| !links.contains(&(*receiver, *sender))) {
+        return None;
+    }
+    let pairs: Vec<String> = links
+        .iter()
+        .filter(|(one, other)| one < other)
+        .map(|(one, other)| format!("{one}–{other}"))
+        .collect();
+    Some(format!("the links {} are cut", pairs.join(", ")))
 }
 
 #[cfg(test)]
@@ -82,6 +102,8 @@ mod tests {
         let muted = partition("mute", &[(1, 2), (1, 3)]);
         assert_eq!(muted, "partition:mute (messages from n1 to n2, n3 are dropped)");
         assert_eq!(partition("majorities-ring", &[(1, 2), (2, 3)]), "partition:ring (n1→n2 n2→n3)");
+        let ring = partition("majorities-ring", &[(1, 3), (2, 4), (3, 1), (4, 2)]);
+        assert_eq!(ring, "partition:ring (the links n1–n3, n2–n4 are cut)");
     }
 
     #[test]

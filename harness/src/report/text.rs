@@ -5,15 +5,19 @@ use crate::check::check_file::CheckedFile;
 use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
 use crate::check::scenario::split_likely_mistake;
+use crate::report::cause_in_words::CauseInWords;
 use crate::report::count::counted;
+use crate::report::course::Sources;
 use crate::report::failed_suite::{self, Failure};
+use crate::report::panics::Panics;
 use crate::report::{fault_coverage, fault_words, results};
 use crate::spec::command;
 use crate::spec::rules::OF_COMMAND;
+use crate::store::observations::Observations;
 use crate::store::run_directory::TestFile;
 use checkers::{Anomaly, Report, Verdict, own_model};
-use history::EventNumber;
 use history::formats::Format;
+use history::{EventNumber, History};
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdout};
 use std::path::Path;
@@ -67,8 +71,18 @@ pub fn node_names(file: &TestFile) -> Option<String> {
 }
 
 /// Returns the result of a run of `tribunal test`, whose run directory is `path`.
-pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
-    let mut page = result_of_run(analysis, file);
+pub fn summary(
+    analysis: &Analysis,
+    history: &History,
+    observations: &Observations,
+    file: &TestFile,
+    path: &Path,
+) -> String {
+    let sources = Sources { analysis, history, observations, run: Some(path) };
+    let mut page = history::naming::with_nodes(&file.application.nodes, || {
+        let panics = Panics::of(sources).text(analysis.verdict);
+        result_of_run(analysis, file, &panics) + &cause(sources).unwrap_or_default()
+    });
     if !file.reproduce.is_empty() {
         let _ = writeln!(page, "reproduce:  tribunal {}", command::quote_for_shell(&file.reproduce));
     }
@@ -115,15 +129,29 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
 /// Returns the result of checking the run in `path` for something else than its test did. `words` are the
 /// arguments of that check: the command and the page of the test would show another verdict.
 pub fn summary_of_other_check(analysis: &Analysis, file: &TestFile, path: &Path, words: &[String]) -> String {
-    let result = result_of_run(analysis, file);
+    let result = result_of_run(analysis, file, "");
     let command = command::quote_for_shell(words);
     format!("{result}reproduce:  tribunal {command}\nstored in:  {}\n", path.display())
 }
 
-fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
+/// Returns the lines that tell what has preceded the first anomaly. A failed suite already has its faults.
+fn cause(sources: Sources<'_>) -> Option<String> {
+    let anomaly = sources.analysis.first_anomaly().filter(|anomaly| Failure::of(anomaly).is_none())?;
+    let CauseInWords { label, sentence, certainty } =
+        CauseInWords::of(anomaly, &sources.course_without_logs(anomaly), sources)?;
+
+    let label = format!("{:12}", format!("{label}:"));
+    let indent = " ".repeat(label.len());
+    let options = textwrap::Options::new(WIDTH).initial_indent(&label).subsequent_indent(&indent);
+    let options = options.word_splitter(textwrap::WordSplitter::NoHyphenation).break_words(false);
+    Some(format!("{}\n{indent}{certainty}\n", textwrap::fill(&sentence, options)))
+}
+
+/// Returns the result of a run up to its verdict. `panics` is the text about the panics in its logs.
+fn result_of_run(analysis: &Analysis, file: &TestFile, panics: &str) -> String {
     let has_fixed_operations = file.spec().is_some_and(|spec| spec.operations.is_some());
     let suffix = fault_coverage::verdict_suffix(analysis, file);
-    let mut page = summary_text(analysis, &suffix, has_fixed_operations);
+    let mut page = summary_text(analysis, panics, &suffix, has_fixed_operations);
     page += &fault_coverage::reasons(analysis, file);
     if let Some(line) = extension(analysis, file) {
         page += &line;
@@ -159,7 +187,7 @@ pub fn headline(name: &str, analysis: &Analysis) -> String {
 
 /// Returns the result of `tribunal check --workload` for a history without a `test.json`.
 pub fn analysis(analysis: &Analysis) -> String {
-    summary_text(analysis, "", false)
+    summary_text(analysis, "", "", false)
 }
 
 /// Returns the result of checking the file `name` against models: one line, then the explanation of each
@@ -220,8 +248,14 @@ fn checker_name(report: &Report) -> String {
     report.checker.replace(OF_COMMAND, "the command")
 }
 
-/// Returns the counts, a line for each checker, the first anomalies, and the verdict with `after_verdict`.
-fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: bool) -> String {
+/// Returns the counts, a line for each checker, the first anomalies, the text about `panics`, and the verdict
+/// with `after_verdict`.
+fn summary_text(
+    analysis: &Analysis,
+    panics: &str,
+    after_verdict: &str,
+    has_fixed_operations: bool,
+) -> String {
     let tally = &analysis.tally;
     let mut page = String::new();
     let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
@@ -269,6 +303,9 @@ fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: 
     for report in of_claims {
         push_measures(&mut page, report, labels);
     }
+    if analysis.verdict == Verdict::Valid {
+        page.push_str(panics);
+    }
 
     page.push('\n');
     for report in &analysis.reports {
@@ -276,6 +313,9 @@ fn summary_text(analysis: &Analysis, after_verdict: &str, has_fixed_operations: 
             Some(failure) => push_failed_suite(&mut page, &failure, &report.anomalies, analysis),
             None => push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]),
         }
+    }
+    if analysis.verdict != Verdict::Valid {
+        page.push_str(panics);
     }
     if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
         let _ = writeln!(page, "Likely mistake: {mistake}.\n");

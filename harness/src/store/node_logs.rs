@@ -1,37 +1,49 @@
 //! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on
 //! the clock of the history.
 //!
-//! A line gets the time of its timestamp, if it has one in a common notation. Otherwise it gets the time at
-//! which the log grew to include it, which the module `sizes` records during the run. Lines that appeared
-//! together with the line before them, as in a stack trace, keep the time of that line.
+//! In the simulator, a line gets the time of its write. Elsewhere it gets the time of its timestamp, if it
+//! has one in a common notation. Otherwise it gets the time at which the log grew to include it, which the
+//! module `sizes` records during the run. Lines that appeared together with the line before them, as in a
+//! stack trace, keep the time of that line.
 
+pub(crate) mod panics;
 pub(crate) mod sizes;
+pub(crate) mod stack_traces;
 
 use super::files;
+use cluster::internal::without_colours;
 use history::{NodeId, Time};
 use jiff::civil;
 use jiff::tz::{Offset, TimeZone};
 use regex::{Captures, Regex};
-use sizes::LogSizes;
+use sizes::{LogSizes, WriteTimes};
+use stack_traces::Kind;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::LazyLock;
+use std::time::Duration;
 
+/// The name of the log in the directory of a node.
+const LOG: &str = "node.log";
+/// How long after its write a line may be noticed, if the size of its log is only sampled.
+const DELAY_OF_SAMPLES: Duration = Duration::from_millis(100);
 /// The largest number of lines of one node.
 const MAX_LINES: usize = 2_000;
 /// The largest number of bytes of a line.
 const MAX_BYTES: u64 = 64 << 10;
 /// The largest number of characters of a line that are shown.
-const MAX_CHARACTERS: usize = 400;
+pub const MAX_CHARACTERS: usize = 400;
+/// The largest number of characters of a line that are searched for a time or a panic.
+const MAX_SEARCHED: usize = 4_000;
 /// The number of lines that are shown from before a moment.
 const LAST_LINES: usize = 3;
 
 /// A line of a node's log, for the report page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
-    /// The time in the line, which is that of the node's own clock, or else when it appeared; in nanoseconds
-    /// since the start of the run.
+    /// When the line was written, as far as that is known; in nanoseconds since the start of the run.
     pub time: Time,
     /// The node that wrote the line.
     pub node: NodeId,
@@ -39,20 +51,42 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Reads the lines that the nodes of the run in the directory `run` logged within `period`, of each node at
-/// most the last 2,000. `epoch_ns` is when the history began, in nanoseconds since 1970. A line without a
-/// time gets the time at which it appeared in the log. In runs that did not record that, it gets the time of
-/// the line before it.
-pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<LogLine> {
-    let timestamps = Timestamps::new();
-    let mut lines = Vec::new();
-    for folder in files::optional(files::list(run, "nodes")).unwrap_or_default() {
-        let Some(node) = folder.file_name().and_then(|name| name.to_str()?.parse().ok()) else { continue };
-        for name in ["node.log", "events.log"] {
-            let Some(file) = files::optional(files::open(run, folder.join(name))) else { continue };
-            let sizes = if name == "node.log" { LogSizes::read(run, &folder) } else { LogSizes::default() };
-            lines.extend(read_log(BufReader::new(file), &sizes, node, epoch_ns, period, &timestamps));
+/// A line as a log has it, without colours.
+pub struct Line {
+    /// The offset of its first byte.
+    offset: u64,
+    text: String,
+}
+
+impl Line {
+    /// Returns its text without control characters, and shortened if it is very long.
+    fn shown(&self) -> String {
+        let printable = self.text.chars().filter(|character| *character == '\t' || !character.is_control());
+        let mut shown: String = printable.take(MAX_CHARACTERS + 1).collect();
+        if shown.chars().count() > MAX_CHARACTERS {
+            shown.pop();
+            shown.push('…');
         }
+        shown
+    }
+}
+
+/// Returns the nodes that have a directory in a run.
+pub fn nodes(run: &Path) -> Vec<NodeId> {
+    let folders = files::optional(files::list(run, "nodes")).unwrap_or_default();
+    let mut nodes: Vec<NodeId> =
+        folders.iter().filter_map(|folder| folder.file_name()?.to_str()?.parse().ok()).collect();
+    nodes.sort();
+    nodes
+}
+
+/// Reads the lines that the nodes of the run in the directory `run` logged within `period`, of each node at
+/// most the last 2,000. `epoch_ns` is when the history began, in nanoseconds since 1970.
+pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<LogLine> {
+    let mut lines = Vec::new();
+    for node in nodes(run) {
+        lines.extend(read_log(lines_of(run, node, LOG), Dates::of_log(run, node, epoch_ns), period));
+        lines.extend(read_log(lines_of(run, node, "events.log"), Dates::new(node, epoch_ns), period));
     }
     lines.sort_by_key(|line| (line.time, line.node));
     lines
@@ -62,10 +96,8 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
 /// then.
 pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> Vec<Vec<LogLine>> {
     let mut last = vec![Vec::new(); moments.len()];
-    let folder = sizes::folder(node);
-    let Some(file) = files::optional(files::open(run, folder.join("node.log"))) else { return last };
-    let sizes = LogSizes::read(run, &folder);
-    visit_lines(BufReader::new(file), &sizes, node, epoch_ns, &Timestamps::new(), |line| {
+    let mut dates = Dates::of_log(run, node, epoch_ns);
+    for line in lines_of(run, node, LOG).filter_map(|line| dates.date(&line)) {
         for (lines, moment) in last.iter_mut().zip(moments) {
             if line.time > *moment {
                 continue;
@@ -75,67 +107,135 @@ pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> 
             }
             lines.push(line.clone());
         }
-    });
+    }
     last
 }
 
+/// Calls `visit` with each line of a node's log. Of a panic it gets only the line with the message, and the
+/// kind of the panic.
+pub fn visit(run: &Path, epoch_ns: i64, node: NodeId, mut visit: impl FnMut(LogLine, Option<Kind>)) {
+    let mut dates = Dates::of_log(run, node, epoch_ns);
+    stack_traces::split(lines_of(run, node, LOG), |lines, kind| {
+        let Some(mut line) = dates.date(&lines[0]) else { return };
+        if let Some(kind) = kind {
+            line.text = stack_traces::message(lines, kind);
+        }
+        visit(line, kind);
+    });
+}
+
+/// Returns whether the lines of a run's logs have the times of their writes.
+pub fn are_exact(run: &Path) -> bool {
+    nodes(run).into_iter().any(|node| WriteTimes::exist(run, node))
+}
+
+/// Returns how long after its write a line of a run's logs may be dated.
+pub fn delay(run: &Path) -> Duration {
+    if are_exact(run) { Duration::ZERO } else { DELAY_OF_SAMPLES }
+}
+
+/// Returns what stays the same when a line is logged again: its text, with `#` for each word that has a
+/// digit.
+pub fn without_numbers(text: &str) -> String {
+    static NUMBERS: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?-u)(?:-?\w*[0-9]\w*[ ,.]*)+").expect("the pattern is constant"));
+    NUMBERS.replace_all(text, "#").into_owned()
+}
+
 fn read_log(
-    file: impl BufRead,
-    sizes: &LogSizes,
-    node: NodeId,
-    epoch_ns: i64,
+    all: impl Iterator<Item = Line>,
+    mut dates: Dates,
     period: &RangeInclusive<Time>,
-    timestamps: &Timestamps,
 ) -> VecDeque<LogLine> {
     let mut lines = VecDeque::new();
-    visit_lines(file, sizes, node, epoch_ns, timestamps, |line| {
-        if period.contains(&line.time) {
-            lines.push_back(line);
-            if lines.len() > MAX_LINES {
-                lines.pop_front();
-            }
+    for line in all.filter_map(|line| dates.date(&line)).filter(|line| period.contains(&line.time)) {
+        lines.push_back(line);
+        if lines.len() > MAX_LINES {
+            lines.pop_front();
         }
-    });
+    }
     lines
 }
 
-/// Calls `visit` with each line that was logged since the start of the run.
-fn visit_lines(
-    mut file: impl BufRead,
-    sizes: &LogSizes,
+/// Returns the lines of a file in the directory of a node; none if it has no such file.
+fn lines_of(run: &Path, node: NodeId, name: &str) -> impl Iterator<Item = Line> + use<> {
+    let file = files::optional(files::open(run, sizes::folder(node).join(name)));
+    file.map(BufReader::new).into_iter().flat_map(lines)
+}
+
+/// Returns the lines of a log. A very long line counts as several.
+pub fn lines(mut log: impl BufRead) -> impl Iterator<Item = Line> {
+    let mut bytes = Vec::new();
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        bytes.clear();
+        let length = log.by_ref().take(MAX_BYTES).read_until(b'\n', &mut bytes).ok()?;
+        if length == 0 {
+            return None;
+        }
+        let offset = end;
+        end += length as u64;
+
+        let mut text: String =
+            String::from_utf8_lossy(&bytes).trim_end().chars().take(MAX_SEARCHED).collect();
+        if text.contains('\x1b') {
+            text = without_colours(&text);
+        }
+        Some(Line { offset, text })
+    })
+}
+
+/// Gives times to the lines of one log, in their order.
+struct Dates {
     node: NodeId,
     epoch_ns: i64,
-    timestamps: &Timestamps,
-    mut visit: impl FnMut(LogLine),
-) {
-    let mut bytes = Vec::new();
-    let mut time = Some(Time::ZERO);
-    let mut offset = 0;
-    let mut appeared_before = None;
-    loop {
-        bytes.clear();
-        match file.by_ref().take(MAX_BYTES).read_until(b'\n', &mut bytes) {
-            Ok(0) | Err(_) => return,
-            Ok(_) => {}
+    writes: WriteTimes,
+    sizes: LogSizes,
+    /// The time of the previous line, and when that line appeared in the log.
+    time: Option<Time>,
+    appeared: Option<Time>,
+}
+
+impl Dates {
+    /// Returns the dates of a file that has only its timestamps.
+    fn new(node: NodeId, epoch_ns: i64) -> Dates {
+        Dates {
+            node,
+            epoch_ns,
+            writes: WriteTimes::default(),
+            sizes: LogSizes::default(),
+            time: Some(Time::ZERO),
+            appeared: None,
         }
+    }
+
+    fn of_log(run: &Path, node: NodeId, epoch_ns: i64) -> Dates {
+        let folder = sizes::folder(node);
+        let writes = WriteTimes::read(run, &folder, epoch_ns);
+        Dates { writes, sizes: LogSizes::read(run, &folder), ..Dates::new(node, epoch_ns) }
+    }
+
+    /// Returns a line with its time; `None` if it was logged before the start of the run.
+    fn date(&mut self, line: &Line) -> Option<LogLine> {
+        let time = self.writes.time_of(line.offset).or_else(|| self.estimate(line))?;
+        Some(LogLine { time, node: self.node, text: line.shown() })
+    }
+
+    fn estimate(&mut self, line: &Line) -> Option<Time> {
+        static TIMESTAMPS: LazyLock<Timestamps> = LazyLock::new(Timestamps::new);
 
         // Lines that appear together, such as a stack trace, keep the time of the first.
-        let appeared = sizes.time_of(offset);
-        if appeared != appeared_before {
-            time = appeared;
-            appeared_before = appeared;
+        let appeared = self.sizes.time_of(line.offset);
+        if appeared != self.appeared {
+            self.time = appeared;
+            self.appeared = appeared;
         }
-        offset += bytes.len() as u64;
-
-        let text = String::from_utf8_lossy(&bytes);
-        if let Some(ns) = timestamps.find(&text) {
+        if let Some(ns) = TIMESTAMPS.find(&line.text) {
             // A line from before the start of the run has no time, and neither have the lines that continue
             // it.
-            time = u64::try_from(ns.saturating_sub(epoch_ns)).ok().map(Time);
+            self.time = u64::try_from(ns.saturating_sub(self.epoch_ns)).ok().map(Time);
         }
-        if let Some(time) = time {
-            visit(LogLine { time, node, text: text.trim_end().chars().take(MAX_CHARACTERS).collect() });
-        }
+        self.time
     }
 }
 
@@ -256,13 +356,25 @@ mod tests {
         let log = "start\n2026-12-23T12:49:01Z panic\n  at main.rs:7\n2026-12-23T12:49:05Z end\n";
         let period = Time::ZERO..=Time::from_secs(3);
         let epoch = 1_798_030_140_000_000_000;
-        let lines =
-            read_log(log.as_bytes(), &LogSizes::default(), NodeId(2), epoch, &period, &Timestamps::new());
+        let lines = read_log(lines(log.as_bytes()), Dates::new(NodeId(2), epoch), &period);
         let texts: Vec<(u64, &str)> = lines.iter().map(|line| (line.time.0, line.text.as_str())).collect();
         assert_eq!(
             texts,
             [(0, "start"), (1_000_000_000, "2026-12-23T12:49:01Z panic"), (1_000_000_000, "  at main.rs:7")]
         );
+    }
+
+    #[test]
+    fn the_time_of_a_write_counts_before_a_wrong_clock_and_a_sample() {
+        let run = tempfile::tempdir().unwrap();
+        let node = run.path().join("nodes/n1");
+        fs::create_dir_all(&node).unwrap();
+        fs::write(node.join("node.log"), "a\n1970-01-01T00:00:09Z b\nc\n").unwrap();
+        fs::write(node.join("log.times"), "1005 2\n1007 25\n").unwrap();
+        fs::write(node.join("log.sizes"), "90 27\n").unwrap();
+
+        let lines = read(run.path(), 1000, &(Time::ZERO..=Time::NEVER));
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| line.time.0)), [5, 7, 90]);
     }
 
     #[test]

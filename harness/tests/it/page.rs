@@ -106,6 +106,7 @@ fn soak_the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
     let store = TempDir::new().expect("there is a temporary directory");
     stale_read::record(store.path());
     let script = "
+        document.getElementById('steps').open = true;
         const texts = [...document.querySelectorAll('.picture text')].map(text => text.textContent);
         document.querySelector('canvas').getContext('2d').fillText = text => texts.push(text);
         for (const span of [0.05, 0.2, 1, 5]) { report.show(report.view.from, report.view.from + span); report.timed(); }
@@ -189,7 +190,7 @@ fn soak_the_page_of_a_sweep_leads_to_the_faults_of_its_finding() {
 
     let link = opened(Path::new(page.trim()), "return document.querySelector('.finding a').pathname");
     let course =
-        opened(Path::new(link.as_str().unwrap()), "return document.querySelector('#course').innerText");
+        opened(Path::new(link.as_str().unwrap()), "return document.querySelector('#course').textContent");
     assert!(
         course
             .as_str()

@@ -549,7 +549,12 @@ mod tests {
             (cut(cut(Run::new(), IDENTITY), ""), true, "data lost in id"),
             (cut(Run::new(), IDENTITY).wait(9), false, "data lost in id"),
             (cut(cut(Run::new(), IDENTITY).wait(9), ", data lost in log"), false, ": data lost in log."),
-            (cut(Run::new(), ""), false, ": nothing was lost."),
+            (cut(Run::new(), ""), false, ": no completed write was lost,"),
+            (
+                cut(Run::new(), "); n1 was about to write to log; (x"),
+                false,
+                ": it was about to write to log,",
+            ),
         ] {
             let report = UnexpectedExits.check(&run.exit(ABORT).0, &Budget::default());
             let anomaly = &report.anomalies[0];

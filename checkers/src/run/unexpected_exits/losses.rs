@@ -2,7 +2,8 @@
 //!
 //! A history has the evidence of a fault only as text, so this module parses that text. Its parts are
 //! separated by `; `, and the part about the disk of a node ends with `(disk model …)`. Within these
-//! parentheses, the lost files follow the first comma.
+//! parentheses, the lost files follow the first comma. If a crash point has triggered the power cut, a part
+//! names the call that the node was about to make.
 
 use crate::faults::FaultSpan;
 use history::internal::FIRST_START_LOSSES;
@@ -13,8 +14,10 @@ use history::{Fault, Injection, NodeId};
 pub(super) struct Losses<'h> {
     /// The event that requested the power cut.
     pub requested_at: usize,
-    /// The words that name the files; `None` if nothing was lost.
+    /// The words that name the files; `None` if no completed write was lost.
     pub files: Option<&'h str>,
+    /// The call that the power cut has prevented, such as `write to log`.
+    pub prevented: Option<&'h str>,
 }
 
 impl<'h> Losses<'h> {
@@ -40,10 +43,22 @@ impl<'h> Losses<'h> {
                 disks[index]
             }
         };
+        let about_to = format!("{node} was about to ");
         Some(Losses {
+            prevented: evidence.split("; ").find_map(|part| part.strip_prefix(&about_to)),
             requested_at: request.requested_at,
             files: disk.split_once(", ").map(|(_, files)| files),
         })
+    }
+
+    /// Describes the losses. A write that is still in progress leaves no trace in the evidence.
+    pub fn words(&self) -> String {
+        match (self.prevented, self.files) {
+            (Some(call), Some(files)) => format!("it was about to {call}; {files}"),
+            (Some(call), None) => format!("it was about to {call}, and that call was lost"),
+            (None, Some(files)) => files.to_owned(),
+            (None, None) => "no completed write was lost, but it may have been between two writes".to_owned(),
+        }
     }
 
     /// Returns whether the losses include files that the node had not changed since its first start.

@@ -9,14 +9,17 @@ mod cause;
 mod columns;
 mod hits;
 mod leases;
+mod merged_logs;
 mod node_states;
 
 use super::sequence::Sequence;
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
+use crate::report::cause_in_words::CauseInWords;
 use crate::report::course::Sources;
 use crate::report::fault_words;
 use crate::report::markup::escaped;
+use crate::report::panics::Panics;
 use crate::store::cause::Cause;
 use crate::store::node_logs::{self, LogLine};
 use crate::store::observations::Observations;
@@ -39,6 +42,8 @@ use std::time::Duration;
 const MAX_ANOMALIES: usize = 60;
 /// The largest number of anomalies that are drawn.
 const MAX_PICTURES: usize = 24;
+/// The largest number of kinds of anomalies that get merged logs.
+const MAX_MERGED_LOGS: usize = 5;
 /// The largest number of events that are listed for an anomaly.
 const MAX_EVENTS: usize = 300;
 /// The largest number of characters that are shown of an event.
@@ -149,6 +154,8 @@ impl ReportPage {
             "terms": terms.collect::<Vec<_>>(),
             "clocks": clocks.collect::<Vec<_>>(),
             "logs": self.logs(history, window, &analysis.reports),
+            "exact_logs": self.run.as_deref().is_some_and(node_logs::are_exact),
+            "panics": Panics::of(self.sources(analysis, history)),
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
             "reports": reports.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
@@ -158,6 +165,10 @@ impl ReportPage {
             "timeless": window.is_timeless,
             "more": found.saturating_sub(MAX_ANOMALIES),
         })
+    }
+
+    fn sources<'s>(&'s self, analysis: &'s Analysis, history: &'s History) -> Sources<'s> {
+        Sources { analysis, history, observations: &self.observations, run: self.run.as_deref() }
     }
 
     /// Returns every node about which the page shows something. With few clients, some nodes have no
@@ -224,6 +235,16 @@ impl ReportPage {
         Some(involved)
     }
 
+    /// Returns the nodes whose logs are merged for an anomaly. Without a known leader, the node that received
+    /// an operation may have passed it on to any other.
+    fn nodes_with_logs(&self, involved: Option<&Involved>, sources: Sources<'_>) -> Vec<NodeId> {
+        let has_leader = sources.changes_of_leader().iter().any(|(_, leaders)| !leaders.is_empty());
+        match involved {
+            Some(involved) if has_leader => involved.nodes.iter().copied().collect(),
+            _ => self.run.as_deref().map(node_logs::nodes).unwrap_or_default(),
+        }
+    }
+
     /// Returns for each anomaly the states of the nodes that took part in it.
     fn node_states(&self, involved: &[Option<Involved>], faults: &[FaultAttempt]) -> Vec<Vec<NodeState>> {
         let ends: Vec<Time> = involved
@@ -283,7 +304,7 @@ fn anomalies(
         involved.push(page.involved(anomaly, &columns.ops_of(anomaly, history, window), history, window));
     }
     let states = page.node_states(&involved, &analysis.faults);
-    let sources = Sources { analysis, history, observations: &page.observations, run: page.run.as_deref() };
+    let sources = page.sources(analysis, history);
 
     let mut kinds = BTreeSet::new();
     let mut shown = Vec::new();
@@ -314,6 +335,12 @@ fn anomalies(
         let is_first_of_kind = kinds.insert(&anomaly.name);
         let has_course = is_first_of_kind && !analysis.faults.is_empty();
         let course = if has_course { Some(sources.course(anomaly)) } else { None };
+        let cause = course.as_ref().and_then(|course| CauseInWords::of(anomaly, course, sources));
+        let mut logs = Vec::new();
+        if is_first_of_kind && kinds.len() <= MAX_MERGED_LOGS {
+            let nodes = page.nodes_with_logs(involved[index].as_ref(), sources);
+            logs = merged_logs::rows(sources, anomaly, course.as_ref(), &nodes);
+        }
 
         let period =
             involved[index].as_ref().map(|Involved { from, to, .. }| [from.to_string(), to.to_string()]);
@@ -325,6 +352,8 @@ fn anomalies(
             "story": anomaly.story,
             "sequence": diagram,
             "course": course,
+            "cause": cause,
+            "logs": logs,
             "more": events.len().saturating_sub(MAX_EVENTS),
             "events": events.into_iter().take(MAX_EVENTS).collect::<Vec<_>>(),
             "ops": columns.indexes_of(anomaly),

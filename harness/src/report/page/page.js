@@ -664,16 +664,28 @@ function sufficientFaults({ elsewhere }) {
     make("span", { class: "soft" }, "With only these, the anomaly occurs at another time or on other nodes, so this run may have had another cause."));
 }
 
+/** Returns the sentence about the faults and the leaders before an anomaly. */
+function causeInWords({ label, sentence, certainty }) {
+  return make("p", { id: "words", class: "finding" }, make("b", {}, label === "cause" ? "Cause: " : "Nearby: "), sentence, " ", make("span", { class: "soft" }, certainty));
+}
 
-/** Returns the sentence that says whether the faults of a course are the cause, or only near it. */
-function neededFaults({ moments, others, runs }) {
-  const faults = moments.filter(({ evidence }) => evidence !== null).map(({ time, text }) => `${text} (from ${(time / 1e9).toFixed(3)}s)`);
-  if (runs === null) {
-    const more = others ? `; ${others} more came in this period` : "";
-    return faults.length ? make("p", { class: "soft" }, `These are nearby faults, which may not be the cause${more}. "tribunal shrink" shows which are needed.`) : "";
-  }
-  const method = faults.length ? `Found by leaving faults out, in ${runs.toLocaleString("en")} runs; ${others} others are not needed.` : "It also occurs in a run without faults.";
-  return make("p", { id: "needed" }, make("b", {}, "Needed faults: "), `${faults.join("; ") || "none"}. `, make("span", { class: "soft" }, method));
+/** Returns the panics in the logs. The nearest is open, unless the run is valid. */
+function panics() {
+  const { shown, more } = meta.panics;
+  return make("div", { id: "panics" }, shown.map(({ heading, lines }, number) => make("details", { open: number === 0 && meta.verdict !== "valid" },
+    make("summary", {}, heading), make("pre", {}, lines.join("\n")))), more ? make("p", { class: "soft" }, `${more} more are in nodes/*/node.log.`) : null);
+}
+
+/** Returns the merged logs around an anomaly, with its events and faults between the lines. */
+function mergedLogs(rows) {
+  const time = (seconds) => make("td", { class: "number" }, `${seconds.toFixed(3)} s`);
+  const row = (shown) => {
+    if (shown.row === "gap") return make("tr", { class: "soft" }, make("td"), make("td"), make("td", {}, `${shown.count} lines before the next event are left out`));
+    if (shown.row === "mark") return make("tr", { class: "mark" }, time(shown.time), make("td"), make("td", {}, shown.text));
+    const folded = shown.count > 1 ? make("span", { class: "soft" }, ` (the last of ${shown.count} like it since ${shown.since.toFixed(3)} s)`) : null;
+    return make("tr", { class: shown.is_panic && "panic" }, time(shown.time), make("td", {}, nameOf(shown.node)), make("td", {}, shown.text, folded));
+  };
+  return make("div", { id: "merged" }, make("h3", {}, "The logs around it"), make("div", { class: "scroll" }, make("table", {}, rows.map(row))));
 }
 
 function sequence({ svg, text, omitted }) {
@@ -689,7 +701,7 @@ function course({ spans, moments, others, runs }) {
     make("td", {}, evidence === null ? text : make("b", {}, text), evidence ? make("div", {}, evidence) : null,
       log.map((line) => make("div", { class: "events soft" }, line))));
   return make("div", { id: "course" }, spans ? make("p", {}, spans, " One of them:") : null, make("table", {}, moments.map(row)),
-    runs === null ? neededFaults({ moments, others, runs }) : null);
+    runs === null && others ? make("p", { class: "soft" }, `${others} more came in this period. "tribunal shrink" shows which faults are needed.`) : null);
 }
 
 function anomalies() {
@@ -710,27 +722,32 @@ function anomalies() {
       const shape = event.target.closest("[data-event]");
       if (shape) select(byEvent(+shape.dataset.event)); else picture.classList.toggle("enlarged");
     });
-    // A long output would push the course off the first screen.
-    const drawn = [anomaly.course?.runs ? neededFaults(anomaly.course) : anomaly.course?.elsewhere ? sufficientFaults(anomaly.course) : "", anomaly.sequence ? sequence(anomaly.sequence) : ""];
-    const isLong = anomaly.story.split("\n").length > 6;
-    const told = [make(anomaly.story.includes("\n    ") ? "pre" : "p", { class: "story" }, anomaly.story), anomaly.course?.moments.length ? course(anomaly.course) : ""];
+    const story = make(anomaly.story.includes("\n    ") ? "pre" : "p", { class: "story" }, anomaly.story);
+    const table = events.length ? make("div", { class: "scroll" }, make("table", { class: "events" },
+      make("tr", {}, ["event", meta.timeless ? null : "time", "client", "operation", "result"].filter(Boolean).map((name) =>
+        make("th", { class: ["event", "time"].includes(name) && "number" }, name))), events)) : "";
+    const steps = [anomaly.svg && anomaly.sequence ? picture : "", anomaly.course?.moments.length ? course(anomaly.course) : "", table,
+      anomaly.more ? make("p", { class: "soft" }, `and ${anomaly.more.toLocaleString("en")} more`) : "", nodeStates(anomaly)];
+    // The steps repeat the sentence and the first picture, so they are open only if these are missing.
+    const isTold = Boolean(anomaly.svg && (anomaly.cause || anomaly.sequence || anomaly.logs.length));
     place.replaceChildren(
       make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), [anomaly.name, "the command succeeds"].includes(anomaly.checker) ? null : make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
       same.length < 2 ? "" : make("div", { class: "row" }, make("button", { onclick: () => open(same[(at + same.length - 1) % same.length]) }, "←"),
         make("span", {}, `example ${at + 1} of ${same.length}`), make("button", { onclick: () => open(same[(at + 1) % same.length]) }, "→")),
-      anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "",
-      ...(isLong ? [...drawn, told[1], told[0]] : [told[0], ...drawn, told[1]]), anomaly.svg ? picture : "",
-      events.length ? make("div", { class: "scroll" }, make("table", { class: "events" },
-        make("tr", {}, ["event", meta.timeless ? null : "time", "client", "operation", "result"].filter(Boolean).map((name) =>
-          make("th", { class: ["event", "time"].includes(name) && "number" }, name))), events)) : "",
-      anomaly.more ? make("p", { class: "soft" }, `and ${anomaly.more.toLocaleString("en")} more`) : "", nodeStates(anomaly));
+      anomaly.cause ? causeInWords(anomaly.cause) : "", anomaly.course?.elsewhere ? sufficientFaults(anomaly.course) : "",
+      anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "", story, panics(),
+      anomaly.sequence ? sequence(anomaly.sequence) : "", anomaly.logs.length ? mergedLogs(anomaly.logs) : "", anomaly.svg && !anomaly.sequence ? picture : "",
+      steps.some(Boolean) ? make("details", { id: "steps", open: !isTold }, make("summary", {}, "Operations, faults and nodes in detail"), steps) : "");
+    // The last lines are the nearest to the wrong result.
+    const logs = document.querySelector("#merged .scroll");
+    if (logs) logs.scrollTop = logs.scrollHeight;
     for (const tab of document.querySelectorAll("[role=tab]")) tab.setAttribute("aria-selected", tab.dataset.kind === anomaly.name);
     toAnomaly();
   };
   const tabs = kinds.length < 2 ? "" : make("div", { class: "row", role: "tablist" }, kinds.map((kind) =>
     make("button", { role: "tab", "data-kind": kind, onclick: () => open(of(kind)[0]) }, of(kind).length > 1 ? `${kind} × ${of(kind).length}` : kind)));
   const more = meta.more ? make("p", { class: "soft" }, `${meta.more} more anomalies are in verdict.json.`) : "";
-  return { element: make("div", {}, tabs, place, more, cause()), open };
+  return { element: make("div", {}, tabs, place, meta.anomalies.length ? null : panics(), more, cause()), open };
 }
 
 /** Returns the section on the moment at which the anomaly became likely, if `replay --cause` has searched for it. */
@@ -810,7 +827,7 @@ function tables() {
       make("tr", { tabindex: 0, onclick: () => show(fault.from - 0.5, (fault.to ?? fault.from) + 0.5) }, make("td", { class: "number" }, `${fault.from.toFixed(3)} s`),
         make("td", {}, fault.fault), make("td", {}, fault.result), make("td", {}, fault.evidence))))));
   const logs = meta.logs.length && make("div", {}, make("h2", {}, "Logs of the nodes"), make("p", { class: "soft", id: "lines" }),
-    make("div", { class: "scroll" }, make("table", { class: "events", id: "logs" })), make("p", { class: "soft" }, "Times are those of the nodes' own clocks."));
+    make("div", { class: "scroll" }, make("table", { class: "events", id: "logs" })), make("p", { class: "soft" }, meta.exact_logs ? "Each line has the time of its write." : "Times are those of the nodes' own clocks."));
   return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "", hits(), traffic());
 }
 

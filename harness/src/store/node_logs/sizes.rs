@@ -1,10 +1,12 @@
 //! Records how the logs of the nodes grow, which gives a time to lines that have none.
 //!
 //! During a run, [`SizeWriter`] samples the size of each log. Afterwards, [`LogSizes`] dates a line of the
-//! log by the first sample in which the log was long enough to contain it.
+//! log by the first sample in which the log was long enough to contain it. The simulator of servers also
+//! records the size after each write, which gives [`WriteTimes`].
 
 use crate::store::files;
 use history::{NodeId, Time};
+use linux::virtual_time::internal::LOG_TIMES;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
@@ -66,8 +68,7 @@ impl Size {
 impl LogSizes {
     /// Reads the sizes of the log in the [`folder`] of a node; older runs have none.
     pub fn read(run: &Path, folder: &Path) -> LogSizes {
-        let text = files::optional(files::read_text(run, folder.join(FILE))).unwrap_or_default();
-        LogSizes(text.lines().filter_map(Size::parse).collect())
+        LogSizes(read_sizes(run, &folder.join(FILE)))
     }
 
     /// Returns the last size that was recorded until a time.
@@ -81,4 +82,35 @@ impl LogSizes {
         let first = self.0.partition_point(|size| size.bytes <= offset);
         self.0.get(first).or(self.0.last()).map(|size| size.time)
     }
+}
+
+/// The size of one log after each of its writes. Only the simulator knows these.
+#[derive(Default)]
+pub struct WriteTimes(Vec<Size>);
+
+impl WriteTimes {
+    /// Reads the times of the log in the [`folder`] of a node. `epoch_ns` is when the history began.
+    pub fn read(run: &Path, folder: &Path, epoch_ns: i64) -> WriteTimes {
+        let mut sizes = read_sizes(run, &folder.join(LOG_TIMES));
+        for size in &mut sizes {
+            size.time = Time(size.time.0.saturating_sub(epoch_ns.max(0).cast_unsigned()));
+        }
+        WriteTimes(sizes)
+    }
+
+    /// Returns whether the simulator has recorded the writes to the log of a node.
+    pub fn exist(run: &Path, node: NodeId) -> bool {
+        files::metadata(run, folder(node).join(LOG_TIMES)).is_ok()
+    }
+
+    /// Returns when the byte at this offset was written, if that is known.
+    pub fn time_of(&self, offset: u64) -> Option<Time> {
+        let first = self.0.partition_point(|size| size.bytes <= offset);
+        self.0.get(first).map(|size| size.time)
+    }
+}
+
+fn read_sizes(run: &Path, name: &Path) -> Vec<Size> {
+    let text = files::optional(files::read_text(run, name)).unwrap_or_default();
+    text.lines().filter_map(Size::parse).collect()
 }

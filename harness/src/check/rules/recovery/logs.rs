@@ -2,8 +2,8 @@
 //! end of the log is read. Lines are compared by their *pattern*, which leaves out all words with digits,
 //! such as times and ids.
 
-use crate::store::files;
 use crate::store::node_logs::sizes::{LogSizes, folder};
+use crate::store::{files, node_logs};
 use history::{NodeId, Time};
 use regex::Regex;
 use std::io::{Seek, SeekFrom};
@@ -73,9 +73,7 @@ impl<'r> Log<'r> {
 
     /// Returns the log of each node of a run.
     pub fn all(run: &'r Path) -> Vec<Log<'r>> {
-        let folders = files::optional(files::list(run, "nodes")).unwrap_or_default();
-        let nodes = folders.iter().filter_map(|folder| folder.file_name()?.to_str()?.parse().ok());
-        nodes.map(|node| Log::of(run, node)).collect()
+        node_logs::nodes(run).into_iter().map(|node| Log::of(run, node)).collect()
     }
 
     /// Returns its node with its last error. An exception or a line with the level of an error comes before

@@ -12,6 +12,7 @@ pub use exits::late_exits;
 pub use probes::{FreshValues, is_simple_write};
 
 use super::finding;
+use crate::store::node_logs::{self, panics};
 use checkers::{Anomaly, Report};
 use cluster::internal::Cluster;
 use history::{Event, History, NodeId, Phase};
@@ -159,10 +160,21 @@ impl RecoveryCheck<'_> {
 
         let preferred = if let Stall::Retrying(_, patterns) = stall { &patterns[..] } else { &[] };
         let mut story = format!("{} s after all faults were repaired, {what}.", waited.as_secs());
+        story += &self.traceback(&nodes).unwrap_or_default();
         for node in nodes.into_iter().take(SHOWN_NODES) {
             story += &self.evidence(node, preferred);
         }
         finding::anomaly(&name, story, events)
+    }
+
+    /// Quotes the traceback of a thread that has ended. The `stalled` nodes come first, but they may only be
+    /// waiting for another node.
+    fn traceback(&self, stalled: &[NodeId]) -> Option<String> {
+        let mut nodes = node_logs::nodes(self.run);
+        nodes.sort_by_key(|node| !stalled.contains(node));
+        let found = nodes.into_iter().filter_map(|node| panics::of_dead_thread(self.run, node));
+        let panic = found.min_by_key(|panic| !panic.has_ended_thread())?;
+        Some(format!("\n{} has logged this {}:\n    {}", panic.node, panic.kind, panic.lines.join("\n    ")))
     }
 
     /// Describes what a node logs, and where its threads wait.
