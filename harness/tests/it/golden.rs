@@ -17,10 +17,11 @@ const VARYING: [(&str, &str); 2] =
     [(r"[0-9]{8}T[0-9]{6}\.[0-9]{3}", "DATE"), (r" +[0-9.]+ [kM]B(?-u:\b)", " SIZE")];
 
 /// Patterns of what also differs between versions of Python and between machines, and their replacements.
-const VARYING_WITH_PYTHON: [(&str, &str); 4] = [
+const VARYING_WITH_PYTHON: [(&str, &str); 5] = [
     (r"[0-9]+\.[0-9]{3}s", "TIME"),
     (r"digest [0-9a-f]+", "digest DIGEST"),
     (r#"File "[^"]*/"#, "File \""),
+    (r"(?m)^ +[~^]+\n", ""),
     (r"(?m)^environment: .*\n", ""),
 ];
 
