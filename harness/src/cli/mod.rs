@@ -97,7 +97,7 @@ fn run(command: Command) -> ExitCode {
         Command::Compare { args, scenarios, jobs, .. } => compare::compare(&args, scenarios, jobs).into(),
         Command::Serve(args) => serve::serve(&args).into(),
         Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),
-        Command::Shrink { args, trust, .. } => shrink::shrink(&args, trust.is_given).into(),
+        Command::Shrink { args, target, trust, .. } => shrink::shrink(&args, &target, trust.is_given).into(),
         Command::Clean { args, .. } => clean::clean(args).into(),
         Command::Generate { directory } => generate::generate(&directory).into(),
         Command::Agent(args) => agent::run(&args),

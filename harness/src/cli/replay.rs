@@ -24,7 +24,7 @@ use crate::explore::replay::regression::Regression;
 use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
 use crate::explore::replay::{Replay, summary};
 use crate::recorded::code::Code;
-use crate::recorded::run::RecordedRun;
+use crate::recorded::run::{RecordedRun, in_simulator};
 use crate::recorded::scenario_file;
 use crate::report::count::counted;
 use crate::run::RunResult;
@@ -51,6 +51,13 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
         terminal::warn(&warning);
     }
     terminal::print(&format!("code:       {}\n", run.code()));
+    if run.is_moved {
+        terminal::warn(&format!(
+            "the run was recorded on {}, so its history in the simulator is another one; \
+             if the anomaly does not return, `tribunal shrink --on sim` tries more seeds",
+            run.test.target
+        ));
+    }
 
     repeat(args, more, &run)
         .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
@@ -72,6 +79,9 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trust
             let mut spec = scenario_file::open(file, args.store.clone(), &CommandLine, &User { trusted })?;
             if more.no_bug && spec.bug.take().is_none() {
                 return Err(HarnessError::new("use --no-bug", "the scenario has no planted bug"));
+            }
+            if more.target.is_simulator() {
+                spec = in_simulator(spec);
             }
             let code = Code::of(&spec);
             print_if_new(&code, &mut last_code);
@@ -97,7 +107,7 @@ fn print_if_new(code: &Code, last: &mut Option<Code>) {
     }
 }
 
-/// Opens a recorded run, and removes its planted bug if `--no-bug` is given.
+/// Opens a recorded run, and applies `--no-bug` and `--on`.
 fn open(path: &Path, more: &MoreReplayArgs, trusted: bool) -> Result<RecordedRun, HarnessError> {
     let mut run = RecordedRun::open(path, &CommandLine, &User { trusted })?;
     if more.no_bug {
@@ -106,6 +116,9 @@ fn open(path: &Path, more: &MoreReplayArgs, trusted: bool) -> Result<RecordedRun
         }
         run.spec.bug = None;
         run.digest = None;
+    }
+    if more.target.is_simulator() {
+        run.move_to_simulator();
     }
     Ok(run)
 }

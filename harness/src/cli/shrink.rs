@@ -4,16 +4,19 @@
 //! smallest run into a portable file, which `tribunal replay` can repeat. It also writes that run as a
 //! scenario, if one shows the anomaly.
 
-use super::args::ShrinkArgs;
+use super::args::{OtherTarget, ShrinkArgs};
 use super::consent::User;
 use super::exit::Exit;
 use super::syntax::CommandLine;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
+use crate::explore::shrink::candidate::Candidate;
 use crate::explore::shrink::scenario::{self, ScenarioShrinker};
+use crate::explore::shrink::substitutes::Substitute;
 use crate::explore::shrink::{Limits, Shrinker, size_text};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
+use crate::report::results;
 use crate::run::RunResult;
 use crate::spec::{Target, TestSpec};
 use crate::store::portable::{self, Portable};
@@ -25,13 +28,16 @@ use std::time::{Duration, Instant};
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
 /// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is
 /// `--trust`.
-pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
+pub fn shrink(args: &ShrinkArgs, target: &OtherTarget, trusted: bool) -> Exit {
     terminal::start_logging();
     // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
-    let recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted }) {
+    let mut recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted }) {
         Ok(recorded) => recorded,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
+    if target.is_simulator() {
+        recorded.move_to_simulator();
+    }
     if let Some(warning) = recorded.warning() {
         terminal::warn(&warning);
     }
@@ -59,8 +65,12 @@ fn shrink_scenario(mut search: ScenarioShrinker) -> Result<Exit, HarnessError> {
     terminal::print(&format!("{}: {}\n", search.anomaly(), counted(search.steps.len(), "step", "steps")));
     progress::show("leaving out steps");
     let smallest = if search.minimize() { search.finish()? } else { None };
-    progress::show("");
+    publish_scenario(search, smallest)
+}
 
+/// Prints the shortest scenario with its run, which is `None` if that has not shown the anomaly.
+fn publish_scenario(search: ScenarioShrinker, smallest: Option<RunResult>) -> Result<Exit, HarnessError> {
+    progress::show("");
     let runs = counted(search.runs, "run", "runs");
     let Some(smallest) = smallest else {
         if let Some(error) = search.last_error {
@@ -70,10 +80,12 @@ fn shrink_scenario(mut search: ScenarioShrinker) -> Result<Exit, HarnessError> {
         return Ok(Exit::Unknown);
     };
     let stop_note = if search.is_over() { " (stopped before the end)" } else { "" };
-    terminal::print(&format!(
-        "left after {runs}{stop_note}: {}\n",
-        counted(search.steps.len(), "step", "steps")
-    ));
+    let steps = counted(search.steps.len(), "step", "steps");
+    let size = size_text(Candidate::recorded(&smallest.test.spec, &smallest.file, &smallest.history).size());
+    terminal::print(&format!("left after {runs}{stop_note}: {steps}, with {size}\n"));
+    if !search.is_over() {
+        smallest.store_all_faults_as_needed(search.runs);
+    }
     if let Err(error) = smallest.run_directory.link_latest() {
         terminal::warn(&error.to_string());
     }
@@ -96,9 +108,35 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
     let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
     terminal::print(&format!("{}: {}{place}\n", search.anomaly(), size_text(search.best.size())));
 
-    let is_reproduced = search.minimize(progress::show);
+    let history = recorded.history()?;
+    let substitute = search.minimize_or_substitute(recorded, &history, progress::show);
     progress::show("");
-    if !is_reproduced {
+    // The smallest run takes over the link `latest`, by which the recorded run may be known.
+    match search.store_needed_faults(recorded, &history) {
+        Ok(Some(run)) => {
+            let page = run.join(results::PAGE);
+            terminal::print(&format!(
+                "the page of the recorded run now names the faults that remain: {}\n",
+                page.display()
+            ));
+        }
+        Ok(None) => {}
+        Err(error) => terminal::warn(&error.to_string()),
+    }
+
+    if let Some(Substitute { name, scenario }) = substitute
+        && let Some(smallest) = scenario.finish()?
+    {
+        terminal::print(&format!(
+            "substitute: the run did not get below {}. The classic scenario {name} also shows the anomaly \"{}\", \
+             and is shrunk in its place. Its cause may differ, so replay the recorded run after the fix too.\n",
+            size_text(search.best.size()),
+            search.anomaly()
+        ));
+        search.discard();
+        return publish_scenario(scenario, Some(smallest));
+    }
+    if !search.is_reproduced() {
         // After an error, the runs have shown nothing about the anomaly.
         if let Some(error) = &search.trials.last_error {
             return Ok(terminal::fail(error, Exit::Harness));
@@ -107,6 +145,12 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
         return Ok(Exit::Unknown);
     }
 
+    if search.replaced_strikes > 0 {
+        let strikes = counted(search.replaced_strikes, "strike", "strikes");
+        terminal::print(&format!(
+            "substitute: ordinary faults replace {strikes} that could not be left out, and pauses replace holds\n"
+        ));
+    }
     let stop_note = if !search.trials.is_over() {
         ""
     } else if search.trials.is_interrupted() {
@@ -132,7 +176,12 @@ fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
     let wanted = search.wanted();
     let stop = Arc::clone(&search.trials.stop);
     let mut progress = Progress::new(search.best.time, true);
+    let runs = search.trials.runs;
+    let is_minimal = !search.trials.is_over();
     let smallest = search.finish(&mut progress)?;
+    if is_minimal {
+        smallest.store_all_faults_as_needed(runs);
+    }
 
     let time =
         budget.map_or(scenario::TIME_OF_TRANSCRIPT, |budget| (budget / 4).min(scenario::TIME_OF_TRANSCRIPT));

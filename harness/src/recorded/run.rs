@@ -11,7 +11,7 @@ use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
-use crate::spec::{Setting, TestSpec, operations, scenario};
+use crate::spec::{Setting, Target, TestSpec, operations, scenario};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
@@ -47,6 +47,8 @@ pub struct RecordedRun {
     /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history
     /// was not checked.
     pub digest: Option<String>,
+    /// Whether `spec` has the simulator in place of the recorded target.
+    pub is_moved: bool,
     /// The path of the original definition if nothing is there, so that the copy in the run is used.
     missing_definition: Option<String>,
     /// Removes the unpacked files at the end.
@@ -135,7 +137,18 @@ impl RecordedRun {
             && are_allowed(&spec.client_option, &own.client_option, &system)
     }
 
-    fn is_own(&self) -> bool {
+    /// Lets the run be repeated in the simulator, wherever it was recorded.
+    pub fn move_to_simulator(&mut self) {
+        let moved = in_simulator(self.spec.clone());
+        if moved.on != self.spec.on {
+            self.spec = moved;
+            self.digest = None;
+            self.is_moved = true;
+        }
+    }
+
+    /// Returns whether the run is unchanged, and still in the directory in which it was recorded.
+    pub fn is_own(&self) -> bool {
         self.unpacked.is_none() && seal::is_own(&self.run_directory.path.join("."), &self.test)
     }
 
@@ -192,7 +205,15 @@ impl RecordedRun {
         let verdict = files::optional(files::read(&run.path, "verdict.json"));
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
-        Ok(RecordedRun { run_directory: run, test, spec, digest, missing_definition, unpacked })
+        Ok(RecordedRun {
+            run_directory: run,
+            test,
+            spec,
+            digest,
+            is_moved: false,
+            missing_definition,
+            unpacked,
+        })
     }
 }
 
@@ -223,6 +244,23 @@ fn is_in_own_run(path: &Path, portable: &Portable, syntax: &dyn Syntax) -> bool 
     let beside = RecordedRun::read(&path.with_file_name("."), None, syntax).ok().filter(RecordedRun::is_own);
     let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.spec.system).ok());
     packed.is_some_and(|packed| packed.runs_the_same_as(portable))
+}
+
+/// Returns a test with the simulator as its target, and without the options that only its own target has.
+pub fn in_simulator(mut spec: TestSpec) -> TestSpec {
+    if spec.on.name() == Target::sim().name() {
+        return spec;
+    }
+    spec.on = Target::sim().for_system_named(&spec.system);
+    spec.branch.clear();
+
+    let simulator = spec.on.properties();
+    spec.delay_threads &= simulator.delays_threads;
+    if simulator.disks == Disks::Simulated {
+        spec.disk_model = None;
+        spec.first_start = None;
+    }
+    spec
 }
 
 /// Adapts a recorded test to this machine. Its input files are replaced by their copies in the directory

@@ -66,6 +66,7 @@ mod search;
 mod secrets;
 mod serve;
 mod shrunk_scenarios;
+mod shrunk_servers;
 mod simulated;
 mod simulated_machines;
 mod simulated_servers;

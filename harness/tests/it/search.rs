@@ -154,7 +154,9 @@ fn a_library_a_log_and_an_assertion_have_places_and_a_program_keeps_its_own_trap
     project.write("a.c", include_str!("search/library.c"));
     project.shell("cc -shared -fPIC -s -DLIBRARY a.c -o libtwice.so && cc a.c ./libtwice.so");
 
-    let places = ["function:twice", "log:round-is-over", "assertion:it-goes-on"];
+    // Earlier versions took words of the payload into a name, and their strikes still hit.
+    let places =
+        ["function:twice", "log:round-is-over", "log:round-is-over-next-odd", "assertion:it-goes-on"];
     let strikes = places.map(|place| format!("0s:hold:nth=3:for=20ms@{place}")).join(",");
     // It has no clients, so the verdict is unknown.
     let ended = project

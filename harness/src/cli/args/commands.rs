@@ -9,8 +9,8 @@ use super::of_runs::{Trust, trust};
 use super::targets::InfrastructureArgs;
 use super::{
     BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListTopic, MergeArgs,
-    MoreInitArgs, MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs,
-    SweepArgs, TestArgs, WardenArgs, help, test, test_options,
+    MoreInitArgs, MoreReplayArgs, MoreSweepArgs, OtherTarget, ReplayArgs, RunsArgs, ServeArgs, ShowArgs,
+    ShrinkArgs, SweepArgs, TestArgs, WardenArgs, help, test, test_options,
 };
 use crate::spec::suggest;
 use clap::builder::ArgPredicate;
@@ -97,6 +97,8 @@ pub enum Command {
     Shrink {
         #[command(flatten)]
         args: ShrinkArgs,
+        #[command(flatten)]
+        target: OtherTarget,
         #[command(flatten)]
         trust: Trust,
         #[command(flatten)]

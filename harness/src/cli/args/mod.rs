@@ -22,7 +22,7 @@ pub use of_runs::{CompareArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, Shrin
 pub use targets::{EngineArgs, SshArgs};
 
 pub(crate) use commands::Command;
-pub(crate) use of_runs::{CorpusArgs, KnownArgs, MoreReplayArgs, MoreSweepArgs};
+pub(crate) use of_runs::{CorpusArgs, KnownArgs, MoreReplayArgs, MoreSweepArgs, OtherTarget};
 pub(crate) use targets::TargetName;
 pub(crate) use test::TestArgs;
 

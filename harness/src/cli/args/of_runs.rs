@@ -94,6 +94,22 @@ pub struct MoreReplayArgs {
     /// Leave out the planted bug of the run, as if it were fixed
     #[arg(long)]
     pub no_bug: bool,
+    #[command(flatten)]
+    pub target: OtherTarget,
+}
+
+// The option `--on` of the commands that repeat a run.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct OtherTarget {
+    /// Use the simulator for a run of real processes [default: the target of the run]
+    #[arg(long, value_name = "TARGET", value_parser = ["sim"])]
+    on: Option<String>,
+}
+
+impl OtherTarget {
+    pub fn is_simulator(&self) -> bool {
+        self.on.is_some()
+    }
 }
 
 /// Arguments of `tribunal shrink`.

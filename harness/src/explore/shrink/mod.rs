@@ -15,6 +15,7 @@ mod passes;
 mod restarts;
 pub mod scenario;
 mod strikes;
+pub mod substitutes;
 mod transcript;
 mod trials;
 mod windows;
@@ -35,6 +36,7 @@ use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use found_anomaly::{FoundAnomaly, WantedAnomaly};
 use history::History;
+use needed_faults::FewestFaults;
 use passes::Stage;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,6 +48,8 @@ use trials::{Effort, REAL_TRIES, TIME_BUDGET, Trials};
 /// anomaly needs. Its page shows the faults near the anomaly instead.
 pub const NEARBY_FAULTS: &str = "TRIBUNAL_NEARBY_FAULTS";
 
+/// The number of seeds with which the test of a real run is tried with simulated servers.
+const TRIES_OF_MOVED: u64 = 3;
 /// The number of seeds with which the whole run is tried, before it counts as not reproducible.
 const TRIES_OF_WHOLE: u32 = 100;
 
@@ -97,7 +101,8 @@ pub struct Shrinker {
     pub best: Candidate,
     /// Where the anomaly is in that run, once it has occurred again.
     found: Option<FoundAnomaly>,
-    /// The symptoms of the recorded run.
+    /// The reports on the recorded run, and its symptoms.
+    reports: Vec<Report>,
     symptoms: Vec<String>,
     /// Whether the definition fixes the number of nodes.
     has_roles: bool,
@@ -109,6 +114,12 @@ pub struct Shrinker {
     planned_parts: Vec<Candidate>,
     /// The recorded test, if some of its `--strike`s have hit.
     struck: Option<Struck>,
+    /// The recorded test, if its run took place on real nodes and is shrunk with simulated servers.
+    moved: Option<Test>,
+    /// The last run that still had its faults at their recorded times.
+    fewest_faults: Option<FewestFaults>,
+    /// The number of strikes that ordinary faults have replaced.
+    pub replaced_strikes: usize,
 }
 
 /// A test, and those of its strikes that have hit.
@@ -161,6 +172,10 @@ impl Shrinker {
         let mut shrinker = Shrinker {
             planned_parts: planned.unwrap_or_default(),
             struck,
+            moved: None,
+            fewest_faults: None,
+            replaced_strikes: 0,
+            reports: analysis.reports.clone(),
             is_rule: only_check.is_some(),
             trials: Trials::new(test.checking_only(only_check), wanted, runs_programs, limits),
             best: whole,
@@ -208,8 +223,12 @@ impl Shrinker {
 
         let (on, _) = spec.on.clone().resolve()?;
         let test = Test::from(TestSpec { on, store, ..spec });
-        Shrinker::new(test, &run.test, &history, &analysis, limits)
-            .map_err(|why| HarnessError::new(format!("shrink {}", path.display()), why))
+        let mut shrinker = Shrinker::new(test.clone(), &run.test, &history, &analysis, limits)
+            .map_err(|why| HarnessError::new(format!("shrink {}", path.display()), why))?;
+        if run.is_moved && shrinker.is_costly() {
+            shrinker.moved = Some(test);
+        }
+        Ok(shrinker)
     }
 
     /// Returns the name of the anomaly.
@@ -225,13 +244,11 @@ impl Shrinker {
     /// Shrinks the run, and passes the progress to `status`. Returns whether the anomaly has occurred again.
     pub fn minimize(&mut self, status: fn(&str)) -> bool {
         self.trials.status = status;
-        if let Some(Struck { test, hits }) = self.struck.take() {
-            self.bisect_strikes(&test, &hits);
-        }
+        self.repeat_test();
         if self.trials.target.cost == Cost::Low {
             return self.minimize_cheap() || self.trials.last_reproduction.is_some();
         }
-        if !self.reproduce() {
+        if self.found.is_none() && !self.reproduce() {
             return self.trials.last_reproduction.is_some();
         }
         self.apply(if self.trials.wanted.checker == OWN_MODEL {
@@ -240,6 +257,36 @@ impl Shrinker {
             passes::COSTLY
         });
         true
+    }
+
+    /// Returns whether the anomaly has occurred again.
+    pub fn is_reproduced(&self) -> bool {
+        self.found.is_some() || self.trials.last_reproduction.is_some()
+    }
+
+    /// Runs the recorded test itself, where that leads to a better first candidate than its recorded run.
+    fn repeat_test(&mut self) {
+        if let Some(Struck { test, hits }) = self.struck.take() {
+            self.bisect_strikes(&test, &hits);
+        }
+        // Other nodes lead in the simulator. So the recorded faults would miss, unlike those of the plan.
+        let Some(test) = self.moved.take() else { return };
+        for number in 0..TRIES_OF_MOVED {
+            let seed = self.best.seed.wrapping_add(number);
+            let what = format!("the whole test with seed {seed}");
+            if self.trials.is_over() || self.trials.execute(test.clone().seed(seed), &what).is_some() {
+                break;
+            }
+        }
+        self.begin_with_last_reproduction(&test.spec);
+    }
+
+    /// Writes down the last run with the anomaly, which is one of the test `spec`, as the best candidate.
+    fn begin_with_last_reproduction(&mut self, spec: &TestSpec) {
+        if let Some(run) = &self.trials.last_reproduction {
+            self.best = Candidate::recorded(spec, &run.file, &run.history);
+            self.recorded_parts = self.parts(&run.history, &run.analysis.reports);
+        }
     }
 
     /// Runs the passes of each stage, again and again until they leave out nothing more.
@@ -293,7 +340,7 @@ impl Shrinker {
     /// briefly before any is tried again.
     fn reproduce(&mut self) -> bool {
         let whole = self.best.clone();
-        let parts = std::mem::take(&mut self.recorded_parts);
+        let parts = self.recorded_parts.clone();
         let efforts = match self.trials.target.cost {
             Cost::Low => [Effort::Usual, Effort::Stubborn, Effort::Stubborn],
             _ => [Effort::Quick; 3],
@@ -337,6 +384,13 @@ impl Shrinker {
         }
         self.found = Some(found);
         true
+    }
+
+    /// Deletes the smallest run so far, because a scenario has taken its place.
+    pub fn discard(self) {
+        if let Some(run) = self.trials.last_reproduction {
+            let _kept = std::fs::remove_dir_all(run.run_directory.path);
+        }
     }
 
     /// Returns the smallest run, whose results are not yet written. A simulated one is repeated for that,

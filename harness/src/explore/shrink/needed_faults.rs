@@ -4,8 +4,12 @@
 //! shrinker first leaves out faults while any occurrence of the anomaly remains. If the remaining faults
 //! cannot cause the recorded occurrence (see `occurrence.rs`), the search begins again and accepts only that
 //! occurrence. Finally the remaining faults are mapped back to their times in the recorded history.
+//!
+//! Runs of servers take too long for that. `tribunal shrink` leaves out their faults anyway, and so it stores
+//! the needed ones with the recorded run and with the smallest.
 
-use super::occurrence::{self, Occurrence};
+use super::candidate::{Candidate, READABLE_FAULTS};
+use super::occurrence::Occurrence;
 use super::trials::Effort;
 use super::{Limits, Shrinker, passes};
 use crate::backends::Cost;
@@ -15,12 +19,15 @@ use crate::recorded::run::RecordedRun;
 use crate::report::results;
 use crate::run::RunResult;
 use crate::run::Test;
+use crate::spec::faults::strikes;
 use crate::store::needed_faults::{self, NeededFaults};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
 use history::History;
+use history::internal::Kind;
 use history::{Event, Phase, Time};
-use nemesis::internal::{Action, Step};
+use nemesis::internal::{Action, Step, Strike};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -36,6 +43,70 @@ struct Failed<'r> {
     file: &'r TestFile,
     history: &'r History,
     analysis: &'r Analysis,
+}
+
+/// A run of servers from which no fault can be left out, and whose faults have their recorded times.
+pub(super) struct FewestFaults {
+    candidate: Candidate,
+    occurrence: Occurrence,
+    /// The number of runs that have led to it.
+    runs: u32,
+}
+
+impl Shrinker {
+    /// Notes the best run after a pass has left out its faults, unless other passes have changed them.
+    pub(super) fn note_fewest_faults(&mut self) {
+        let best = &self.best;
+        let is_unchanged = self.fewest_faults.as_ref().is_none_or(|FewestFaults { candidate, .. }| {
+            best.nodes == candidate.nodes
+                && best.faults.iter().all(|step| candidate.faults.contains(step))
+                && best.strikes.iter().all(|strike| candidate.strikes.contains(strike))
+        });
+        if self.is_costly()
+            && is_unchanged
+            && self.replaced_strikes == 0
+            && let Some(run) = &self.trials.last_reproduction
+            && let Some(anomaly) = self.trials.wanted.among(&run.analysis.reports).next()
+        {
+            let occurrence = Occurrence::of(anomaly, &run.history, &run.test, false);
+            self.fewest_faults =
+                Some(FewestFaults { candidate: best.clone(), occurrence, runs: self.trials.runs });
+        }
+    }
+
+    /// Stores the needed faults with the `recorded` run, which has this history, and writes its page again.
+    /// Returns the directory of the run; `None` if the faults are not known, or the run is not the user's own.
+    ///
+    /// # Errors
+    /// If the run cannot be read or written.
+    pub fn store_needed_faults(
+        &self,
+        recorded: &RecordedRun,
+        history: &History,
+    ) -> Result<Option<PathBuf>, HarnessError> {
+        let Some(FewestFaults { candidate, occurrence, runs }) = &self.fewest_faults else { return Ok(None) };
+        // Many faults remain only because each of them shifts the timing.
+        if candidate.fault_count() > READABLE_FAULTS || recorded.is_moved || !recorded.is_own() {
+            return Ok(None);
+        }
+        let file = &recorded.test;
+        let directory = &recorded.run_directory;
+        let analysis = &rules::analyze_run(directory, file, history, recorded.spec.time_budget)?;
+        let failed = Failed { test: Test::from(recorded.spec.clone()), file, history, analysis };
+        let (Some(anomaly), Some(needed)) = (analysis.first_anomaly(), failed.remaining(candidate, *runs))
+        else {
+            return Ok(None);
+        };
+        if analysis.faults.is_empty() {
+            return Ok(None);
+        }
+
+        let original = Occurrence::of(anomaly, history, &failed.test, false);
+        let elsewhere = !original.is_repeated(candidate, occurrence.time, || occurrence.nodes.clone());
+        directory.write_json(needed_faults::FILE, &NeededFaults { elsewhere, ..needed })?;
+        results::write(directory, file, analysis, history)?;
+        Ok(directory.path.canonicalize().ok())
+    }
 }
 
 fn is_wanted(test: &Test) -> bool {
@@ -76,6 +147,21 @@ impl RunResult {
         }
         status("");
     }
+
+    /// Stores that this run of servers needs all its faults, because so many `runs` could leave none out.
+    pub(crate) fn store_all_faults_as_needed(&self, runs: u32) {
+        let Some(checkers::Anomaly { name, events, .. }) = self.analysis.first_anomaly().cloned() else {
+            return;
+        };
+        let is_of_servers = matches!(self.test.spec.on.properties().cost, Cost::Moderate | Cost::High);
+        let faults = Candidate::recorded(&self.test.spec, &self.file, &self.history).fault_count();
+        if is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
+            let requested = self.analysis.faults.iter().map(|attempt| attempt.at).collect();
+            let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false };
+            // The results of the run are written next, and report a full disk.
+            let _unwritten = self.run_directory.write_json(needed_faults::FILE, &needed);
+        }
+    }
 }
 
 impl Failed<'_> {
@@ -102,12 +188,10 @@ impl Failed<'_> {
 
         // Any occurrence is much quicker to repeat than the recorded one, and mostly has the same faults.
         let anomaly = self.analysis.first_anomaly()?;
-        shrinker.trials.occurrence = Some(Occurrence {
-            time: occurrence::time_of(anomaly, self.history),
-            nodes: self.test.nodes_of(anomaly, self.history, !shrinker.trials.runs_programs),
-        });
+        let is_traced = !shrinker.trials.runs_programs;
+        shrinker.trials.occurrence = Some(Occurrence::of(anomaly, self.history, &self.test, is_traced));
         if !shrinker.accept(shrinker.best.clone(), Effort::Stubborn) {
-            let other = self.remaining(&shrinker);
+            let other = self.remaining(&shrinker.best, shrinker.trials.runs);
             shrinker.best = whole;
             shrinker.recorded_parts = parts;
             let is_repeated = shrinker.reproduce();
@@ -119,25 +203,49 @@ impl Failed<'_> {
             }
         }
         shrinker.apply(passes::LAST_FAULTS);
-        self.remaining(&shrinker)
+        self.remaining(&shrinker.best, shrinker.trials.runs)
     }
 
-    /// Returns the faults of this run that the best candidate still has.
-    fn remaining(&self, shrinker: &Shrinker) -> Option<NeededFaults> {
-        let begin = self.history.began(Phase::Main)? + shrinker.best.skipped;
-        let faults = shrinker.best.faults.iter().filter(|step| !step.action.is_repair());
-        let requested = faults.map(|step| self.request_of(step, begin)).collect::<Option<_>>()?;
+    /// Returns the faults of this run that a candidate still has after so many runs.
+    fn remaining(&self, candidate: &Candidate, runs: u32) -> Option<NeededFaults> {
+        let begin = self.history.began(Phase::Main)? + candidate.skipped;
+        let faults = candidate.faults.iter().filter(|step| !step.action.is_repair());
+        let of_faults = faults.map(|step| self.request_of(step, begin));
+        let of_strikes = candidate.strikes.iter().map(|strike| self.request_of_strike(strike, begin));
+        let requested = of_faults.chain(of_strikes).collect::<Option<_>>()?;
         let checkers::Anomaly { name: anomaly, events, .. } = self.analysis.first_anomaly()?.clone();
-        Some(NeededFaults { requested, anomaly, events, runs: shrinker.trials.runs, elsewhere: false })
+        Some(NeededFaults { requested, anomaly, events, runs, elsewhere: false })
     }
 
     /// Returns when this run has requested the fault of a step, in a candidate that begins at the time
     /// `begin` of this run.
     fn request_of(&self, step: &Step, begin: Time) -> Option<Time> {
-        let latest = begin + step.at.since(Time::ZERO);
-        let request = self.history.entries().iter().rfind(|entry| {
-entry.time <= latest && matches!(&entry.event, Event::Inject(fault) if Action::Exact((**fault).clone().into()) == step.action)
-})?;
-        Some(request.time)
+        let due = begin + step.at.since(Time::ZERO);
+        let mut requests = self.requests(|fault| Action::Exact(fault.clone().into()) == step.action);
+        // A step that waits for a system call is due before its fault. Others may have been in force already.
+        if step.when.is_some() {
+            requests.find(|time| *time >= due)
+        } else {
+            requests.rfind(|time| *time <= due)
+        }
+    }
+
+    /// Like [`Failed::request_of`], for the fault of a strike.
+    fn request_of_strike(&self, strike: &Strike, begin: Time) -> Option<Time> {
+        let mut hits = strikes::of_hits(self.history).zip(strikes::recorded(self.history));
+        let ((hit, ..), _) = hits.find(|((time, ..), recorded)| {
+            *time >= begin + strike.from
+                && recorded.at.place == strike.at.place
+                && recorded.fault.intent == strike.fault.intent
+        })?;
+        self.requests(|fault| Kind::of(fault) == strike.fault.intent.kind).find(|time| *time >= hit)
+    }
+
+    /// Returns the times at which this run has requested such faults.
+    fn requests(&self, is_wanted: impl Fn(&history::Fault) -> bool) -> impl DoubleEndedIterator<Item = Time> {
+        self.history.entries().iter().filter_map(move |entry| match &entry.event {
+            Event::Inject(fault) if is_wanted(fault) => Some(entry.time),
+            _ => None,
+        })
     }
 }

@@ -8,6 +8,7 @@
 //! the same *exposure*: each fault affects them alike, even if their numbers differ.
 
 use super::candidate::Candidate;
+use crate::run::Test;
 use checkers::Anomaly;
 use history::Fault::{Cut, Impair};
 use history::internal::Fault;
@@ -36,6 +37,11 @@ pub fn time_of(anomaly: &Anomaly, history: &History) -> Option<Duration> {
 }
 
 impl Occurrence {
+    /// Locates an anomaly in a run of `test`. `is_traced` is whether the run may be repeated with a trace.
+    pub fn of(anomaly: &Anomaly, history: &History, test: &Test, is_traced: bool) -> Occurrence {
+        Occurrence { time: time_of(anomaly, history), nodes: test.nodes_of(anomaly, history, is_traced) }
+    }
+
     /// Returns whether the run of a candidate, whose anomaly has this time and these nodes, repeats the
     /// occurrence. Nodes that its faults treat alike can stand for each other.
     pub fn is_repeated(

@@ -20,6 +20,8 @@ use std::time::Duration;
 const SHORT_PAUSE: Duration = Duration::from_millis(5);
 /// Pauses that remain when only the operations of the anomaly are kept.
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+/// A shorter time at the end of the main phase is not worth a run that takes seconds.
+const SHORT_END: Duration = Duration::from_millis(500);
 /// The largest number of operations and faults that are changed one by one.
 const FEW: usize = 80;
 
@@ -52,6 +54,9 @@ const FINAL_READS: Pass = Pass { name: "final reads", run: Shrinker::leave_out_f
 const NODES: Pass = Pass { name: "nodes", run: Shrinker::leave_out_nodes };
 const CLIENTS: Pass = Pass { name: "clients", run: Shrinker::leave_out_clients };
 const END: Pass = Pass { name: "the end", run: Shrinker::leave_out_end };
+const AFTERMATH: Pass = Pass { name: "what follows the anomaly", run: Shrinker::leave_out_aftermath };
+const IDLE_END: Pass = Pass { name: "the time after the last step", run: Shrinker::shorten_idle_end };
+const NEEDED_FAULTS: Pass = Pass { name: "faults", run: |shrinker, _| shrinker.note_fewest_faults() };
 const PAUSES: Pass = Pass { name: "pauses", run: Shrinker::shorten_pauses };
 
 const fn always(effort: Effort, passes: &'static [Pass]) -> Stage {
@@ -87,7 +92,21 @@ pub const OF_PLAN: &[Stage] = &[
 /// The stages for runs that take seconds.
 pub const COSTLY: &[Stage] = &[always(
     Effort::Usual,
-    &[FREE_FINAL_READS, UNRELATED, KINDS, FAULTS, OPERATIONS, FINAL_READS, NODES, CLIENTS, END, PAUSES],
+    &[
+        AFTERMATH,
+        FREE_FINAL_READS,
+        UNRELATED,
+        KINDS,
+        FAULTS,
+        NEEDED_FAULTS,
+        OPERATIONS,
+        FINAL_READS,
+        NODES,
+        CLIENTS,
+        END,
+        IDLE_END,
+        PAUSES,
+    ],
 )];
 
 /// The stages for a test that checks a system against its own behaviour instead of a model. Each run repeats
@@ -169,6 +188,19 @@ impl Shrinker {
             {
                 return;
             }
+        }
+    }
+
+    /// Ends an exact run at its anomaly, which makes all later runs quicker. Other runs do so in
+    /// [`Shrinker::leave_out_unrelated`].
+    fn leave_out_aftermath(&mut self, effort: Effort) {
+        if self.is_costly()
+            && let Some(last) = self.found.as_ref().and_then(|found| found.last)
+            && last + SHORT_END < Time::ZERO + self.best.time
+        {
+            let mut shorter = self.best.clone().truncate_after(last);
+            shorter.strikes.retain(|strike| Time::ZERO + strike.from <= last);
+            self.accept(shorter, effort);
         }
     }
 
@@ -307,6 +339,19 @@ impl Shrinker {
     fn leave_out_end(&mut self, effort: Effort) {
         let last = self.best.times().last().copied().unwrap_or(Time::ZERO);
         self.accept_change(effort, |run| run.time = run.time.min(duration_including(last)));
+    }
+
+    /// Halves the time after the last operation or fault, for an anomaly that needs some of that time.
+    fn shorten_idle_end(&mut self, effort: Effort) {
+        let last = self.best.times().last().copied().unwrap_or(Time::ZERO);
+        loop {
+            let half = (Time::ZERO + self.best.time).since(last) / 2;
+            if half < SHORT_END
+                || !self.accept_change(effort, |run| run.time = duration_including(last + half))
+            {
+                return;
+            }
+        }
     }
 
     fn shorten_pauses(&mut self, effort: Effort) {

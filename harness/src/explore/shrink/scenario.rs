@@ -7,6 +7,7 @@
 use super::found_anomaly::WantedAnomaly;
 use super::minimize::minimize;
 use super::transcript::{self, Naming, SUCCEEDS};
+use super::trials::Trials;
 use super::{Limits, first_anomaly};
 use crate::backends::Cost;
 use crate::check::{self, rules};
@@ -34,6 +35,8 @@ pub const TIME_OF_TRANSCRIPT: Duration = Duration::from_secs(60);
 const REPAIR: &str = "repair";
 /// How often the last scenario is run with files, until the anomaly shows.
 const LAST_TRIES: u64 = 5;
+/// The number of seeds with which each of several scenarios is tried, until one shows the anomaly.
+const FIRST_TRIES: u64 = 2;
 
 /// The search for a short scenario.
 pub struct ScenarioShrinker {
@@ -93,12 +96,7 @@ impl ScenarioShrinker {
         let mut shrinker =
             ScenarioShrinker::new(test, WantedAnomaly::new(report, anomaly, None), run, limits);
 
-        if let Some(title) = &scenario.title {
-            shrinker.comments = vec![title.clone()];
-        }
-        shrinker
-            .comments
-            .extend(scenario.likely_mistake.iter().map(|mistake| format!("Likely mistake: {mistake}.")));
+        shrinker.take_comments(&scenario);
         let violated = scenario
             .lines
             .iter()
@@ -151,6 +149,49 @@ impl ScenarioShrinker {
                 counted(shrinker.runs, "run", "runs")
             ),
         })
+    }
+
+    /// Prepares to look for a scenario in place of the `recorded` run, in the time that its `trials` have left.
+    pub(super) fn of_trials(trials: &Trials, recorded: &RecordedRun) -> ScenarioShrinker {
+        let time = Some(trials.deadline.saturating_duration_since(Instant::now()));
+        let limits = Limits { time, stop: Arc::clone(&trials.stop), ..Limits::default() };
+        let test = trials.base.clone().with(|spec| spec.concurrency = None);
+        ScenarioShrinker::new(test, trials.wanted.clone(), recorded, &limits)
+    }
+
+    /// Takes the steps of the first of these scenarios that shows the anomaly, and returns its name.
+    pub(super) fn begin_with_any(
+        &mut self,
+        scenarios: &[(&'static str, Scenario)],
+        status: fn(&str),
+    ) -> Option<&'static str> {
+        for number in 0..FIRST_TRIES {
+            let seed = self.seed.wrapping_add(number);
+            for (name, scenario) in scenarios {
+                if self.is_over() {
+                    return None;
+                }
+                status(&format!("trying the classic scenario {name}"));
+                self.base.spec.nodes = scenario.nodes;
+                let steps: Vec<String> = scenario.lines.iter().map(without_must).collect();
+                self.runs += 1;
+                if self.reports(self.test(&steps, seed)).is_ok_and(|reports| self.is_shown(&reports)) {
+                    self.steps = steps;
+                    self.seed = seed;
+                    self.take_comments(scenario);
+                    return Some(name);
+                }
+            }
+        }
+        None
+    }
+
+    fn take_comments(&mut self, scenario: &Scenario) {
+        if let Some(title) = &scenario.title {
+            self.comments = vec![title.clone()];
+        }
+        self.comments
+            .extend(scenario.likely_mistake.iter().map(|mistake| format!("Likely mistake: {mistake}.")));
     }
 
     fn new(test: Test, wanted: WantedAnomaly, recorded: &RecordedRun, limits: &Limits) -> ScenarioShrinker {
@@ -225,7 +266,31 @@ impl ScenarioShrinker {
         self.needed = (3 * most).div_ceil(4);
         let steps = self.steps.clone();
         minimize(&steps, |rest| self.accept(rest));
+        for index in 0..self.steps.len() {
+            self.lower_repetitions(index);
+        }
         true
+    }
+
+    /// Finds the fewest repetitions of the step at this index, by bisection.
+    fn lower_repetitions(&mut self, index: usize) {
+        let step = self.steps[index].clone();
+        let Some((before, mut enough, after)) = split_repetitions(&step) else { return };
+        let mut too_few = 0;
+        while too_few + 1 < enough {
+            let count = too_few + (enough - too_few) / 2;
+            let mut steps = self.steps.clone();
+            steps[index] = if count == 1 {
+                format!("{before}{after}")
+            } else {
+                format!("{before}, {count} times{after}")
+            };
+            if self.accept(&steps) {
+                enough = count;
+            } else {
+                too_few = count;
+            }
+        }
     }
 
     /// Makes these steps the best ones if enough seeds show the anomaly, and returns whether they do.
@@ -360,6 +425,13 @@ fn without_steps(spec: &mut TestSpec) {
 fn from_working_directory(system: &str) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     Path::new(system).strip_prefix(here).map_or(system.to_owned(), |path| path.display().to_string())
+}
+
+/// Splits a step such as `n1: read x, 3 times &` into what precedes its repetitions, their number, and the rest.
+fn split_repetitions(step: &str) -> Option<(&str, u32, &str)> {
+    let (start, after) = step.rsplit_once(" times")?;
+    let (before, count) = start.rsplit_once(',')?;
+    Some((before, count.trim().parse().ok()?, after))
 }
 
 fn count(steps: &[String], step: &str) -> usize {

@@ -41,10 +41,7 @@ impl Shrinker {
             }
         }
 
-        if let Some(run) = &self.trials.last_reproduction {
-            self.best = Candidate::recorded(&test.spec, &run.file, &run.history);
-            self.recorded_parts = self.parts(&run.history, &run.analysis.reports);
-        }
+        self.begin_with_last_reproduction(&test.spec);
     }
 }
 
@@ -69,7 +66,7 @@ pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> V
         window.operations.main.retain(|call| (Time::ZERO + from..Time::ZERO + to).contains(&call.time));
         window.strikes[0].from = last.from.max(from);
         window.time = to;
-        let window = window.move_earlier(Time::ZERO, from);
+        let window = Candidate { skipped: from, ..window.move_earlier(Time::ZERO, from) };
 
         // In a shorter run, the n-th visit of the place is that of another thread. So also try the first
         // visit, whose thread the others can overtake.

@@ -51,7 +51,7 @@ pub struct Trials {
     /// The occurrence of the anomaly that a simulated run must repeat; `None` if any will do.
     pub(super) occurrence: Option<Occurrence>,
     /// What all runs share.
-    base: Test,
+    pub(super) base: Test,
     pub(super) target: Properties,
     /// Whether the nodes are programs that speak Maelstrom's protocol.
     pub(super) runs_programs: bool,

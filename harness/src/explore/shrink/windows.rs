@@ -89,7 +89,7 @@ fn window(
     if time.is_zero() {
         return None;
     }
-    Some(Candidate { operations, faults, time, ..whole.clone() })
+    Some(Candidate { operations, faults, time, skipped: from.since(begin), ..whole.clone() })
 }
 
 /// Returns the faults that are in force during a period, and their repairs in it. Their times count from its

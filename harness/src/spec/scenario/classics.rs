@@ -32,9 +32,9 @@ macro_rules! classics {
 pub const ALL: &[Classic] = classics! {
     Consensus in "consensus":
         "old-leader-reads" "paused-leader-reads" "slow-clock" "lagging-follower-reads" "new-leader-reads"
-        "answers-after-change" "minority-commits" "stale-candidate" "longer-log" "diverged-logs"
-        "long-catch-up" "figure-8" "vote-and-restart" "term-and-restart" "late-votes" "late-replies"
-        "followers-lose-power" "leader-loses-power" "all-restart";
+        "answers-after-change" "answers-after-return" "minority-commits" "stale-candidate" "longer-log"
+        "diverged-logs" "long-catch-up" "figure-8" "vote-and-restart" "term-and-restart" "late-votes"
+        "late-replies" "followers-lose-power" "leader-loses-power" "all-restart";
     Commit in "commit":
         "coordinator-crashes" "participant-crashes" "coordinator-crashes-in-sync"
         "participant-crashes-in-sync" "all-nodes-crash" "coordinator-forgets" "coordinator-cut-off"

@@ -21,7 +21,7 @@ int main(void) {
         sigprocmask(SIG_SETMASK, &before, &during);
         __asm__("int3");
         if (result != 2 * traps || !sigismember(&during, SIGTRAP)) abort();
-        fprintf(stderr, "round %d is over\n", round);
+        fprintf(stderr, "round %d is over {next: %s}\n", round, round % 2 ? "even" : "odd");
         fprintf(stderr, "{\"antithesis_assert\":{\"hit\":true,\"message\":\"it goes on\"}}\n");
     }
 }

@@ -31,6 +31,8 @@ pub struct Regression {
     pub anomaly: String,
     neighbours: Neighbours,
     needed: Needed,
+    /// The target of the run, if the test uses the simulator instead.
+    moved_from: Option<String>,
 }
 
 pub enum Status {
@@ -66,6 +68,7 @@ impl Regression {
             anomaly: report.anomalies.first().map_or(&report.checker, |anomaly| &anomaly.name).clone(),
             neighbours: Neighbours::of(spec, &run.test, &history, report),
             needed: Needed::of(&run.test, &history, &analysis.reports, report),
+            moved_from: if run.is_moved { Some(run.test.target.clone()) } else { None },
         })
     }
 
@@ -105,6 +108,12 @@ impl Regression {
             Err(format!("in {} of {count} runs, {doubt}", count - runs))
         };
         claims.add("the faults have met the code", evidence, true);
+        if let Some(target) = &self.moved_from {
+            let why = format!(
+                "it was only ever seen on {target}; `tribunal shrink --on sim` makes a file for the simulator"
+            );
+            claims.add("the target can show the bug", Err(why), true);
+        }
         if claims.missing().is_none() {
             listener.status("control runs");
             self.run_controls(&mut claims, lacking, stop)?;

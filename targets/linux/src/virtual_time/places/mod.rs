@@ -143,6 +143,21 @@ impl Places {
         held
     }
 
+    /// Like [`Places::reach`], for a line of a log or an assertion.
+    pub fn reach_text(&mut self, program: &Program, names: templates::Names) -> Option<u64> {
+        // A hit has the name by which its strike waits, so that a repeated run has the recorded history.
+        if let Some(former) = &names.former {
+            let hit = self.ambushes.count(program.host, |armed| {
+                armed.matches(former, false)
+                    && !names.place.as_ref().is_some_and(|place| armed.matches(place, false))
+            });
+            if let Some(ambush) = hit {
+                return Some(self.report(ambush, program, former, String::new()));
+            }
+        }
+        self.reach(program, names.place?, Origin::Own, |_| String::new())
+    }
+
     fn report(&mut self, ambush: Ambush, program: &Program, place: &str, location: String) -> u64 {
         let held = ambush.held.as_nanos() as u64;
         self.unmet.remove(&ambush.place);

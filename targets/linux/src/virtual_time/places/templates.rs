@@ -2,6 +2,8 @@
 //!
 //! The name is a *place*, a point in a program for which a fault can wait. For example, the log line
 //! `8e9e05c5 became leader at term 2` is the place `log:became-leader-at-term`.
+//!
+//! Earlier versions also took words from the payload of a line. Stored strikes still have these *former* names.
 
 use history::internal::Access;
 use serde_json::Value;
@@ -12,6 +14,58 @@ const WORDS: usize = 8;
 /// The words of dates. They are left out of names, because a clock fault changes them.
 const DATES: &str =
     "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun AM PM UTC GMT";
+
+/// The names of a write that is a place.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Names {
+    /// `None` for a line that has nothing but payload.
+    pub place: Option<String>,
+    /// The name that earlier versions gave to it, if that differs.
+    pub former: Option<String>,
+}
+
+/// Returns a message without its payload: text in brackets or quotes, and the values of `name=value`. A
+/// bracket that stays open hides the rest, because a long line is cut off.
+fn without_payload(message: &str) -> String {
+    let mut kept = String::new();
+    let mut depth = 0_usize;
+    let mut quote = None;
+    let mut is_value = false;
+    let mut previous = ' ';
+    let mut letters = message.chars();
+    while let Some(letter) = letters.next() {
+        let mut is_kept = false;
+        match letter {
+            '\\' if quote.is_some() => {
+                letters.next();
+            }
+            _ if quote == Some(letter) => quote = None,
+            _ if quote.is_some() => {}
+            '"' | '`' => quote = Some(letter),
+            // An apostrophe within a word opens nothing.
+            '\'' if !previous.is_alphanumeric() => quote = Some(letter),
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth = depth.saturating_sub(1),
+            _ if depth > 0 => {}
+            '=' => is_value = true,
+            ' ' | '\t' => is_value = false,
+            _ => is_kept = !is_value,
+        }
+        kept.push(if is_kept { letter } else { ' ' });
+        previous = letter;
+    }
+    kept
+}
+
+/// Removes the escape sequences that colour a line. Each has a bracket that is never closed.
+fn without_colours(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        plain += part.split_once(|letter: char| letter.is_ascii_alphabetic()).map_or("", |(_, rest)| rest);
+    }
+    plain
+}
 
 /// Joins the first words of a text. What has a digit, or stands in quotes, is data.
 fn words(text: &str) -> Option<String> {
@@ -26,8 +80,8 @@ fn words(text: &str) -> Option<String> {
     if name.is_empty() { None } else { Some(name) }
 }
 
-/// Returns the place of a write that reports an assertion or, if it goes to a log, that of its first line.
-pub fn of_write(bytes: &[u8], is_log: bool) -> Option<String> {
+/// Names a write that reports an assertion or, if it goes to a log, its first line.
+pub fn of_write(bytes: &[u8], is_log: bool) -> Option<Names> {
     let line = bytes.utf8_chunks().next()?.valid().lines().next()?;
     let object: Value =
         if line.starts_with('{') { serde_json::from_str(line).unwrap_or_default() } else { Value::Null };
@@ -37,7 +91,8 @@ pub fn of_write(bytes: &[u8], is_log: bool) -> Option<String> {
         }
         let message = assertion["message"].as_str()?;
         let words = message.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
-        return Some(format!("assertion:{}", words.collect::<Vec<_>>().join("-")));
+        let place = format!("assertion:{}", words.collect::<Vec<_>>().join("-"));
+        return Some(Names { place: Some(place), former: None });
     }
     if !is_log {
         return None;
@@ -45,7 +100,9 @@ pub fn of_write(bytes: &[u8], is_log: bool) -> Option<String> {
 
     let of_pairs = line.split_once("msg=\"").and_then(|(_, rest)| rest.split('"').next());
     let message = object["msg"].as_str().or(object["message"].as_str()).or(of_pairs).unwrap_or(line);
-    Some(format!("log:{}", words(message)?))
+    let place = words(&without_payload(&without_colours(message))).map(|name| format!("log:{name}"));
+    let former = words(message).map(|name| format!("log:{name}"));
+    Some(if former == place { Names { place, former: None } } else { Names { place, former } })
 }
 
 /// Names the file of a call without its numbers, or its receiver by the port of a service.
@@ -90,10 +147,20 @@ mod tests {
             ),
             (r#"{"antithesis_assert":{"hit":false,"message":"declared"}}"#, None),
             ("12 34", None),
+            ("[2] Submit received by Leader: {1 apple [pear] false}", Some("log:Submit-received-by-Leader")),
+            (
+                "timer stopped, state=Leader peers=[a b] at last",
+                Some("log:timer-stopped-state-peers-at-last"),
+            ),
+            (r#"can't put 'red apple' or "a \" pear" (twice) now"#, Some("log:put-or-now")),
+            ("log is now [{put apple} {put pe", Some("log:log-is-now")),
+            ("\x1b[1;32mINFO\x1b[0m saved snapshot", Some("log:INFO-saved-snapshot")),
+            ("{put apple}", None),
         ] {
-            assert_eq!(of_write(line.as_bytes(), true).as_deref(), place);
+            assert_eq!(of_write(line.as_bytes(), true).unwrap_or_default().place.as_deref(), place);
         }
         assert_eq!(of_write(b"some data", false), None);
+        assert_eq!(of_write(b"got {put apple}", true).unwrap().former.unwrap(), "log:got-put-apple");
         assert_eq!(of_subject(Access::Sync, "version-2/log.1a0"), "version.log");
     }
 }
