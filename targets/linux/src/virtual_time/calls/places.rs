@@ -7,7 +7,6 @@
 
 use super::transfer::Transfer;
 use super::{Call, Outcome, Step, require};
-use crate::virtual_time::code::Origin;
 use crate::virtual_time::places::templates::{self, LONGEST_TEXT};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
@@ -71,10 +70,10 @@ impl Call<'_> {
 
         let program = program.clone();
         let bytes = transfer.gather(self, 0).unwrap_or_default();
-        let Some(place) = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log) else {
+        let Some(names) = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log) else {
             return false;
         };
-        let Some(time) = self.shared.places.reach(&program, place, Origin::Own, |_| String::new()) else {
+        let Some(time) = self.shared.places.reach_text(&program, names) else {
             return false;
         };
         self.hold(time);
