@@ -81,8 +81,9 @@ fn publish_scenario(search: ScenarioShrinker, smallest: Option<RunResult>) -> Re
     };
     let stop_note = if search.is_over() { " (stopped before the end)" } else { "" };
     let steps = counted(search.steps.len(), "step", "steps");
-    let size = size_text(Candidate::recorded(&smallest.test.spec, &smallest.file, &smallest.history).size());
-    terminal::print(&format!("left after {runs}{stop_note}: {steps}, with {size}\n"));
+    let run = Candidate::recorded(&smallest.test.spec, &smallest.file, &smallest.history);
+    let size = size_text((run.operations.main.len(), run.fault_count()));
+    terminal::print(&format!("left after {runs}{stop_note}: {steps} ({size} before the final reads)\n"));
     if !search.is_over() {
         smallest.store_all_faults_as_needed(search.runs);
     }

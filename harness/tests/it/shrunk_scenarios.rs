@@ -31,7 +31,8 @@ fn a_shrunk_run_becomes_a_scenario_that_fails_until_its_bug_is_fixed() {
 #[test]
 fn a_run_of_a_scenario_is_repeated_and_loses_the_steps_that_it_does_not_need() {
     let project = Project::votes("");
-    project.write("long.scenario", &format!("n1: write y -> ok\nwait 1s\n{OLD_LEADER}kill:new\nrepair\n"));
+    let steps = OLD_LEADER.replace("old: read x", "old: read x, 5 times");
+    project.write("long.scenario", &format!("n1: write y -> ok\nwait 1s\n{steps}kill:new\nrepair\n"));
     project.expect(1, "test raft --on sim --seed 1 --scenario long.scenario --bug reads-without-quorum");
     assert!(project.expect(1, "replay store/latest").out.contains("the history is the same"));
 

@@ -21,6 +21,7 @@ use crate::spec::{
 };
 use checkers::{Report, own_model};
 use cluster::HarnessError;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,6 +54,8 @@ pub struct ScenarioShrinker {
     pub steps: Vec<String>,
     /// The steps that are never left out.
     kept: Vec<String>,
+    /// The scenarios that too few seeds have failed. They are not run again.
+    rejected: BTreeSet<Vec<String>>,
     /// The first seed with which `steps` show the anomaly.
     seed: u64,
     /// How many seeds a scenario is tried with, and how many of them must show the anomaly.
@@ -211,6 +214,7 @@ impl ScenarioShrinker {
             system,
             steps: Vec::new(),
             kept: Vec::new(),
+            rejected: BTreeSet::new(),
             seed: test.spec.seed.unwrap_or(recorded.test.seed),
             base: test.with(without_steps),
             seeds: limits.tries.unwrap_or(seeds),
@@ -264,11 +268,11 @@ impl ScenarioShrinker {
         }
 
         self.needed = (3 * most).div_ceil(4);
-        let steps = self.steps.clone();
-        minimize(&steps, |rest| self.accept(rest));
         for index in 0..self.steps.len() {
             self.lower_repetitions(index);
         }
+        let steps = self.steps.clone();
+        minimize(&steps, |rest| self.accept(rest));
         true
     }
 
@@ -301,11 +305,12 @@ impl ScenarioShrinker {
             .kept
             .iter()
             .any(|kept| count(steps, kept) < count(&self.kept, kept).min(count(&self.steps, kept)));
-        if loses_success || loses_premise {
+        if loses_success || loses_premise || self.rejected.contains(steps) {
             return false;
         }
         let shown = self.failing_seeds(steps, self.needed, self.needed);
         if (shown.len() as u32) < self.needed {
+            self.rejected.insert(steps.to_vec());
             return false;
         }
         self.steps = steps.to_vec();
