@@ -432,7 +432,7 @@ fn from_working_directory(system: &str) -> String {
     Path::new(system).strip_prefix(here).map_or(system.to_owned(), |path| path.display().to_string())
 }
 
-/// Splits a step such as `n1: read x, 3 times &` into what precedes its repetitions, their number, and the rest.
+/// Splits a step such as `n1: read x, 3 times &` into its call, the number of repetitions, and the rest.
 fn split_repetitions(step: &str) -> Option<(&str, u32, &str)> {
     let (start, after) = step.rsplit_once(" times")?;
     let (before, count) = start.rsplit_once(',')?;

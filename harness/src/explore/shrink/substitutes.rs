@@ -120,7 +120,7 @@ impl Shrinker {
     }
 }
 
-/// Returns a classic scenario with its number of nodes, if it may replace a run with so many `nodes` and these
+/// Returns a classic scenario with its number of nodes, if it may replace a run with these `nodes` and
 /// `signs`. It must not add nodes, or a fault such as a power cut, which could expose another bug.
 fn as_substitute(
     classic: &Classic,

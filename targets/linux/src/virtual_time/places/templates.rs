@@ -3,7 +3,7 @@
 //! The name is a *place*, a point in a program for which a fault can wait. For example, the log line
 //! `8e9e05c5 became leader at term 2` is the place `log:became-leader-at-term`.
 //!
-//! Earlier versions also took words from the payload of a line. Stored strikes still have these *former* names.
+//! Earlier versions also took words from the payload of a line. Stored strikes have these *former* names.
 
 use history::internal::Access;
 use serde_json::Value;
