@@ -75,7 +75,7 @@ impl Shrinker {
     }
 
     /// Stores the needed faults with the `recorded` run, which has this history, and writes its page again.
-    /// Returns the directory of the run; `None` if the faults are not known, or the run is not the user's own.
+    /// Returns the directory of the run; `None` if the faults are unknown, or it is not the user's own.
     ///
     /// # Errors
     /// If the run cannot be read or written.

@@ -154,7 +154,7 @@ impl ScenarioShrinker {
         })
     }
 
-    /// Prepares to look for a scenario in place of the `recorded` run, in the time that its `trials` have left.
+    /// Prepares to look for a scenario in place of the `recorded` run, in the time left to its `trials`.
     pub(super) fn of_trials(trials: &Trials, recorded: &RecordedRun) -> ScenarioShrinker {
         let time = Some(trials.deadline.saturating_duration_since(Instant::now()));
         let limits = Limits { time, stop: Arc::clone(&trials.stop), ..Limits::default() };

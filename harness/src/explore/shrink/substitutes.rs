@@ -179,34 +179,37 @@ mod tests {
     use history::internal::{Kind, OpenFault, STRIKE};
     use serde_json::json;
 
-    #[test]
-    fn a_substitute_adds_no_node_and_no_fault_that_loses_state() {
+    /// Returns whether a classic scenario may replace a run of Raft with these nodes and faults.
+    fn may_replace(name: &str, nodes: u16, faults: &[&str]) -> bool {
         let spec = spec_of_words(&["raft", "--on", "sim"]);
         let system = setup::system(&spec).unwrap();
-        let may_replace = |name: &str, nodes: u16, fault: &str| {
-            let signs = Signs { faults: [fault.to_owned()].into(), ..Signs::default() };
-            as_substitute(classics::find(name).unwrap(), &spec, &system, nodes, &signs).is_some()
-        };
-        assert!(may_replace("answers-after-return", 5, "kill"));
-        assert!(may_replace("longer-log", 5, "kill") && !may_replace("longer-log", 3, "kill"));
-        assert!(
-            may_replace("leader-loses-power", 5, "crash") && !may_replace("leader-loses-power", 5, "kill")
-        );
+        let signs = Signs { faults: faults.iter().map(ToString::to_string).collect(), ..Signs::default() };
+        as_substitute(classics::find(name).unwrap(), &spec, &system, nodes, &signs).is_some()
+    }
+
+    /// Returns the record of a hit of this strike on n2.
+    fn hit(strike: &str) -> Fault {
+        let parameters = [(STRIKE.to_owned(), json!(strike)), ("at".to_owned(), json!("log:saved"))];
+        Fault::Open(OpenFault {
+            kind: Kind::built_in(HOLD),
+            variant: None,
+            nodes: vec![NodeId(2)],
+            parameters: parameters.into_iter().collect(),
+        })
+    }
+
+    #[test]
+    fn a_substitute_adds_no_node_and_no_fault_that_loses_state() {
+        assert!(may_replace("answers-after-return", 5, &["kill"]));
+        assert!(may_replace("longer-log", 5, &["kill"]));
+        assert!(!may_replace("longer-log", 3, &["kill"]));
+        assert!(may_replace("leader-loses-power", 5, &["crash", "disk"]));
+        assert!(!may_replace("leader-loses-power", 5, &["kill", "disk"]));
     }
 
     #[test]
     fn a_hold_becomes_a_pause_and_the_fault_of_a_strike_keeps_its_time() {
         let nodes = vec![NodeId(2)];
-        let hit = |strike: &str| {
-            let parameters = [(STRIKE.to_owned(), json!(strike)), ("at".to_owned(), json!("log:saved"))];
-            let parameters = parameters.into_iter().collect();
-            Fault::Open(OpenFault {
-                kind: Kind::built_in(HOLD),
-                variant: None,
-                nodes: nodes.clone(),
-                parameters,
-            })
-        };
         let kill = Fault::from(history::Fault::Kill { nodes: nodes.clone() });
         let mut history = History::new();
         history.push(Time::from_millis(1000), Event::Phase(Phase::Main)).unwrap();
