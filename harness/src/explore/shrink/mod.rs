@@ -218,7 +218,9 @@ impl Shrinker {
         limits: Limits,
     ) -> Result<Shrinker, HarnessError> {
         let history = run.history()?;
-        let spec = run.spec.clone();
+        // Such a test is repeated itself, with its plan. Candidates bring their own operations and faults.
+        let is_repeated = run.is_moved || !run.spec.strikes.is_empty();
+        let spec = if is_repeated { run.spec.clone().with_files_read()? } else { run.spec.clone() };
         let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
 
         let (on, _) = spec.on.clone().resolve()?;
