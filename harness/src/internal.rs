@@ -1,5 +1,6 @@
 //! What the fuzz targets need of this crate. It is not part of the public API.
 
+pub use crate::report::sequence::readable;
 use crate::spec::scenario::Scenario;
 use crate::spec::{TestSpec, setup};
 

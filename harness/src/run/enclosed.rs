@@ -6,19 +6,23 @@
 
 use super::engine::EndReason;
 use super::prepared::UncheckedRun;
-use super::{PreparedTest, Reporter, program};
+use super::{PreparedTest, Reporter, Silent, program};
 use crate::backends::Deployed;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
+use crate::check::analyze;
 use crate::spec::TestSpec;
 use crate::spec::faults::{steps, strikes};
+use crate::spec::secrets::Secrets;
+use crate::store::masking;
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
-use history::Time;
-use linux::virtual_time::internal::Watch;
+use history::{History, Time};
+use linux::virtual_time::internal::{Recording, Watch};
 use live::internal::FirstStart;
 use serde::{Deserialize, Serialize};
 use std::fs;
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use vm::{Notice, OnInterrupt};
 
@@ -43,7 +47,46 @@ enum End {
     Failed(String),
 }
 
+/// A run whose bytes were recorded.
+pub(super) struct Repetition {
+    /// Its history, without secrets.
+    pub history: History,
+    /// The bytes, which still have the secrets.
+    pub recording: Recording,
+    pub secrets: Secrets,
+}
+
 impl PreparedTest {
+    /// Runs the test in its enclosure, and records the bytes that nodes send and write in a period of the
+    /// enclosure's time. Checks nothing, and leaves no run directory.
+    pub(super) fn record_bytes(
+        mut self,
+        period: Range<u64>,
+        stop: &AtomicBool,
+    ) -> Result<Repetition, HarnessError> {
+        self.becomes_latest = false;
+        let secrets = Secrets::of(self.spec(), &self.assembly.system);
+        let repetition = self.run_recording(period, stop).and_then(|recording| {
+            masking::mask(&self.run_directory, &secrets)?;
+            let (history, _) = analyze::read(&self.run_directory.history_path())?;
+            Ok(Repetition { history, recording, secrets: secrets.clone() })
+        });
+        let _kept = fs::remove_dir_all(&self.run_directory.path);
+        self.release_warden();
+        repetition.map_err(|error| secrets.masked_error(error))
+    }
+
+    fn run_recording(&mut self, period: Range<u64>, stop: &AtomicBool) -> Result<Recording, HarnessError> {
+        let unable = HarnessError::new("record the bytes of the nodes", "only the simulator can");
+        let Deployed::Enclosure(enclosure) = self.take_deployed() else { return Err(unable) };
+        let mut guest = self.load(enclosure.as_ref(), &mut Silent, stop)?;
+        guest.record(period);
+
+        self.begin(&self.test_file())?;
+        self.run_guest(guest.as_ref(), &mut Silent, stop)?;
+        guest.take_recording().ok_or(unable)
+    }
+
     /// Runs the test in an enclosure, and takes over its history.
     pub(super) fn record_enclosed(
         &mut self,

@@ -37,3 +37,4 @@ pub use released::{Run, RunSummary};
 pub use result::{Reporter, RunResult, Silent};
 pub use simulated::Simulated;
 pub use test::Test;
+pub(crate) use trace::NO_RECORDING;

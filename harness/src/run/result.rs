@@ -12,6 +12,7 @@ use checkers::{Report, Verdict};
 use cluster::HarnessError;
 use history::{History, Time};
 use std::fmt::{self, Display, Formatter};
+use std::sync::atomic::AtomicBool;
 
 /// Follows a run. By default each method does nothing.
 pub trait Reporter {
@@ -102,6 +103,12 @@ impl RunResult {
 
     /// Writes the results into the run directory.
     pub(crate) fn write(&mut self) -> Result<(), HarnessError> {
+        self.write_with(&AtomicBool::new(false), |_| {})
+    }
+
+    /// Like [`RunResult::write`]. If the sequence diagram needs a repetition of the run, that reports its
+    /// `status`, and ends once `stop` is true.
+    pub(crate) fn write_with(&mut self, stop: &AtomicBool, status: fn(&str)) -> Result<(), HarnessError> {
         let valid = self.analysis.verdict == Verdict::Valid;
         // The messages of a valid run explain nothing, and are larger than the history. But the author of a
         // Maelstrom node wants to see what it does.
@@ -116,7 +123,7 @@ impl RunResult {
         };
         let deleted =
             if valid && !self.keep_data { results::delete_node_data(&self.run_directory) } else { Ok(()) };
-        let drawn = self.write_sequence();
+        let drawn = self.write_sequence(stop, status);
         let written = results::write(&self.run_directory, &self.file, &self.analysis, &self.history);
         if let Some(error) = &self.failure {
             results::write_error(&self.run_directory, Some(&self.analysis), error);

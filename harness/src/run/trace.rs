@@ -2,15 +2,18 @@
 //! anomaly.
 //!
 //! The trace has one of three sources. A simulated protocol is run again with a tracer, and must repeat its
-//! history exactly. Maelstrom nodes have a journal of their messages. Other nodes may have written trace
-//! files into their directories.
+//! history exactly. Maelstrom nodes have a journal of their messages. Reference nodes write trace files into
+//! their directories. Other servers in the simulator have no trace: their run is repeated with its bytes
+//! recorded, and must also repeat its history.
 
+use super::enclosed::Repetition;
 use super::{RunResult, Simulated, Test};
+use crate::backends::Disks;
 use crate::check::analyze::Analysis;
 use crate::check::rules::SuiteLog;
 use crate::check::signs::Signs;
 use crate::report::course::Sources;
-use crate::report::sequence::{self, Sequence};
+use crate::report::sequence::{self, Sequence, Traffic};
 use crate::spec::rules::OF_COMMAND;
 use crate::store::files;
 use crate::store::observations::Observations;
@@ -28,18 +31,30 @@ use std::time::Duration;
 
 /// How long before the first event of an anomaly the trace begins.
 const LEAD: Duration = Duration::from_secs(10);
+/// How long after an anomaly the bytes of servers are recorded. Later writes show how values are encoded.
+const TRAIL: Duration = Duration::from_secs(3);
+/// If this variable is set, no run of servers is repeated for its diagram. Sweeps set it for their many runs.
+pub(crate) const NO_RECORDING: &str = "TRIBUNAL_NO_RECORDING";
 /// The largest number of messages of Maelstrom nodes that are read.
 const MAX_MESSAGES: usize = 200_000;
 
 impl RunResult {
-    /// Writes the sequence diagram of the first anomaly, if the messages of the nodes can be read.
-    pub(super) fn write_sequence(&self) -> Result<(), HarnessError> {
+    /// Writes the sequence diagram of the first anomaly, if the messages of the nodes can be read. A
+    /// repetition of servers reports its `status`, and ends once `stop` is true.
+    pub(super) fn write_sequence(&self, stop: &AtomicBool, status: fn(&str)) -> Result<(), HarnessError> {
         let RunResult { analysis, history, observations, run_directory, .. } = self;
         let Some(anomaly) = analysis.first_anomaly() else { return Ok(()) };
         let sources = Sources { analysis, history, observations, run: Some(&run_directory.path) };
 
         let drawn = history::naming::with_nodes(&self.file.application.nodes, || {
-            Sequence::of(anomaly, &self.trace(anomaly)?, sources)
+            let trace = self.trace(anomaly).unwrap_or_default();
+            if trace.is_empty() && self.can_record() && sequence::is_about_nodes(anomaly, sources) {
+                status("repeating the run for its sequence diagram");
+                let traffic = self.traffic(anomaly, stop);
+                status("");
+                return Sequence::of_servers(anomaly, traffic, sources);
+            }
+            Sequence::of(anomaly, &trace, sources)
         });
         let Some(drawn) = drawn else { return Ok(()) };
         run_directory.write_json(sequence::FILE, &drawn)?;
@@ -64,6 +79,45 @@ impl RunResult {
             signs.steps = diagram.steps();
         }
         signs
+    }
+
+    /// Returns whether this is a whole run of servers in the simulator, and its diagram is wanted.
+    fn can_record(&self) -> bool {
+        let properties = self.test.spec.on.properties();
+        properties.is_enclosed
+            && properties.disks == Disks::Traced
+            && self.history.began(Phase::Done).is_some()
+            && std::env::var_os(NO_RECORDING).is_none()
+    }
+
+    /// Repeats a run of servers, and returns what they have sent and written around an anomaly, or why that is
+    /// not known. Recording every run would slow down those without an anomaly.
+    fn traffic(&self, anomaly: &Anomaly, stop: &AtomicBool) -> Result<Traffic, String> {
+        let entries = self.history.entries();
+        let first = anomaly.events.first().and_then(|index| entries.get(*index));
+        let until_anomaly = anomaly.events.last().and_then(|index| entries.get(..=*index));
+        let (Some(first), Some(until_anomaly @ [.., last]), Some(epoch_ns)) =
+            (first, until_anomaly, self.observations.epoch_ns)
+        else {
+            return Err("the time of the anomaly in the simulator is not known".to_owned());
+        };
+
+        // The clock of the history began a little after that of the simulator.
+        let origin = epoch_ns.saturating_sub(maelstrom::EPOCH_NS).max(0).cast_unsigned();
+        let period = origin + (first.time - LEAD).0..origin + (last.time + TRAIL).0;
+        let repeated =
+            self.test.prepare().and_then(|test| test.repeating(&self.file, true).record_bytes(period, stop));
+        let Repetition { history, recording, secrets } =
+            repeated.map_err(|error| format!("the repetition of the run has failed: {}", error.why))?;
+
+        let repeated = history.entries();
+        match until_anomaly.iter().enumerate().find(|(index, entry)| repeated.get(*index) != Some(*entry)) {
+            None => Ok(Traffic::new(recording, origin, &secrets)),
+            Some((_, entry)) => Err(format!(
+                "a repetition of the run had another history from {} on; `tribunal doctor --on sim` looks for the reason",
+                entry.time
+            )),
+        }
     }
 
     fn trace(&self, anomaly: &Anomaly) -> Option<Vec<Traced>> {

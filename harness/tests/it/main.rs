@@ -65,6 +65,7 @@ mod scenarios;
 mod search;
 mod secrets;
 mod serve;
+mod server_diagrams;
 mod shrunk_scenarios;
 mod simulated;
 mod simulated_machines;

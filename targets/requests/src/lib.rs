@@ -24,6 +24,7 @@ mod stream;
 mod tamperer;
 #[cfg(test)]
 mod tests;
+mod transcript;
 mod witness;
 
 pub use conversation::recognise;
@@ -31,4 +32,5 @@ pub use request::{Doubt, Outcome, Protocol, Request};
 pub use rule::{Failures, Filter, Rule, Tampering};
 pub use status::Status;
 pub use tamperer::{Hit, Segment, SegmentKind, Tamperer, Verdict};
+pub use transcript::Transcript;
 pub use witness::Witness;

@@ -7,7 +7,8 @@ use crate::backends::Target;
 use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Time;
-use linux::virtual_time::internal::{Survey, Watch};
+use linux::virtual_time::internal::{Recording, Survey, Watch};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use vm::{Identity, Notice, OnInterrupt};
@@ -86,6 +87,15 @@ pub trait Guest {
     /// Returns the places that its run has reached.
     fn take_survey(&self) -> Survey {
         Survey::default()
+    }
+
+    /// Makes its run record the bytes that nodes send and write in a period, if it can. The period is in
+    /// nanoseconds since the enclosure began.
+    fn record(&mut self, _period: Range<u64>) {}
+
+    /// Returns what its run has recorded.
+    fn take_recording(&self) -> Option<Recording> {
+        None
     }
 
     /// Runs the test, and unpacks its run directory into `to`. It ends early once `stop` is true.

@@ -16,11 +16,12 @@ use history::Rng;
 use linux::disk::outside;
 use linux::virtual_time::Output;
 use linux::virtual_time::containers::Containers;
-use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Survey, World};
+use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Recording, Survey, World};
 use live::SimulatedPlatform;
 use live::internal::SimulatedProject;
 use std::cell::Cell;
 use std::ffi::OsString;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -193,7 +194,14 @@ impl Enclosure for Plan {
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
-        Ok(Box::new(Loaded { layout, command, seed: task.seed, survey: Cell::default() }))
+        Ok(Box::new(Loaded {
+            layout,
+            command,
+            seed: task.seed,
+            survey: Cell::default(),
+            recorded_period: None,
+            recording: Cell::default(),
+        }))
     }
 }
 
@@ -219,11 +227,21 @@ struct Loaded {
     command: Vec<OsString>,
     seed: u64,
     survey: Cell<Survey>,
+    recorded_period: Option<Range<u64>>,
+    recording: Cell<Option<Recording>>,
 }
 
 impl Guest for Loaded {
     fn take_survey(&self) -> Survey {
         self.survey.take()
+    }
+
+    fn record(&mut self, period: Range<u64>) {
+        self.recorded_period = Some(period);
+    }
+
+    fn take_recording(&self) -> Option<Recording> {
+        self.recording.take()
     }
 
     fn run(
@@ -236,6 +254,9 @@ impl Guest for Loaded {
         let started =
             World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
         let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
+        if let Some(period) = &self.recorded_period {
+            world.record(period.clone());
+        }
 
         // Advance the world until the controller exits. After an interruption, it gets a signal and limited
         // time.
@@ -269,6 +290,7 @@ impl Guest for Loaded {
         };
 
         // Keep the places that the run has reached, and report what the simulator has noticed.
+        self.recording.set(world.take_recording());
         self.survey.set(Survey { first_start: world.killed_at_first_start(), ..world.survey() });
         for place in world.unknown_functions() {
             notify(Notice::Warning(&format!(

@@ -1,12 +1,16 @@
 //! The sequence diagram of an anomaly: only the messages, records and faults that concern it.
 //!
 //! [`subject`] decides what the anomaly is about, [`selection`] finds that in the trace of the nodes,
-//! [`rows`] adds clients and faults and joins equal rows, and [`svg`] draws them.
+//! [`rows`] adds clients and faults and joins equal rows, and [`svg`] draws them. Servers in the
+//! simulator have no trace, so [`servers`] finds their rows in the bytes that they have sent and written.
 
 mod rows;
 mod selection;
+mod servers;
 mod subject;
 mod svg;
+
+pub use servers::{Traffic, is_about_nodes, readable};
 
 use super::course::Sources;
 use crate::check::signs::cut;
@@ -80,7 +84,25 @@ impl Sequence {
         }
         let subject = Subject::of(anomaly, sources, trace)?;
         let selected = selection::select(&subject, trace);
-        let (rows, omitted) = rows::of(&subject, &selected, sources);
+        let of_nodes = selected.iter().filter_map(|entry| rows::of_entry(entry, &subject)).collect();
+        let (rows, omitted) = rows::of(&subject, of_nodes, sources);
+        Some(Sequence { events: anomaly.events.clone(), rows, omitted })
+    }
+
+    /// Draws an anomaly from the bytes of servers. If there is only the reason why these are not known, the
+    /// diagram has the clients, faults and leaders, and names that reason.
+    pub fn of_servers(
+        anomaly: &Anomaly,
+        traffic: Result<Traffic, String>,
+        sources: Sources<'_>,
+    ) -> Option<Sequence> {
+        let subject = Subject { is_of_servers: true, ..Subject::of(anomaly, sources, &[])? };
+        let (of_nodes, mut omitted) = match traffic {
+            Ok(traffic) => servers::rows(&subject, &traffic, sources),
+            Err(why) => (Vec::new(), vec![format!("what the nodes have sent and written, because {why}")]),
+        };
+        let (rows, shortened) = rows::of(&subject, of_nodes, sources);
+        omitted.extend(shortened);
         Some(Sequence { events: anomaly.events.clone(), rows, omitted })
     }
 

@@ -22,15 +22,17 @@ const SCREEN: usize = 30;
 const MAX_ROWS: usize = 44;
 /// The number of nodes that a long diagram keeps, unless the anomaly has more.
 const KEPT_NODES: usize = 3;
+/// The number of changes of leader up to which a diagram of servers shows all.
+const LEADER_CHANGES: usize = 6;
 /// Arrows are drawn at the time of sending, so a message that takes longer than this is labelled with its
 /// arrival time. Rows that are further apart than this are not joined.
 const LATE: Duration = Duration::from_millis(50);
 
-/// Returns the rows, and what they leave out.
-pub fn of(subject: &Subject<'_>, selected: &[Traced], sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
+/// Returns all rows of a diagram with these rows of the nodes, and what they leave out.
+pub fn of(subject: &Subject<'_>, of_nodes: Vec<Row>, sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
     // A node sends what waited for a sync at the time of the sync, and the sort is stable.
     let mut rows: Vec<_> = subject.ops.iter().map(request).collect();
-    rows.extend(selected.iter().filter_map(|entry| of_entry(entry, subject)));
+    rows.extend(of_nodes);
     rows.extend(subject.ops.iter().filter_map(response));
     if let Some(property) = subject.violation {
         rows.push(Row::new(subject.end, RowKind::Violation, Vec::new(), format!("violated: {property}")));
@@ -116,7 +118,8 @@ fn record(time: Time, kind: RowKind, node: &str, text: String) -> Row {
     Row::new(time, kind, vec![node.to_owned()], text)
 }
 
-fn of_entry(Traced { time, node, activity, text }: &Traced, subject: &Subject<'_>) -> Option<Row> {
+/// Returns the row of a message or a record.
+pub fn of_entry(Traced { time, node, activity, text }: &Traced, subject: &Subject<'_>) -> Option<Row> {
     Some(match activity {
         Activity::Sent { to, arrives: None } => {
             Row { lost: vec![to.clone()], ..message(*time, node, to, text.clone()) }
@@ -147,7 +150,13 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     // Of several changes of leader between two rows, only the last is kept: that leader acts in the next row.
     let mut leaders: Vec<_> = sources.leaders().filter(|change| period.contains(&change.time)).collect();
     leaders.reverse();
-    leaders.dedup_by_key(|change| gap_at(&rows, change.time));
+    // The bytes of servers do not show who leads, so a few changes are kept in any case.
+    if !subject.is_of_servers || leaders.len() > LEADER_CHANGES {
+        leaders.dedup_by_key(|change| gap_at(&rows, change.time));
+    }
+    if subject.is_of_servers {
+        rows.splice(..0, leaders_at(*period.start(), sources));
+    }
 
     rows.extend(faults);
     rows.extend(
@@ -155,6 +164,17 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     );
     rows.sort_by_key(|row| (row.kind == RowKind::Violation, row.time));
     rows
+}
+
+/// Returns a row with the nodes that report to be leader at a time, unless none or most of them do.
+fn leaders_at(time: Time, sources: Sources<'_>) -> Option<Row> {
+    let (_, leaders) = sources.observations.leaders.iter().rfind(|(since, _)| *since <= time)?;
+    let text = match leaders.len() {
+        1 => "is leader",
+        2 => "both report to be leader",
+        _ => return None,
+    };
+    Some(Row::new(time, RowKind::Note, leaders.iter().map(NodeId::to_string).collect(), text.to_owned()))
 }
 
 /// Returns a number that is equal for all times between the same two rows.
@@ -197,7 +217,10 @@ fn rows_of_faults(
                 added.push(Row::new(fault.at, RowKind::Down, nodes.clone(), stop.to_owned()));
                 added.push(Row::new(until, RowKind::Up, nodes, start.to_owned()));
             }
-        } else if is_needed || fault.kind == FaultKind::Partition && has_loss(rows, &(fault.at..until)) {
+        } else if is_needed
+            || fault.kind == FaultKind::Partition && has_loss(rows, &(fault.at..until))
+            || subject.is_of_servers && rows.iter().any(|row| (fault.at..until).contains(&row.time))
+        {
             let end = fault.until.map(|until| format!(", until {until}")).unwrap_or_default();
             let text = format!("{}{end}", cut(fault_words::of_fault(&fault.fault), 110));
             added.push(Row::new(fault.at, RowKind::Fault, Vec::new(), text));

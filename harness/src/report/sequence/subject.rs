@@ -48,6 +48,8 @@ pub struct Subject<'h> {
     pub violation: Option<&'h str>,
     /// When the anomaly has become visible.
     pub end: Time,
+    /// Whether the nodes are servers of which only bytes are known. Faults and leaders must then explain more.
+    pub is_of_servers: bool,
 }
 
 impl Topic {
@@ -106,7 +108,7 @@ impl<'h> Subject<'h> {
         }
 
         let violation = violation.map(|violation| &*violation.property);
-        Some(Subject { anomaly, ops, topics, nodes, violation, end: last.time })
+        Some(Subject { anomaly, ops, topics, nodes, violation, end: last.time, is_of_servers: false })
     }
 }
 
@@ -121,25 +123,30 @@ fn served<'h>(op: Op<'h>, sources: Sources<'_>, trace: &[Traced]) -> Served<'h> 
     }
 }
 
-/// Returns the first value that a call writes.
-fn written_value(call: &Call) -> Option<&Value> {
+/// Returns the values that a call writes.
+pub fn written_values(call: &Call) -> Vec<Value> {
     match call {
         Call::Write { value, .. }
         | Call::Cas { new: value, .. }
         | Call::Add { value, .. }
         | Call::Append { value, .. }
-        | Call::Enqueue { value, .. } => Some(value),
-        Call::Txn { mops } => mops.iter().find_map(|mop| match mop {
-            Mop::Write { value, .. } | Mop::Append { value, .. } | Mop::Send { value, .. } => Some(value),
-            _ => None,
-        }),
-        _ => None,
+        | Call::Enqueue { value, .. } => vec![*value],
+        Call::Txn { mops } => {
+            let values = mops.iter().filter_map(|mop| match mop {
+                Mop::Write { value, .. } | Mop::Append { value, .. } | Mop::Send { value, .. } => {
+                    Some(*value)
+                }
+                _ => None,
+            });
+            values.collect()
+        }
+        _ => Vec::new(),
     }
 }
 
 /// Returns the ways in which a protocol may name an operation, the most exact first.
 fn names_of(Served { op, period, .. }: &Served<'_>, end: Time, trace: &[Traced]) -> Vec<Topic> {
-    let written = written_value(op.call);
+    let written = written_values(op.call).first().copied();
     // A write may be replicated long after its operation.
     let lifetime = if written.is_some() { *period.start()..=end } else { period.clone() };
 

@@ -13,8 +13,9 @@ const ROW: usize = 18;
 const TIMES: usize = 105;
 /// The distance between two lifelines.
 const COLUMN: usize = 68;
-/// The space for labels.
+/// The least space for labels, and the space for each character of a longer one.
 const LABELS: usize = 800;
+const CHARACTER: usize = 7;
 
 impl Sequence {
     pub fn svg(&self) -> String {
@@ -23,7 +24,8 @@ impl Sequence {
         // The clients come first, and `n10` after `n9`.
         columns.sort_by_key(|name| (*name != CLIENTS, name.len()));
         let left = TIMES + COLUMN * columns.len() - COLUMN / 2;
-        let width = left + LABELS;
+        let longest = self.rows.iter().map(|row| row.label().chars().count()).max().unwrap_or(0);
+        let width = left + LABELS.max(CHARACTER * longest);
         let height = ROW * (self.rows.len() + 1) + 4;
 
         let mut parts = Vec::new();

@@ -65,7 +65,7 @@ pub mod internal {
     pub use super::silence::Silence;
     pub use super::tcp_sockets::{TcpSocket, TcpSockets};
     pub use requests::{
-        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering, Witness,
-        recognise,
+        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering,
+        Transcript, Witness, recognise,
     };
 }

@@ -20,6 +20,7 @@
 pub mod containers;
 mod layout;
 mod place_data;
+mod recording;
 mod requests;
 #[cfg(not(target_arch = "x86_64"))]
 mod unsupported;
@@ -36,6 +37,8 @@ mod network;
 mod places;
 #[cfg(target_arch = "x86_64")]
 mod profile;
+#[cfg(target_arch = "x86_64")]
+mod recorder;
 #[cfg(target_arch = "x86_64")]
 mod sandbox;
 #[cfg(target_arch = "x86_64")]
@@ -70,6 +73,7 @@ pub mod internal {
     pub use super::place_data::{
         ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, PlaceHit, Survey, Visit, Watch,
     };
+    pub use super::recording::{Destination, Flow, MAX_RECORDED, RecordedPiece, Recording};
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
     };

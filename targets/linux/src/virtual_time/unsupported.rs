@@ -106,6 +106,12 @@ impl World {
         match self.0 {}
     }
 
+    pub fn record(&mut self, _: std::ops::Range<u64>) {}
+
+    pub fn take_recording(&mut self) -> Option<super::recording::Recording> {
+        match self.0 {}
+    }
+
     pub fn signal(&mut self, _: i32) {}
 
     pub fn advance(&mut self, _: &mut Output) -> Result<Option<std::process::ExitStatus>, String> {

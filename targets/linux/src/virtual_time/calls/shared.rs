@@ -116,6 +116,9 @@ impl Shared {
                 self.with_disk(host, |disk| disk.set_model(model).map(|()| Answer::Done))?
             }
             Request::CutPower(host, tear) => {
+                if let Some(recorder) = &mut network.recorder {
+                    recorder.cut_power(host);
+                }
                 let cut = self.files.cut_power(host, tear, network.now);
                 Answer::Cut(cut.map_err(|error| error.to_string())?)
             }

@@ -84,7 +84,8 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
                     done += piece.len();
                 }
             }
-            changes::write(call, &FileWrite { file, offset, length: transfer.length() as u64, options })
+            let write = FileWrite { file, offset, length: transfer.length() as u64, options };
+            changes::write(call, &write, transfer)
         }
         _ if offset.is_some() => Ok(Step::Execute),
         Kind::Directory | Kind::Random => Ok(Step::Execute),

@@ -4,6 +4,8 @@ use super::socket::{Datagram, Stream};
 use super::tcp::{Connection, Segment};
 use super::{Body, Event, Network, Packet, Role, Socket, SocketId};
 use crate::virtual_time::NEVER;
+use crate::virtual_time::recorder::Recorder;
+use crate::virtual_time::recording::Flow;
 use std::net::SocketAddr;
 
 /// How many datagrams, and how many bytes in them, a socket keeps. Further ones are lost.
@@ -101,7 +103,10 @@ impl Network {
         debug_assert!(self.online.contains(&host), "a packet reaches a machine without power");
         match packet.body {
             Body::Datagram(ref datagram) => match self.receiver(&packet, Socket::is_datagram) {
-                Some(id) => self.queue_datagram(id, datagram),
+                Some(id) => {
+                    self.record_datagram(&packet, Recorder::receive_datagram);
+                    self.queue_datagram(id, datagram);
+                }
                 None => self.send(host, to, from, Body::Unreachable),
             },
             Body::Unreachable => {
@@ -204,6 +209,11 @@ impl Network {
         let was_open = stream.connection.is_open();
         if let Err(error) = stream.connection.receive(segment, self.now) {
             return self.end_connection(id, error);
+        }
+
+        if let Some(recorder) = &mut self.recorder {
+            let of_peer = Flow { connection: stream.caller, is_of_caller: stream.caller != id };
+            recorder.receive(self.now, of_peer, stream.connection.received());
         }
 
         if !was_open && stream.connection.is_open() {

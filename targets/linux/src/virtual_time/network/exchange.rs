@@ -140,6 +140,7 @@ impl Network {
             let has_left_unread = stream.has_left_unread || !stream.connection.unread.is_empty();
             if stream.is_closed && (has_left_unread || resets_on_close) {
                 stream.connection.transmit(self.now);
+                self.record_input(id);
                 self.abort(id, 0);
                 return self.remove(id);
             }
@@ -166,6 +167,7 @@ impl Network {
             socket.timer = due;
             self.plan(due, Event::Timer(id));
         }
+        self.record_input(id);
         self.send_segments(id);
         if is_finished && self.get(id).is_some_and(Socket::has_ended_reading) {
             self.end_connection(id, 0);

@@ -28,6 +28,7 @@ pub use socket::{Datagram, Role, Socket, SocketId};
 use crate::net::FrameCounts;
 use requests::{Failures, Tamperer, Witness};
 
+use crate::virtual_time::recorder::Recorder;
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use crate::virtual_time::trace::channel::Channel;
 use crate::virtual_time::trace::streams::Epoll;
@@ -50,6 +51,8 @@ pub struct Network {
     pub woken: BTreeSet<Host>,
     /// The packets between nodes, until the controller takes them.
     pub traced: VecDeque<TracedPacket>,
+    /// Records the bytes of sockets and files, if a sequence diagram is wanted.
+    pub recorder: Option<Recorder>,
     /// The traffic by caller, server and port.
     pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
     /// When data of a node last reached the clients.
@@ -149,6 +152,7 @@ impl Network {
             requests: VecDeque::new(),
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
+            recorder: None,
             services: BTreeMap::new(),
             tamperers: BTreeMap::new(),
             witness: None,
@@ -363,6 +367,7 @@ impl Network {
         debug_assert!(self.online.contains(&host), "a machine without power sends a packet");
         let Ok(receiver) = ports::route(host, to.ip()) else { return };
         let packet = Packet { hosts: (host, receiver), from, to, body };
+        self.record_datagram(&packet, Recorder::send_datagram);
         if let Some(packet) = self.tamper(packet, false) {
             self.carry(packet);
         }

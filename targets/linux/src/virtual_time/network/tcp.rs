@@ -188,6 +188,11 @@ impl Connection {
         self.unacked.extend(bytes);
     }
 
+    /// Returns what the program has written from an offset on, as far as the peer has not acknowledged it.
+    pub fn written_since(&self, offset: u64) -> Vec<u8> {
+        self.unacked.iter().skip(offset.saturating_sub(self.acked) as usize).copied().collect()
+    }
+
     pub fn unacknowledged(&self) -> usize {
         self.unacked.len()
     }

@@ -1,8 +1,10 @@
 //! Observes packets: those between machines for the report, and the answers of nodes for the checks of a
-//! suite.
+//! suite. It also passes the bytes of sockets to the recorder, if there is one.
 
 use super::tcp::Segment;
-use super::{Body, Network, Packet};
+use super::{Body, Network, Packet, Role, SocketId, ports};
+use crate::virtual_time::recorder::Recorder;
+use crate::virtual_time::recording::Flow;
 use crate::virtual_time::requests::{CONTROLLER, Host, TracedPacket};
 use history::NodeId;
 use history::internal::ServiceTraffic;
@@ -31,6 +33,40 @@ impl Network {
         let times: Vec<_> = self.requests.iter().filter_map(|time| time.checked_sub(begin)).collect();
         let middles = (0..SHARES).filter_map(|share| times.get((2 * share + 1) * times.len() / (2 * SHARES)));
         middles.copied().map(Duration::from_nanos).collect()
+    }
+
+    /// Records what a program has written to a connection with another machine since the last call. This must
+    /// happen before the connection sends it.
+    pub(super) fn record_input(&mut self, id: SocketId) {
+        let Some(recorder) = &self.recorder else { return };
+        let Some(socket) = self.get(id) else { return };
+        let (Role::Stream(stream), Some(peer)) = (&socket.role, socket.peer) else { return };
+        let Ok(receiver) = ports::route(socket.host, peer.ip()) else { return };
+        let hosts = self.ends((socket.host, receiver));
+        if hosts.0 == hosts.1 || [socket.local.port(), peer.port()].contains(&self.control_port) {
+            return;
+        }
+
+        let flow = Flow { connection: stream.caller, is_of_caller: stream.caller == id };
+        let bytes = stream.connection.written_since(recorder.seen(flow));
+        if let Some(recorder) = &mut self.recorder {
+            recorder.send(self.now, hosts, flow, bytes);
+        }
+    }
+
+    /// Lets the recorder `note` a packet, if it is a datagram between two machines.
+    pub(super) fn record_datagram(
+        &mut self,
+        packet: &Packet,
+        note: fn(&mut Recorder, u64, (Host, Host), &[u8]),
+    ) {
+        let Body::Datagram(datagram) = &packet.body else { return };
+        let hosts = self.ends(packet.hosts);
+        if hosts.0 != hosts.1
+            && let Some(recorder) = &mut self.recorder
+        {
+            note(recorder, self.now, hosts, &datagram.bytes);
+        }
     }
 
     /// Adds a packet with this many bytes of data, which is sent now, to the traffic of its service.

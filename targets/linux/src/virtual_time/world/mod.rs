@@ -16,6 +16,8 @@ use super::containers;
 use super::place_data::{AssertionTimes, Survey};
 use super::places::{self, Places};
 use super::profile::Profile;
+use super::recorder::Recorder;
+use super::recording::Recording;
 use super::schedule::order::Delays;
 use super::setups::record::Record;
 use super::storage::OutsideFiles;
@@ -37,6 +39,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
+use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -186,6 +189,17 @@ impl World {
             differences: BTreeMap::new(),
             supervisor,
         })
+    }
+
+    /// Records the bytes that machines send and write in a period of the true time. Call this before the first
+    /// [`World::advance`].
+    pub fn record(&mut self, period: Range<u64>) {
+        self.shared.borrow_mut().network.recorder = Some(Recorder::new(period));
+    }
+
+    /// Ends the recording, if there is one, and returns it.
+    pub fn take_recording(&mut self) -> Option<Recording> {
+        self.shared.borrow_mut().network.recorder.take().map(Recorder::finish)
     }
 
     /// Returns the virtual time since the beginning.

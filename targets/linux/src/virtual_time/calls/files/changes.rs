@@ -2,9 +2,13 @@
 
 use super::paths::path_of;
 use super::syncs;
-use crate::disk::internal::{Change, FileId, Mirror};
+use crate::disk::internal::{Change, FileId, Mirror, id_of};
+use crate::virtual_time::calls::transfer::Transfer;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::containers::LAYER;
+use crate::virtual_time::recorder::RecordedWrite;
+use crate::virtual_time::recording::MAX_RECORDED;
+use crate::virtual_time::requests::CONTROLLER;
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::{OutsideFiles, Stamp, Writer};
@@ -74,6 +78,15 @@ impl Call<'_> {
             range.end = range.start + result;
         }
 
+        let network = &mut self.shared.network;
+        if let Some(recorder) = &mut network.recorder {
+            if let Change::Resize { file, length } = &change {
+                recorder.truncate(network.now, id_of(file), *length);
+            } else if let Some(file) = change.deleted() {
+                recorder.truncate(network.now, file, 0);
+            }
+        }
+
         let writer = self.writer();
         if let Some(outside) = self.outside_files(change.subjects()[0]) {
             outside.note_change(&change, writer);
@@ -132,6 +145,31 @@ impl FileWrite<'_> {
         Some(flags & libc::O_SYNC != libc::O_SYNC && self.options & libc::RWF_SYNC == 0)
     }
 
+    /// Returns the offset at which the write will begin.
+    fn start(&self, metadata: &Metadata, flags: i32) -> u64 {
+        let is_appended = flags & libc::O_APPEND != 0 || self.options & libc::RWF_APPEND != 0;
+        let offset = if is_appended { Some(metadata.len()) } else { self.offset };
+        offset.or_else(|| (&self.file.file).stream_position().ok()).unwrap_or(0)
+    }
+
+    /// Describes the write before it is made; `None` unless it is a write of a node that is to be recorded.
+    fn to_record(&self, call: &Call<'_>) -> Option<RecordedWrite> {
+        let network = &call.shared.network;
+        let is_on = network.recorder.as_ref()?.is_on(network.now);
+        if !is_on || call.machine.host == CONTROLLER || matches!(call.writer(), Writer::Tribunal) {
+            return None;
+        }
+        let flags = self.file.flags();
+        let path = path_of(&self.file.file).read_link().ok()?;
+        Some(RecordedWrite {
+            host: call.machine.host,
+            file: self.file.id,
+            name: path.file_name()?.to_string_lossy().into_owned(),
+            offset: self.start(&self.file.file.metadata().ok()?, flags),
+            is_synced: self.sync(flags).is_some(),
+        })
+    }
+
     /// Lets `execute` write the bytes, and returns their number.
     pub fn perform(
         &self,
@@ -139,11 +177,9 @@ impl FileWrite<'_> {
         flags: i32,
         execute: impl FnOnce(&Call<'_>) -> Result<u64, i32>,
     ) -> Result<u64, i32> {
-        let mut file = &self.file.file;
+        let file = &self.file.file;
         let metadata = file.metadata().map_err(number_of)?;
-        let is_appended = flags & libc::O_APPEND != 0 || self.options & libc::RWF_APPEND != 0;
-        let offset = if is_appended { Some(metadata.len()) } else { self.offset };
-        let offset = offset.or_else(|| file.stream_position().ok()).unwrap_or(0);
+        let offset = self.start(&metadata, flags);
 
         let range = offset..offset.saturating_add(self.length);
         let is_direct = flags & libc::O_DIRECT != 0;
@@ -151,8 +187,28 @@ impl FileWrite<'_> {
     }
 }
 
-/// Handles a call that writes bytes of the program's memory.
-pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
+/// Handles a call that writes the bytes of `transfer` from the program's memory.
+pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>, transfer: &Transfer) -> Outcome {
+    let recorded = write.to_record(call);
+    let step = write_memory(call, write)?;
+    if let Some(recorded) = recorded
+        && matches!(step, Step::Execute)
+    {
+        let mut bytes = Vec::new();
+        while bytes.len() < transfer.length().min(MAX_RECORDED)
+            && let Ok(piece) = transfer.gather(call, bytes.len())
+        {
+            bytes.extend(piece);
+        }
+        let network = &mut call.shared.network;
+        if let Some(recorder) = &mut network.recorder {
+            recorder.write(network.now, recorded, bytes);
+        }
+    }
+    Ok(step)
+}
+
+fn write_memory(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
     if call.shared.files.disk_of(write.file.id).is_none() {
         call.in_layer(write.file, |disk| disk.adopt_of_layer(&path_of(&write.file.file)))?;
     }

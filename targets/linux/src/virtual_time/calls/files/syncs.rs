@@ -120,6 +120,9 @@ pub fn begin(
     file: Option<FileId>,
     is_data_only: bool,
 ) -> Result<Option<Box<PendingSync>>, i32> {
+    if let Some(recorder) = &mut call.shared.network.recorder {
+        recorder.begin_sync(call.tracee.0);
+    }
     let pending =
         call.shared.files.begin_sync(call.machine.host, file, is_data_only, call.shared.network.now);
     Ok(pending.map_err(|error| call.give_up("simulate its disk", &error))?.map(Box::new))
@@ -131,8 +134,14 @@ pub fn finish(
     pending: Option<Box<PendingSync>>,
     can_fail: bool,
 ) -> Result<(), i32> {
-    let Some(pending) = pending else { return Ok(()) };
-    let has_succeeded =
-        call.shared.files.finish_sync(call.machine.host, file, *pending, can_fail, call.shared.network.now);
-    require(has_succeeded.map_err(|error| call.give_up("simulate its disk", &error))?, libc::EIO)
+    let host = call.machine.host;
+    let now = call.shared.network.now;
+    if let Some(pending) = pending {
+        let has_succeeded = call.shared.files.finish_sync(host, file, *pending, can_fail, now);
+        require(has_succeeded.map_err(|error| call.give_up("simulate its disk", &error))?, libc::EIO)?;
+    }
+    if let Some(recorder) = &mut call.shared.network.recorder {
+        recorder.finish_sync(now, host, call.tracee.0, file);
+    }
+    Ok(())
 }

@@ -1,0 +1,340 @@
+//! Finds the rows of a diagram in the bytes that any servers have sent and written.
+//!
+//! [`traffic`] prepares the recording, [`values`] follows the values that the anomaly's operations write, and
+//! [`text`] makes bytes readable. The diagram has the first message with such a value on each link, the messages
+//! that follow it between the two nodes, and the first write of the value on each node. An operation without a
+//! value that can be followed gets the first messages of its node, and an exit the last ones.
+
+mod text;
+mod traffic;
+mod values;
+
+pub use text::readable;
+pub use traffic::Traffic;
+
+use super::subject::{Served, Subject, written_values};
+use super::{CLIENTS, Row, RowKind, cut, rows};
+use crate::report::course::Sources;
+use checkers::Anomaly;
+use cluster::internal::{Activity, Traced};
+use history::{Event, Op, Time};
+use linux::virtual_time::internal::MAX_RECORDED;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use traffic::{Medium, Piece};
+use values::{CLOCK_ERROR, Encoding, Place, Trail, Write};
+
+/// The largest number of values that are followed.
+const MAX_VALUES: usize = 4;
+/// The largest number of characters that are quoted from a piece.
+const LONGEST: usize = 80;
+/// How long the next message is looked for on the same connection, and on any other.
+const SLOWEST_REPLY: Duration = Duration::from_millis(200);
+const SLOWEST_REACTION: Duration = Duration::from_millis(5);
+/// A message that is under way for longer than this is delayed by a fault.
+const USUAL_LATENCY: Duration = Duration::from_millis(1);
+/// How many messages are shown of an operation without a value, and how many messages and writes before an exit.
+const FEW: usize = 4;
+
+/// Returns whether an anomaly has operations or an exit, and so something to look for in the bytes of nodes.
+pub fn is_about_nodes(anomaly: &Anomaly, sources: Sources<'_>) -> bool {
+    exit_of(anomaly, sources).is_some() || !sources.ops_of(&anomaly.events).is_empty()
+}
+
+/// Returns the row of the exit with which an anomaly ends.
+fn exit_of(anomaly: &Anomaly, sources: Sources<'_>) -> Option<Row> {
+    let last = sources.history.entries().get(*anomaly.events.last()?)?;
+    let Event::Died { node, how } = &last.event else { return None };
+    let how = cut(how.lines().next().unwrap_or_default(), LONGEST);
+    Some(Row::new(last.time, RowKind::Down, vec![node.to_string()], format!("EXITS: {how}")))
+}
+
+/// Returns the rows of the nodes, and what they leave out.
+pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
+    let full_at = traffic.full_at.filter(|time| *time <= subject.end);
+    let mut drawing = Drawing { subject, traffic, texts: BTreeMap::new(), notes: Vec::new() };
+    let mut omitted = Vec::new();
+    let all: Vec<Write> = sources.history.ops().flat_map(|op| writes_of(&op, sources)).collect();
+
+    let mut followed = BTreeSet::new();
+    for served in &subject.ops {
+        let mut is_found = false;
+        for write in writes_of(&served.op, sources) {
+            if followed.len() == MAX_VALUES || !followed.insert(write.value) {
+                continue;
+            }
+            let trail = values::follow(write, &all, traffic, subject.end);
+            is_found |= !trail.places.is_empty();
+            drawing.add_trail(write, &trail);
+            let value = write.value;
+            if trail.places.is_empty() {
+                omitted.push(format!("the way of {value}, which was not found in the bytes of any node"));
+            } else if !trail.is_confirmed {
+                omitted.push(format!(
+                    "whether the bytes of {value} match by chance, as other writes do not tell"
+                ));
+            } else if full_at.is_none() {
+                drawing.add_losses(write, &trail);
+            }
+        }
+        if !is_found {
+            drawing.add_first_messages(served);
+        }
+        if full_at.is_none() {
+            drawing.add_isolation(served);
+        }
+    }
+    if let Some(exit) = exit_of(subject.anomaly, sources) {
+        drawing.add_exit(exit);
+    }
+    if let Some(time) = full_at {
+        let limit = MAX_RECORDED >> 20;
+        omitted.push(format!("the bytes after {time}, when the recording reached its limit of {limit} MiB"));
+    }
+    (drawing.finish(), omitted)
+}
+
+fn writes_of(op: &Op<'_>, sources: Sources<'_>) -> Vec<Write> {
+    let (invoked, completed) = sources.period(op).into_inner();
+    let is_ok = op.outcome.is_ok();
+    written_values(op.call).into_iter().map(|value| Write { value, invoked, completed, is_ok }).collect()
+}
+
+/// A diagram in the making.
+struct Drawing<'d> {
+    subject: &'d Subject<'d>,
+    traffic: &'d Traffic,
+    /// The texts of the chosen pieces, by their indexes.
+    texts: BTreeMap<usize, String>,
+    /// The rows that stand for no piece.
+    notes: Vec<Row>,
+}
+
+impl Drawing<'_> {
+    /// Chooses the pieces with a value, without retries: on each link the first that was lost and the first that
+    /// arrived, and on each node the first write and the first synced write.
+    fn add_trail(&mut self, write: Write, trail: &Trail) {
+        let mut seen = BTreeSet::new();
+        for place in &trail.places {
+            let piece = &self.traffic.pieces[place.piece];
+            let (receiver, has_succeeded) = match &piece.medium {
+                Medium::Message(message) => (Some(&message.to), message.arrives.is_some()),
+                Medium::File(file) => (None, file.synced.is_some()),
+            };
+            if seen.contains(&(&piece.node, receiver, true))
+                || !seen.insert((&piece.node, receiver, has_succeeded))
+            {
+                continue;
+            }
+            self.texts.insert(place.piece, with_value(piece, place, write, trail.is_confirmed));
+            if receiver.is_some() {
+                self.add_replies(place.piece, trail);
+            }
+        }
+    }
+
+    /// Chooses the message with which the receiver of a piece reacts, and the reaction to that if it has text.
+    fn add_replies(&mut self, index: usize, trail: &Trail) {
+        let pieces = &self.traffic.pieces;
+        let Some(reply) = self.next_message_back(index, trail) else { return };
+        self.texts.entry(reply).or_insert_with(|| as_next(&pieces[reply]));
+        if let Some(next) = self.next_message_back(reply, trail)
+            && !text::beginning(&pieces[next].bytes).is_empty()
+        {
+            self.texts.entry(next).or_insert_with(|| as_next(&pieces[next]));
+        }
+    }
+
+    /// Returns the first message in the other direction after a message has arrived: on the same connection if
+    /// there is one, and otherwise one that leaves at once, or as soon as the value is synced.
+    fn next_message_back(&self, index: usize, trail: &Trail) -> Option<usize> {
+        let piece = &self.traffic.pieces[index];
+        let message = piece.message()?;
+        let arrival = message.arrives?;
+        let until = self.subject.end.min(arrival + SLOWEST_REPLY);
+        let mut back = Vec::new();
+        for (index, other) in self.traffic.between(arrival, until) {
+            if let Some(reply) = other.message()
+                && other.node == message.to
+                && reply.to == piece.node
+            {
+                back.push((index, other.time, reply.flow.map(|flow| flow.connection)));
+            }
+        }
+
+        let stored = trail.places.iter().map(|place| &self.traffic.pieces[place.piece]);
+        let synced =
+            stored.filter(|stored| stored.node == message.to).find_map(|stored| stored.file()?.synced);
+        let latest = synced.unwrap_or(arrival).max(arrival) + SLOWEST_REACTION;
+        let connection = message.flow.map(|flow| flow.connection);
+        let on_same = back.iter().find(|(_, _, other)| *other == connection);
+        on_same.or(back.first().filter(|(_, time, _)| *time <= latest)).map(|(index, ..)| *index)
+    }
+
+    /// Notes the nodes that have removed their last file with a value, and those that it has not reached.
+    fn add_losses(&mut self, Write { value, .. }: Write, trail: &Trail) {
+        let end = self.subject.end;
+        let mut reached = BTreeSet::new();
+        let mut last_removed = BTreeMap::new();
+        for piece in trail.places.iter().map(|place| &self.traffic.pieces[place.piece]) {
+            reached.insert(&piece.node);
+            match &piece.medium {
+                Medium::Message(message) if message.arrives.is_some_and(|time| time <= end) => {
+                    reached.insert(&message.to);
+                }
+                Medium::Message(_) => {}
+                Medium::File(file) => {
+                    let removal = (file.removed.unwrap_or(Time::NEVER), &file.name);
+                    let last = last_removed.entry(&piece.node).or_insert(removal);
+                    *last = removal.max(*last);
+                }
+            }
+        }
+
+        for (node, (time, name)) in last_removed.into_iter().filter(|(_, (time, _))| *time <= end) {
+            let text = format!("deletes or truncates {name}, its last file in which {value} was found");
+            self.notes.push(Row::new(time, RowKind::Note, vec![node.clone()], text));
+        }
+        let missed: Vec<&str> =
+            self.subject.nodes.iter().filter(|node| !reached.contains(node)).map(String::as_str).collect();
+        if !missed.is_empty() {
+            let text =
+                format!("so far, no message in which {value} was found has reached {}", missed.join(", "));
+            self.notes.push(Row::new(end, RowKind::Note, Vec::new(), text));
+        }
+    }
+
+    /// Returns the messages that the node of an operation has sent to other nodes during it.
+    fn sent_during(&self, Served { node, period, .. }: &Served<'_>) -> Vec<usize> {
+        let during = self.traffic.between(*period.start(), *period.end());
+        let sent = during
+            .filter(|(_, piece)| piece.node == *node && piece.message().is_some() && !piece.is_of_clients());
+        sent.map(|(index, _)| index).collect()
+    }
+
+    fn add_first_messages(&mut self, served: &Served<'_>) {
+        let no_trail = Trail { places: Vec::new(), is_confirmed: false };
+        for index in self.sent_during(served).into_iter().take(FEW) {
+            let text = format!("meanwhile: {}", content(&self.traffic.pieces[index]));
+            self.texts.entry(index).or_insert(text);
+            self.add_replies(index, &no_trail);
+        }
+    }
+
+    /// Notes if a node has answered an operation although no other node can have learnt of it, and which
+    /// delayed messages had not reached the node by then.
+    fn add_isolation(&mut self, served: &Served<'_>) {
+        let Served { op, node, period } = served;
+        let during = self.traffic.between(*period.start() - CLOCK_ERROR, *period.end());
+        let answers = during.filter(|(_, piece)| piece.node == *node && piece.is_of_clients());
+        let Some((_, answer)) = answers.last() else { return };
+        // After an earlier answer, the client may have gone on to another node.
+        if !op.outcome.is_ok() || period.end().since(answer.time) > USUAL_LATENCY {
+            return;
+        }
+
+        let sent =
+            self.sent_during(served).into_iter().filter_map(|index| self.traffic.pieces[index].message());
+        if sent.filter_map(|message| message.arrives).any(|arrival| arrival <= answer.time) {
+            return;
+        }
+        let mut text =
+            format!("answers {} on its own, before any message from it reaches another node", op.process);
+        let delayed = self.traffic.between(Time::ZERO, answer.time - USUAL_LATENCY).find(|(_, piece)| {
+            let message = piece.message().filter(|message| message.to == *node && piece.node != CLIENTS);
+            message.is_some_and(|message| message.arrives > Some(answer.time))
+        });
+        if let Some((_, piece)) = delayed {
+            text += &format!("; a message of {} from {} is still on its way to it", piece.node, piece.time);
+        }
+        self.notes.push(Row::new(answer.time, RowKind::Note, vec![node.clone()], text));
+    }
+
+    /// Adds the row of an exit, and chooses the last messages and writes of its node.
+    fn add_exit(&mut self, exit: Row) {
+        let mut messages = Vec::new();
+        let mut writes = Vec::new();
+        for (index, piece) in self.traffic.between(Time::ZERO, exit.time) {
+            let is_own = exit.nodes.contains(&piece.node);
+            match piece.message() {
+                Some(message)
+                    if is_own
+                        || message.arrives.is_some_and(|time| time <= exit.time)
+                            && exit.nodes.contains(&message.to) =>
+                {
+                    messages.push(index);
+                }
+                None if is_own => writes.push(index),
+                _ => {}
+            }
+        }
+        for index in messages.into_iter().rev().take(FEW).chain(writes.into_iter().rev().take(FEW)) {
+            self.texts.entry(index).or_insert_with(|| content(&self.traffic.pieces[index]));
+        }
+        self.notes.push(exit);
+    }
+
+    fn finish(self) -> Vec<Row> {
+        let Drawing { subject, traffic, texts, notes } = self;
+        let mut chosen = Vec::new();
+        for (index, text) in texts {
+            let Piece { time, node, medium, .. } = &traffic.pieces[index];
+            let activity = match medium {
+                Medium::Message(message) => {
+                    Activity::Sent { to: message.to.clone(), arrives: message.arrives }
+                }
+                Medium::File(file) => {
+                    Activity::Wrote { synced: file.synced.filter(|time| *time <= subject.end) }
+                }
+            };
+            chosen
+                .extend(rows::of_entry(&Traced { time: *time, node: node.clone(), activity, text }, subject));
+        }
+        chosen.extend(notes);
+        chosen
+    }
+}
+
+/// Describes a piece by the value in it.
+fn with_value(piece: &Piece, place: &Place, Write { value, .. }: Write, is_confirmed: bool) -> String {
+    let binary = format!("‹{value}›");
+    let shown = if place.encoding == Encoding::Decimal { None } else { Some(binary.as_str()) };
+    let quoted = text::around(&piece.bytes, &place.bytes, shown);
+    let doubt = if is_confirmed { "" } else { "possibly " };
+    let what = if quoted == binary { "binary data".to_owned() } else { format!("“{quoted}”") };
+    format!("{doubt}value {value} in {}", named(piece, what))
+}
+
+fn as_next(piece: &Piece) -> String {
+    format!("next message: {}", content(piece))
+}
+
+/// Describes a piece by its beginning.
+fn content(piece: &Piece) -> String {
+    let quoted = text::beginning(&piece.bytes);
+    named(
+        piece,
+        if quoted.is_empty() {
+            format!("{} bytes", piece.bytes.len())
+        } else {
+            format!("“{}”", cut(quoted, LONGEST))
+        },
+    )
+}
+
+/// Adds the name of its file or its request to the description of a piece.
+fn named(piece: &Piece, what: String) -> String {
+    let message = match &piece.medium {
+        Medium::File(file) => return format!("{what} (file {})", cut(&file.name, LONGEST / 2)),
+        Medium::Message(message) => message,
+    };
+    match &message.request {
+        Some(request) if message.flow.is_some_and(|flow| !flow.is_of_caller) => {
+            format!("{what} (reply to {})", cut(request, LONGEST / 2))
+        }
+        Some(request) if !what.contains(&request.to_string()) => {
+            format!("{what} ({})", cut(request, LONGEST / 2))
+        }
+        _ => what,
+    }
+}
