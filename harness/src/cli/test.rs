@@ -112,7 +112,9 @@ pub fn run(test: PreparedTest, auto_reason: Option<&str>, quiet: bool) -> Result
 /// of the test.
 pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     // An anomaly decides the exit code even if the results cannot be written.
-    let written = run.write().inspect_err(|error| terminal::warn(&error.to_string()));
+    let stop = signals::stop_flag().unwrap_or_default();
+    let status: fn(&str) = if quiet { |_| {} } else { progress::show };
+    let written = run.write_with(&stop, status).inspect_err(|error| terminal::warn(&error.to_string()));
     if !quiet || run.verdict() != Verdict::Valid {
         terminal::print(&text::summary(&run.analysis, &run.file, &run.run_directory.path));
     }

@@ -58,6 +58,8 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     command.env_remove("GITHUB_ACTIONS");
     // Only the first run of a finding is worth the search for the faults that its anomaly needs.
     command.env(crate::explore::shrink::NEARBY_FAULTS, "1");
+    // Of a finding of servers, only the shrunk run is worth the repetition for a sequence diagram.
+    command.env(crate::run::NO_RECORDING, "1");
 
     let output = run_until_stopped(&mut command, stop);
     let output = output.map_err(|error| HarnessError::new("start another process of Tribunal", error))?;
