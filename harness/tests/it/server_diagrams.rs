@@ -41,7 +41,7 @@ fn a_binary_value_is_followed_to_the_nodes_that_sync_it_and_a_valid_run_has_no_d
     project.shell(&format!(
         "cp {examples}/raft/raft.toml . && cc {examples}/raft/*.c {examples}/runtime/*.c -o server"
     ));
-    let line = "test raft.toml --on sim --seed 1 --rate 60 --keys 1 --time-limit 4s --nemesis-interval 1s \
+    let line = "test raft.toml --on sim --seed 2 --concurrency 12 --rate 60 --keys 1 --time-limit 4s --nemesis-interval 1s \
                 --nemesis partition:isolate:leader:lasting=2s";
 
     project.expect(1, &format!("{line} --set mistake=read-without-quorum"));

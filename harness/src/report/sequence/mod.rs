@@ -96,9 +96,12 @@ impl Sequence {
         traffic: Result<Traffic, String>,
         sources: Sources<'_>,
     ) -> Option<Sequence> {
-        let subject = Subject { is_of_servers: true, ..Subject::of(anomaly, sources, &[])? };
+        let mut subject = Subject { is_of_servers: true, ..Subject::of(anomaly, sources, &[])? };
         let (of_nodes, mut omitted) = match traffic {
-            Ok(traffic) => servers::rows(&subject, &traffic, sources),
+            Ok(traffic) => {
+                servers::follow_redirects(&mut subject, &traffic);
+                servers::rows(&subject, &traffic, sources)
+            }
             Err(why) => (Vec::new(), vec![format!("what the nodes have sent and written, because {why}")]),
         };
         let (rows, shortened) = rows::of(&subject, of_nodes, sources);

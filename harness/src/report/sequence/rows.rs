@@ -147,10 +147,16 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     let period = first.time..=last.time;
     let faults = rows_of_faults(&rows, &period, subject, sources);
 
+    let mut leaders: Vec<Row> = if subject.is_of_servers {
+        let changes = sources.observations.leaders.iter().map(|(time, _)| *time);
+        changes.filter(|time| period.contains(time)).filter_map(|time| leaders_at(time, sources)).collect()
+    } else {
+        let changes = sources.leaders().filter(|change| period.contains(&change.time));
+        changes.map(|change| Row::new(change.time, RowKind::Note, Vec::new(), change.text)).collect()
+    };
     // Of several changes of leader between two rows, only the last is kept: that leader acts in the next row.
-    let mut leaders: Vec<_> = sources.leaders().filter(|change| period.contains(&change.time)).collect();
-    leaders.reverse();
     // The bytes of servers do not show who leads, so a few changes are kept in any case.
+    leaders.reverse();
     if !subject.is_of_servers || leaders.len() > LEADER_CHANGES {
         leaders.dedup_by_key(|change| gap_at(&rows, change.time));
     }
@@ -159,9 +165,7 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     }
 
     rows.extend(faults);
-    rows.extend(
-        leaders.into_iter().map(|change| Row::new(change.time, RowKind::Note, Vec::new(), change.text)),
-    );
+    rows.extend(leaders);
     rows.sort_by_key(|row| (row.kind == RowKind::Violation, row.time));
     rows
 }
@@ -170,7 +174,7 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
 fn leaders_at(time: Time, sources: Sources<'_>) -> Option<Row> {
     let (_, leaders) = sources.observations.leaders.iter().rfind(|(since, _)| *since <= time)?;
     let text = match leaders.len() {
-        1 => "is leader",
+        1 => "is the only leader",
         2 => "both report to be leader",
         _ => return None,
     };

@@ -20,6 +20,7 @@ use cluster::internal::{Activity, Traced};
 use history::{Event, Op, Time};
 use linux::virtual_time::internal::MAX_RECORDED;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 use traffic::{Medium, Piece};
 use values::{CLOCK_ERROR, Encoding, Place, Trail, Write};
@@ -35,6 +36,8 @@ const SLOWEST_REACTION: Duration = Duration::from_millis(5);
 const USUAL_LATENCY: Duration = Duration::from_millis(1);
 /// How many messages are shown of an operation without a value, and how many messages and writes before an exit.
 const FEW: usize = 4;
+/// How many messages are shown of a write without a value, if their protocol is known.
+const MAX_REQUESTS: usize = 12;
 
 /// Returns whether an anomaly has operations or an exit, and so something to look for in the bytes of nodes.
 pub fn is_about_nodes(anomaly: &Anomaly, sources: Sources<'_>) -> bool {
@@ -47,6 +50,36 @@ fn exit_of(anomaly: &Anomaly, sources: Sources<'_>) -> Option<Row> {
     let Event::Died { node, how } = &last.event else { return None };
     let how = cut(how.lines().next().unwrap_or_default(), LONGEST);
     Some(Row::new(last.time, RowKind::Down, vec![node.to_string()], format!("EXITS: {how}")))
+}
+
+/// Corrects the nodes of the operations. The history has the node that a client has tried first, but a client
+/// may go on to the leader.
+pub fn follow_redirects(subject: &mut Subject<'_>, traffic: &Traffic) {
+    for served in &mut subject.ops {
+        if !served.op.outcome.is_unknown()
+            && let Some(answer) = answer_to(&served.period, traffic)
+        {
+            served.node.clone_from(&answer.node);
+        }
+    }
+    subject.nodes = subject.ops.iter().map(|served| served.node.clone()).collect();
+}
+
+/// Returns the last message that has reached the clients as an operation with this period completed; `None` if
+/// there is none, or several nodes have sent one.
+fn answer_to<'t>(period: &RangeInclusive<Time>, traffic: &'t Traffic) -> Option<&'t Piece> {
+    let completion = *period.end() - CLOCK_ERROR..=*period.end() + CLOCK_ERROR;
+    let mut answers = Vec::new();
+    for (_, piece) in traffic.between(*period.start(), *period.end()) {
+        if let Some(message) = piece.message()
+            && message.to == CLIENTS
+            && message.arrives.is_some_and(|time| completion.contains(&time))
+        {
+            answers.push(piece);
+        }
+    }
+    let last = *answers.last()?;
+    if answers.iter().all(|other| other.node == last.node) { Some(last) } else { None }
 }
 
 /// Returns the rows of the nodes, and what they leave out.
@@ -97,7 +130,11 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
 fn writes_of(op: &Op<'_>, sources: Sources<'_>) -> Vec<Write> {
     let (invoked, completed) = sources.period(op).into_inner();
     let is_ok = op.outcome.is_ok();
-    written_values(op.call).into_iter().map(|value| Write { value, invoked, completed, is_ok }).collect()
+    let kind = op.call.kind();
+    written_values(op.call)
+        .into_iter()
+        .map(|value| Write { value, invoked, completed, is_ok, kind })
+        .collect()
 }
 
 /// A diagram in the making.
@@ -214,7 +251,12 @@ impl Drawing<'_> {
 
     fn add_first_messages(&mut self, served: &Served<'_>) {
         let no_trail = Trail { places: Vec::new(), is_confirmed: false };
-        for index in self.sent_during(served).into_iter().take(FEW) {
+        let mut sent = self.sent_during(served);
+        let has_names = sent.iter().all(|index| {
+            self.traffic.pieces[*index].message().is_some_and(|message| message.request.is_some())
+        });
+        sent.truncate(if has_names && !served.op.call.is_read() { MAX_REQUESTS } else { FEW });
+        for index in sent {
             let text = format!("meanwhile: {}", content(&self.traffic.pieces[index]));
             self.texts.entry(index).or_insert(text);
             self.add_replies(index, &no_trail);
@@ -225,11 +267,8 @@ impl Drawing<'_> {
     /// delayed messages had not reached the node by then.
     fn add_isolation(&mut self, served: &Served<'_>) {
         let Served { op, node, period } = served;
-        let during = self.traffic.between(*period.start() - CLOCK_ERROR, *period.end());
-        let answers = during.filter(|(_, piece)| piece.node == *node && piece.is_of_clients());
-        let Some((_, answer)) = answers.last() else { return };
-        // After an earlier answer, the client may have gone on to another node.
-        if !op.outcome.is_ok() || period.end().since(answer.time) > USUAL_LATENCY {
+        let Some(answer) = answer_to(period, self.traffic) else { return };
+        if !op.outcome.is_ok() || answer.node != *node {
             return;
         }
 
@@ -330,10 +369,10 @@ fn named(piece: &Piece, what: String) -> String {
     };
     match &message.request {
         Some(request) if message.flow.is_some_and(|flow| !flow.is_of_caller) => {
-            format!("{what} (reply to {})", cut(request, LONGEST / 2))
+            format!("reply to {}: {what}", cut(request, LONGEST / 2))
         }
         Some(request) if !what.contains(&request.to_string()) => {
-            format!("{what} ({})", cut(request, LONGEST / 2))
+            format!("{}: {what}", cut(request, LONGEST / 2))
         }
         _ => what,
     }

@@ -1,5 +1,6 @@
 //! Finds the readable text in bytes of any protocol.
 
+use crate::spec::secrets::MASK;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use memchr::memmem;
@@ -105,8 +106,9 @@ fn words(bytes: &[u8], kept: Option<usize>) -> String {
         let is_kept = kept.is_some_and(|offset| (start..start + run.len()).contains(&offset));
         start += run.len() + 1;
 
-        let letters = run.iter().filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'*').count();
-        let is_word = run.len() >= SHORTEST_WORD && 2 * letters > run.len();
+        let has_letters =
+            run.windows(3).any(|three| three.iter().all(|byte| byte.is_ascii_alphabetic() || *byte == MASK));
+        let is_word = run.len() >= SHORTEST_WORD && has_letters;
         // Redis puts a line with the length before each array and string.
         let is_length = matches!(run, [b'*' | b'$', digits @ ..] if digits.iter().all(u8::is_ascii_digit));
         if is_kept || !run.is_empty() && !is_length && (is_all_text || is_word) {

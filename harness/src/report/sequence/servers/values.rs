@@ -2,14 +2,14 @@
 //!
 //! Values are small numbers, so their bytes also occur as lengths, log indexes and parts of timestamps. The
 //! other writes of the run, the *controls*, tell these apart. A place in a message or a record holds written
-//! values if the value of almost every control first appears in such a place while that control is in
+//! values if the values of most controls first appear in such a place while their control is in
 //! progress. A place is known by its *surroundings*: the bytes before and after it.
 //!
 //! A short run has too few controls. A value is then only *possibly* in the pieces that have its bytes and are
 //! unlike all that nodes have sent or written while no write was in progress.
 
 use super::traffic::{Piece, Traffic};
-use history::{Time, Value};
+use history::{CallKind, Time, Value};
 use memchr::memmem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -47,6 +47,7 @@ pub struct Write {
     pub invoked: Time,
     pub completed: Time,
     pub is_ok: bool,
+    pub kind: CallKind,
 }
 
 /// The ways in which programs encode a number, those that are least likely to match by chance first.
@@ -103,6 +104,10 @@ impl Write {
     fn is_in_progress(&self, time: Time) -> bool {
         (self.invoked - CLOCK_ERROR..=self.completed + AFTER_REPLY).contains(&time)
     }
+
+    fn may_be_under_way(&self, time: Time) -> bool {
+        (self.invoked - CLOCK_ERROR..=self.completed + UNCONFIRMED_DELAY).contains(&time)
+    }
 }
 
 impl Encoding {
@@ -156,6 +161,10 @@ pub fn follow(write: Write, all: &[Write], traffic: &Traffic, end: Time) -> Trai
         ..traffic.pieces.last().map_or(Time::ZERO, |piece| piece.time);
     let mut others: Vec<Write> = all.to_vec();
     others.retain(|other| other.is_ok && other.value != write.value && recorded.contains(&other.invoked));
+    // A compare-and-set has its value at another place than a write.
+    if others.iter().filter(|other| other.kind == write.kind).count() >= FEWEST_CONTROLS {
+        others.retain(|other| other.kind == write.kind);
+    }
     others.sort_by_key(|other| other.invoked.0.abs_diff(write.invoked.0));
     others.dedup_by_key(|other| other.value);
     others.truncate(MOST_CONTROLS);
@@ -247,11 +256,11 @@ impl Control {
     }
 }
 
-/// Returns whether three in four controls have their values in places like this one.
+/// Returns whether most controls have their values in places like this one.
 fn is_confirmed(place: &Place, controls: &[Control]) -> bool {
     let counterparts: Vec<&Place> =
         controls.iter().filter_map(|control| control.counterpart(place)).collect();
-    if counterparts.len() < FEWEST_CONTROLS || 4 * counterparts.len() < 3 * controls.len() {
+    if counterparts.len() < FEWEST_CONTROLS || 2 * counterparts.len() <= controls.len() {
         return false;
     }
     // Binary records are mostly zeros, so any place in one is somewhat like the place of the values.
@@ -275,7 +284,7 @@ fn in_unusual_pieces(
 ) -> Vec<Place> {
     let earlier = traffic.between(Time::ZERO, write.invoked - CLOCK_ERROR).map(|(_, piece)| piece);
     let routine: BTreeSet<_> = earlier
-        .filter(|piece| !all.iter().any(|other| other.is_in_progress(piece.time)))
+        .filter(|piece| !all.iter().any(|other| other.may_be_under_way(piece.time)))
         .map(shape)
         .collect();
 
@@ -325,7 +334,13 @@ mod tests {
             let mut sent = vec![[&b"H\0\0\0\0\0\0\0"[..], &counter[..], b"\0\0\0\0", &noise].concat()];
             if values.contains(&number) {
                 let value = Value(number);
-                writes.push(Write { value, invoked: time, completed: time + AFTER_REPLY, is_ok: true });
+                writes.push(Write {
+                    value,
+                    invoked: time,
+                    completed: time + AFTER_REPLY,
+                    is_ok: true,
+                    kind: CallKind::Write,
+                });
                 let key = [b'k', rng.below(5) as u8, 0, 0];
                 let encoded = encoding.encode(value).unwrap();
                 sent.push([&[ENTRY; 8][..], &[0; 8], &key, &encoded, &[0; 4], &noise[..2]].concat());
