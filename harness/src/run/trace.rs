@@ -90,8 +90,8 @@ impl RunResult {
             && std::env::var_os(NO_RECORDING).is_none()
     }
 
-    /// Repeats a run of servers, and returns what they have sent and written around an anomaly, or why that is
-    /// not known. Recording every run would slow down those without an anomaly.
+    /// Repeats a run of servers, and returns what they have sent and written around an anomaly, or why that
+    /// is not known. Recording every run would slow down those without an anomaly.
     fn traffic(&self, anomaly: &Anomaly, stop: &AtomicBool) -> Result<Traffic, String> {
         let entries = self.history.entries();
         let first = anomaly.events.first().and_then(|index| entries.get(*index));

@@ -48,7 +48,8 @@ pub struct Subject<'h> {
     pub violation: Option<&'h str>,
     /// When the anomaly has become visible.
     pub end: Time,
-    /// Whether the nodes are servers of which only bytes are known. Faults and leaders must then explain more.
+    /// Whether the nodes are servers of which only bytes are known. Faults and leaders must then explain
+    /// more.
     pub is_of_servers: bool,
 }
 

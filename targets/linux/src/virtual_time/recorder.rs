@@ -1,8 +1,8 @@
 //! Records the bytes that programs send and write, and what becomes of them.
 //!
 //! A recorder only reads the state of the world, so a run has the same history with and without one. It
-//! records what programs hand to their kernel, and not packets: TCP sends nothing new while a link is cut, and
-//! repeats what is lost.
+//! records what programs hand to their kernel, and not packets: TCP sends nothing new while a link is cut,
+//! and repeats what is lost.
 
 use super::recording::{Destination, Flow, MAX_RECORDED, RecordedPiece, Recording};
 use super::requests::Host;

@@ -1,9 +1,9 @@
 //! Finds the rows of a diagram in the bytes that any servers have sent and written.
 //!
 //! [`traffic`] prepares the recording, [`values`] follows the values that the anomaly's operations write, and
-//! [`text`] makes bytes readable. The diagram has the first message with such a value on each link, the messages
-//! that follow it between the two nodes, and the first write of the value on each node. An operation without a
-//! value that can be followed gets the first messages of its node, and an exit the last ones.
+//! [`text`] makes bytes readable. The diagram has the first message with such a value on each link, the
+//! messages that follow it between the two nodes, and the first write of the value on each node. An operation
+//! without a value that can be followed gets the first messages of its node, and an exit the last ones.
 
 mod text;
 mod traffic;
@@ -34,7 +34,8 @@ const SLOWEST_REPLY: Duration = Duration::from_millis(200);
 const SLOWEST_REACTION: Duration = Duration::from_millis(5);
 /// A message that is under way for longer than this is delayed by a fault.
 const USUAL_LATENCY: Duration = Duration::from_millis(1);
-/// How many messages are shown of an operation without a value, and how many messages and writes before an exit.
+/// How many messages are shown of an operation without a value, and how many messages and writes before an
+/// exit.
 const FEW: usize = 4;
 /// How many messages are shown of a write without a value, if their protocol is known.
 const MAX_REQUESTS: usize = 12;
@@ -56,7 +57,7 @@ fn exit_of(anomaly: &Anomaly, sources: Sources<'_>) -> Option<Row> {
 /// may go on to the leader.
 pub fn follow_redirects(subject: &mut Subject<'_>, traffic: &Traffic) {
     for served in &mut subject.ops {
-        if !served.op.outcome.is_unknown()
+        if served.op.outcome.is_ok()
             && let Some(answer) = answer_to(&served.period, traffic)
         {
             served.node.clone_from(&answer.node);
@@ -65,8 +66,8 @@ pub fn follow_redirects(subject: &mut Subject<'_>, traffic: &Traffic) {
     subject.nodes = subject.ops.iter().map(|served| served.node.clone()).collect();
 }
 
-/// Returns the last message that has reached the clients as an operation with this period completed; `None` if
-/// there is none, or several nodes have sent one.
+/// Returns the last message that has reached the clients as an operation with this period completed; `None`
+/// if there is none, or several nodes have sent one.
 fn answer_to<'t>(period: &RangeInclusive<Time>, traffic: &'t Traffic) -> Option<&'t Piece> {
     let completion = *period.end() - CLOCK_ERROR..=*period.end() + CLOCK_ERROR;
     let mut answers = Vec::new();
@@ -148,8 +149,8 @@ struct Drawing<'d> {
 }
 
 impl Drawing<'_> {
-    /// Chooses the pieces with a value, without retries: on each link the first that was lost and the first that
-    /// arrived, and on each node the first write and the first synced write.
+    /// Chooses the pieces with a value, without retries: on each link the first that was lost and the first
+    /// that arrived, and on each node the first write and the first synced write.
     fn add_trail(&mut self, write: Write, trail: &Trail) {
         let mut seen = BTreeSet::new();
         for place in &trail.places {
@@ -170,7 +171,8 @@ impl Drawing<'_> {
         }
     }
 
-    /// Chooses the message with which the receiver of a piece reacts, and the reaction to that if it has text.
+    /// Chooses the message with which the receiver of a piece reacts, and the reaction to that if it has
+    /// text.
     fn add_replies(&mut self, index: usize, trail: &Trail) {
         let pieces = &self.traffic.pieces;
         let Some(reply) = self.next_message_back(index, trail) else { return };
@@ -182,8 +184,8 @@ impl Drawing<'_> {
         }
     }
 
-    /// Returns the first message in the other direction after a message has arrived: on the same connection if
-    /// there is one, and otherwise one that leaves at once, or as soon as the value is synced.
+    /// Returns the first message in the other direction after a message has arrived: on the same connection
+    /// if there is one, and otherwise one that leaves at once, or as soon as the value is synced.
     fn next_message_back(&self, index: usize, trail: &Trail) -> Option<usize> {
         let piece = &self.traffic.pieces[index];
         let message = piece.message()?;

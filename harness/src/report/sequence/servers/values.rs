@@ -5,8 +5,8 @@
 //! values if the values of most controls first appear in such a place while their control is in
 //! progress. A place is known by its *surroundings*: the bytes before and after it.
 //!
-//! A short run has too few controls. A value is then only *possibly* in the pieces that have its bytes and are
-//! unlike all that nodes have sent or written while no write was in progress.
+//! A short run has too few controls. A value is then only *possibly* in the pieces that have its bytes and
+//! are unlike all that nodes have sent or written while no write was in progress.
 
 use super::traffic::{Piece, Traffic};
 use history::{CallKind, Time, Value};
@@ -22,7 +22,8 @@ const SURROUNDINGS: usize = 32;
 const NO_BYTE: u16 = 256;
 /// Surroundings count as equally similar if their numbers of matching bytes differ by at most this.
 const SLACK: usize = 2;
-/// In how many more bytes a place may differ from the places of the controls than these differ from each other.
+/// In how many more bytes a place may differ from the places of the controls than these differ from each
+/// other.
 const TOLERANCE: usize = 3;
 
 /// The smallest and the largest number of controls.
@@ -154,8 +155,8 @@ impl Place {
     }
 }
 
-/// Finds the value of a write in what nodes have sent and written up to the time `end`. `all` are the writes of
-/// the run.
+/// Finds the value of a write in what nodes have sent and written up to the time `end`. `all` are the writes
+/// of the run.
 pub fn follow(write: Write, all: &[Write], traffic: &Traffic, end: Time) -> Trail {
     let recorded = traffic.pieces.first().map_or(Time::NEVER, |piece| piece.time)
         ..traffic.pieces.last().map_or(Time::ZERO, |piece| piece.time);
@@ -274,8 +275,8 @@ fn median(mut numbers: Vec<usize>) -> usize {
     numbers.get(numbers.len() / 2).copied().unwrap_or(0)
 }
 
-/// Returns the candidates that appear soon after a write, in pieces of a length that heartbeats and the like do
-/// not have. For messages and for files, only the first encoding that has such places counts.
+/// Returns the candidates that appear soon after a write, in pieces of a length that heartbeats and the like
+/// do not have. For messages and for files, only the first encoding that has such places counts.
 fn in_unusual_pieces(
     write: Write,
     candidates: &[Vec<Vec<Place>>],
@@ -320,8 +321,8 @@ mod tests {
     const MILLISECOND: u64 = 1_000_000;
     const ENTRY: u8 = b'E';
 
-    /// Returns the writes of some values, one each 40 ms, and the traffic of a leader. Its heartbeats have random
-    /// bytes, and a counter that takes each value of a write at another time.
+    /// Returns the writes of some values, one each 40 ms, and the traffic of a leader. Its heartbeats have
+    /// random bytes, and a counter that takes each value of a write at another time.
     fn run(values: Range<i64>, encoding: Encoding, seed: u64) -> (Vec<Write>, Traffic) {
         let mut rng = Rng::new(seed);
         let lag = if seed.is_multiple_of(2) { 7 } else { -7 };

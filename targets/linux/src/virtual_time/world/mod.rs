@@ -191,8 +191,8 @@ impl World {
         })
     }
 
-    /// Records the bytes that machines send and write in a period of the true time. Call this before the first
-    /// [`World::advance`].
+    /// Records the bytes that machines send and write in a period of the true time. Call this before the
+    /// first [`World::advance`].
     pub fn record(&mut self, period: Range<u64>) {
         self.shared.borrow_mut().network.recorder = Some(Recorder::new(period));
     }
