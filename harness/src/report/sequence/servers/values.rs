@@ -6,7 +6,7 @@
 //! progress. A place is known by its *surroundings*: the bytes before and after it.
 //!
 //! A short run has too few controls. A value is then only *possibly* in the pieces that have its bytes and
-//! are unlike all that nodes have sent or written while no write was in progress.
+//! are unlike what nodes often send or write while no write was in progress.
 
 use super::traffic::{Piece, Traffic};
 use history::{CallKind, Time, Value};
@@ -40,6 +40,10 @@ pub const CLOCK_ERROR: Duration = Duration::from_micros(100);
 const AFTER_REPLY: Duration = Duration::from_millis(2);
 /// How long after a write a value that no controls confirm may first appear.
 const UNCONFIRMED_DELAY: Duration = Duration::from_millis(500);
+
+/// From how many pieces of one length on such pieces are routine. The empty entry of a new leader may be as
+/// long as a write, but is rarer.
+const ROUTINE: usize = 12;
 
 /// A value, and the operation that has written it.
 #[derive(Debug, Clone, Copy)]
@@ -284,10 +288,10 @@ fn in_unusual_pieces(
     traffic: &Traffic,
 ) -> Vec<Place> {
     let earlier = traffic.between(Time::ZERO, write.invoked - CLOCK_ERROR).map(|(_, piece)| piece);
-    let routine: BTreeSet<_> = earlier
-        .filter(|piece| !all.iter().any(|other| other.may_be_under_way(piece.time)))
-        .map(shape)
-        .collect();
+    let mut counts = BTreeMap::<_, usize>::new();
+    for piece in earlier.filter(|piece| !all.iter().any(|other| other.may_be_under_way(piece.time))) {
+        *counts.entry(shape(piece)).or_default() += 1;
+    }
 
     let mut places = Vec::new();
     for is_file in [false, true] {
@@ -295,7 +299,8 @@ fn in_unusual_pieces(
             let soon = groups.iter().filter(|group| group[0].time <= write.completed + UNCONFIRMED_DELAY);
             let unusual = soon.flatten().filter(|place| {
                 let piece = &traffic.pieces[place.piece];
-                piece.file().is_some() == is_file && !routine.contains(&shape(piece))
+                piece.file().is_some() == is_file
+                    && counts.get(&shape(piece)).is_none_or(|count| *count < ROUTINE)
             });
             let before = places.len();
             places.extend(unusual.cloned());
@@ -328,7 +333,7 @@ mod tests {
         let lag = if seed.is_multiple_of(2) { 7 } else { -7 };
         let mut writes = Vec::new();
         let mut pieces = Vec::new();
-        for (step, number) in (values.start - 10..values.end + 10).enumerate() {
+        for (step, number) in (values.start - 20..values.end + 10).enumerate() {
             let time = Time((step as u64 + 1) * 40 * MILLISECOND);
             let counter = encoding.encode(Value((number + lag).max(0))).unwrap();
             let noise = rng.bits().to_le_bytes();
