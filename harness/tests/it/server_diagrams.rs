@@ -10,7 +10,7 @@ nodes = 2
 
 [[process]]
 name = "store"
-start = "python3 forgetful.py {{ ip }} {% for node in nodes if node.id != id %}{{ node.ip }} {% endfor %}"
+start = ["python3", "forgetful.py", "{{ ip }}", "{% for node in nodes if node.id != id %}{{ node.ip }}{% endfor %}"]
 ports = { client = 8000 }
 
 [client]
@@ -20,7 +20,7 @@ write = { request = "PUT /{{ key }}/{{ value }}" }
 
 # Nodes inherit PEER_PASSWORD.
 [guarantees]
-register = "linearizable"
+atomic = "linearizable"
 "#;
 
 /// Returns the rows of the latest diagram that are of this kind.
@@ -70,8 +70,8 @@ fn the_bytes_of_a_server_have_no_secret_and_stay_text_in_the_page() {
     assert!(diagram.contains("<script>*********** "), "{diagram}");
     project.shell("! grep -r sesame store/");
 
-    let data: Value =
-        serde_json::from_str(&data_of_page(&project.read("store/latest/report.html"))).expect("JSON");
-    let svg = data["anomalies"][0]["sequence"]["svg"].as_str().unwrap_or_default();
+    let data = data_of_page(&project.read("store/latest/report.html"));
+    let (_, picture) = data.split_once(r#"aria-label=\"sequence diagram"#).expect("the page has the diagram");
+    let (svg, _) = picture.split_once("</svg>").expect("the picture ends");
     assert!(svg.contains("&lt;script&gt;***********") && !svg.contains("<script"), "{svg}");
 }

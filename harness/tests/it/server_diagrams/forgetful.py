@@ -1,11 +1,11 @@
-"""A store of registers that sends each write to the other nodes, which ignore it."""
+"""A store of registers that sends each write to the other node, which ignores it."""
 
 import os
 import socket
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-own, *peers = sys.argv[1:]
+own, peer = sys.argv[1:]
 registers = {}
 outbox = socket.socket(type=socket.SOCK_DGRAM)
 
@@ -23,8 +23,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_PUT(self):
         key, value = self.path.rsplit("/", 1)
         registers[key] = value
-        for peer in peers:
-            outbox.sendto(f"<script>{os.environ['PEER_PASSWORD']} {value}".encode(), (peer, 8001))
+        outbox.sendto(f"<script>{os.environ['PEER_PASSWORD']} {value}".encode(), (peer, 8001))
         self.answer(200, "")
 
 

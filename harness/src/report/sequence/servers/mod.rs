@@ -105,7 +105,7 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
                 omitted.push(format!("the way of {value}, which was not found in the bytes of any node"));
             } else if !trail.is_confirmed {
                 omitted.push(format!(
-                    "whether the bytes of {value} match by chance, as other writes do not tell"
+                    "whether {value} matches by chance or is also elsewhere, as no other writes confirm it"
                 ));
             } else if full_at.is_none() {
                 drawing.add_losses(write, &trail);
