@@ -97,6 +97,7 @@ impl Sequence {
         sources: Sources<'_>,
     ) -> Option<Sequence> {
         let mut subject = Subject { is_of_servers: true, ..Subject::of(anomaly, sources, &[])? };
+        subject.add_write_that_was_read(sources);
         let (of_nodes, mut omitted) = match traffic {
             Ok(traffic) => {
                 servers::follow_redirects(&mut subject, &traffic);

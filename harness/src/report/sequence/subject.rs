@@ -7,7 +7,7 @@
 use crate::report::course::Sources;
 use checkers::Anomaly;
 use cluster::internal::{Activity, Traced};
-use history::{Call, Event, Mop, Op, Time, Value};
+use history::{Call, Event, Mop, Op, Outcome, Reply, Time, Value};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -110,6 +110,20 @@ impl<'h> Subject<'h> {
 
         let violation = violation.map(|violation| &*violation.property);
         Some(Subject { anomaly, ops, topics, nodes, violation, end: last.time, is_of_servers: false })
+    }
+
+    /// If the operations are only reads, adds the write of the last value read. It may be one of another key.
+    pub fn add_write_that_was_read(&mut self, sources: Sources<'h>) {
+        let Some(Outcome::Ok(Reply::Read(Some(value)))) = self.ops.last().map(|served| served.op.outcome)
+        else {
+            return;
+        };
+        if self.ops.iter().all(|served| served.op.call.is_read())
+            && let Some(write) = sources.history.ops().find(|op| written_values(op.call).contains(value))
+            && *sources.period(&write).start() <= self.end
+        {
+            self.ops.insert(0, served(write, sources, &[]));
+        }
     }
 }
 
