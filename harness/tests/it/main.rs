@@ -67,6 +67,7 @@ mod scenarios;
 mod search;
 mod secrets;
 mod serve;
+mod server_diagrams;
 mod shrunk_scenarios;
 mod shrunk_servers;
 mod simulated;
