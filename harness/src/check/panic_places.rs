@@ -93,7 +93,7 @@ mod tests {
 
         let signs = Signs::of(&reports, &history);
         let earlier = "deaths: unexpected exit: panic: EOF, in b.load";
-        let symptoms = Vec::from_iter(signs.symptoms.into_keys());
+        let symptoms: Vec<_> = signs.symptoms.into_keys().collect();
         assert_eq!(symptoms, [format!("{earlier} at b.go:7"), format!("{earlier} at b.go:9")]);
         assert!(symptoms.iter().all(|symptom| signs.earlier_names[symptom][0] == earlier));
     }

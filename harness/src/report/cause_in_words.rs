@@ -340,13 +340,13 @@ mod tests {
 
     #[test]
     fn a_leader_has_still_led_only_if_it_did_after_the_election() {
-        let isolated = || cut("isolate", &[(1, 2), (2, 1), (2, 3), (3, 2)]);
+        let isolated = cut("isolate", &[(1, 2), (2, 1), (2, 3), (3, 2)]);
         assert_eq!(
-            words(isolated(), &[2, 3], None).sentence,
+            words(isolated.clone(), &[2, 3], None).sentence,
             "n2 was cut off from all others at 5.000s and still led; n3 became leader at 6.000s."
         );
         assert_eq!(
-            words(isolated(), &[3], None).sentence,
+            words(isolated, &[3], None).sentence,
             "the leader n2 was cut off from all others at 5.000s; n3 became leader at 6.000s."
         );
         assert_eq!(
@@ -357,7 +357,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_called_the_cause_only_after_reruns() {
-        let kill = || Fault::Kill { nodes: vec![NodeId(3)] };
-        assert_eq!([None, Some(9)].map(|runs| words(kill(), &[2], runs).label), ["nearby", "cause"]);
+        let kill = Fault::Kill { nodes: vec![NodeId(3)] };
+        assert_eq!([None, Some(9)].map(|runs| words(kill.clone(), &[2], runs).label), ["nearby", "cause"]);
     }
 }

@@ -374,7 +374,8 @@ mod tests {
         fs::write(node.join("log.sizes"), "90 27\n").unwrap();
 
         let lines = read(run.path(), 1000, &(Time::ZERO..=Time::NEVER));
-        assert_eq!(Vec::from_iter(lines.iter().map(|line| line.time.0)), [5, 7, 90]);
+        let times: Vec<u64> = lines.iter().map(|line| line.time.0).collect();
+        assert_eq!(times, [5, 7, 90]);
     }
 
     #[test]

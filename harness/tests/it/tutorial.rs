@@ -92,7 +92,7 @@ fn the_first_command_of_the_readme_injects_faults_into_real_processes_and_is_val
 
     let ended = run_in_shell(first, directory.path());
 
-    let shown = "raft on netns: …\n…\nVALID under partition, kill, pause…\n";
+    let shown = "raft on netns: …\n…\nVALID under partition, kill, clock…\n";
     assert!(ended.code == Some(0) && is_shown(shown, &ended.out), "{first}: {}", ended.transcript());
 }
 

@@ -369,7 +369,9 @@ mod tests {
 
     #[test]
     fn calls_are_operations_of_jepsen() {
-        let line = |call: &Call| request(1, call, None).unwrap().trim().to_owned();
+        fn line(call: &Call) -> String {
+            request(1, call, None).unwrap().trim().to_owned()
+        }
         assert_eq!(line(&READ), r#"{"f":"read","id":1,"key":3,"value":null}"#);
         let cas = Call::Cas { key: Key(3), expected: Some(Value(41)), new: Value(42) };
         assert_eq!(line(&cas), r#"{"f":"cas","id":1,"key":3,"value":[41,42]}"#);

@@ -134,12 +134,12 @@ mod tests {
 
     #[test]
     fn panics_are_the_same_only_with_the_same_lines_of_code() {
-        let panic = |second: u64, line: u64| {
+        fn panic(second: u64, line: u64) -> String {
             format!("1970-01-01T00:00:0{second}Z thread 'w' panicked at a.rs:{line}:1:\nno entry {second}\n")
-        };
+        }
         let run = run_with(&[panic(1, 7), panic(2, 9), panic(3, 7), panic(5, 7)].concat());
         let panics = read(run.path(), 0, Time::from_secs(4));
-        let found = Vec::from_iter(panics.iter().map(|panic| (panic.time, panic.count)));
+        let found: Vec<_> = panics.iter().map(|panic| (panic.time, panic.count)).collect();
         assert_eq!(found, [(Time::from_secs(3), 3), (Time::from_secs(2), 1)]);
     }
 
