@@ -161,8 +161,13 @@ impl RecoveryCheck<'_> {
         let preferred = if let Stall::Retrying(_, patterns) = stall { &patterns[..] } else { &[] };
         let mut story = format!("{} s after all faults were repaired, {what}.", waited.as_secs());
         story += &self.traceback(&nodes).unwrap_or_default();
-        for node in nodes.into_iter().take(SHOWN_NODES) {
-            story += &self.evidence(node, preferred);
+        let (shown, others) = nodes.split_at(nodes.len().min(SHOWN_NODES));
+        for node in shown {
+            story += &self.evidence(*node, preferred);
+        }
+        if !others.is_empty() {
+            let names: Vec<String> = others.iter().map(NodeId::to_string).collect();
+            let _ = write!(story, "\nNot shown: {}. See the logs in the run directory.", names.join(", "));
         }
         finding::anomaly(&name, story, events)
     }
