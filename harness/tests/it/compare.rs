@@ -328,3 +328,57 @@ fn a_simulated_comparison_is_the_same_with_any_number_of_jobs() {
     assert_eq!(serial.iter().flatten().count(), 4);
     assert_eq!(serial, parallel);
 }
+
+#[test]
+fn a_cell_is_the_same_beside_a_system_whose_clients_cannot_retry() {
+    let store = TempDir::new().unwrap();
+    let options = "--scenarios chained --runs 1 --rate 10 --workload atomic";
+    let alone = compare(&format!("raft {options}"), store.path());
+    let beside = compare(&format!("raft zab {options}"), store.path());
+    assert_eq!(alone[0][0]["values"], beside[0][0]["values"]);
+}
+
+#[test]
+fn basic_paxos_costs_more_than_multipaxos() {
+    let store = TempDir::new().unwrap();
+    let row = &compare("multipaxos paxos --scenarios no-fault --runs 1 --rate 30", store.path())[0];
+    for metric in ["calm_p50_ms", "messages_per_ok"] {
+        assert!(
+            row[0]["values"][metric][0].as_f64() < row[1]["values"][metric][0].as_f64(),
+            "{metric}: {row:?}"
+        );
+    }
+}
+
+#[test]
+fn a_cell_shows_a_short_failover_and_links_to_its_worst_run() {
+    let store = TempDir::new().unwrap();
+    let cell =
+        &compare("raft --scenarios leader-crash --rate 10 --nodes 3 --timeout 100ms", store.path())[0][0];
+    assert_eq!(cell["failovers_ms"].as_array().unwrap().len(), 3, "{cell}");
+    assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("new leader after"));
+
+    let served: Vec<f64> = serde_json::from_value(cell["values"]["served_percent"].clone()).unwrap();
+    let worst = (0..3).min_by(|one, other| served[*one].total_cmp(&served[*other])).unwrap();
+    let kept = json_file(&store.path().join(cell["run"].as_str().unwrap()).join("test.json"));
+    assert!(worst > 0 && kept["seed"] == worst + 1, "{served:?}: {}", kept["seed"]);
+}
+
+#[test]
+fn an_idle_link_among_delayed_ones_is_measured() {
+    let store = TempDir::new().unwrap();
+    let plan = store.path().join("regions.json");
+    let steps = [(1, 2), (1, 3), (2, 3)].map(|(one, other)| {
+        let links = json!([{"from": one, "to": other}, {"from": other, "to": one}]);
+        let trouble = json!({
+            "delay_ms": 20, "jitter_ms": 0, "loss": 0, "duplicate": 0, "reorder": 0, "bytes_per_second": 0,
+            "hold": false
+        });
+        json!(["1s", {"fault": {"impair": {"links": links, "trouble": trouble}}}])
+    });
+    fs::write(&plan, json!(steps).to_string()).unwrap();
+    let cell =
+        &compare(&format!("raft --scenarios {} --runs 1 --nodes 3 --rate 10", plan.display()), store.path())
+            [0][0];
+    assert_eq!((&cell["untested"], &cell["faults"]["packets"]), (&Value::Null, &json!(2)), "{cell}");
+}

@@ -1,10 +1,10 @@
 //! Executes the runs of a comparison.
 //!
-//! A *cell* is one system in one scenario. Its runs are executed one after the other, and measured. The first
-//! run with the worst verdict is kept as the example to which the page links. Runs with an anomaly or an
+//! A *cell* is one system in one scenario. Its runs are executed one after the other, and measured. The
+//! worst run is kept as the example to which the page links. Runs with an anomaly or an
 //! error are kept too, and the others are deleted.
 
-use super::measure::{Metric, count_failures, is_answered, measure};
+use super::measure::{Metric, count_failures, failover, is_answered, measure};
 use super::plan::ComparePlan;
 use super::scenario::{self, RANDOM};
 use super::timeline::Timeline;
@@ -19,7 +19,7 @@ use crate::store::{files, runs};
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::{Outcome, Phase};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::{fs, iter};
 
@@ -42,6 +42,22 @@ impl Progress {
         let earlier = self.begun.fetch_add(1, Ordering::Relaxed);
         let bar = "#".repeat(BAR * earlier / self.total);
         format!("[{bar:-<BAR$}] run {} of {}", earlier + 1, self.total)
+    }
+}
+
+/// The worst run of a cell so far.
+struct Example {
+    verdict: Verdict,
+    /// The share of its operations that succeeded under the fault, in percent.
+    served: f64,
+    directory: PathBuf,
+    /// Whether it is kept in any case, because of an anomaly or an error.
+    is_failed: bool,
+}
+
+impl Example {
+    fn is_better_than(&self, verdict: Verdict, served: f64) -> bool {
+        self.verdict < verdict || (self.verdict == verdict && !self.is_failed && served < self.served)
     }
 }
 
@@ -117,6 +133,7 @@ impl Cell {
     ) -> Conclusion {
         let system = self.measured.system.clone();
         let mut conclusion = Conclusion::Valid;
+        let mut example: Option<Example> = None;
 
         for spec in tests {
             if stop.load(Ordering::Relaxed) {
@@ -160,10 +177,25 @@ impl Cell {
                 self.untested = Some(why.clone());
             }
             let is_measured = is_complete && missed.is_none();
+            let mut served = 0.0;
             if is_measured {
-                self.add_measurements(&result);
+                served = self.add_measurements(&result, row);
             }
-            let is_example = (is_measured || is_invalid) && self.add_verdict(&result);
+            let mut is_example = false;
+            if is_measured || is_invalid {
+                let verdict = result.verdict();
+                self.verdicts.push(verdict);
+                is_example = example.as_ref().is_none_or(|example| example.is_better_than(verdict, served));
+            }
+            if is_example {
+                self.link_to(&result);
+                let directory = result.run_directory.path.clone();
+                let is_failed = is_invalid || failure.is_some();
+                let worse = Example { verdict: result.verdict(), served, directory, is_failed };
+                if let Some(replaced) = example.replace(worse).filter(|replaced| !replaced.is_failed) {
+                    let _ = fs::remove_dir_all(replaced.directory);
+                }
+            }
 
             // After a failed cleanup, the directory may contain a mount.
             if let Err(error) = keep_or_delete(result, is_invalid || failure.is_some(), is_example) {
@@ -183,28 +215,18 @@ impl Cell {
         self.untested = Some(error.why.clone());
     }
 
-    /// Adds the verdict of a run. Returns whether the run is the worst so far, and so becomes the example of
-    /// the cell.
-    fn add_verdict(&mut self, result: &RunResult) -> bool {
+    /// Makes a run the example of the cell.
+    fn link_to(&mut self, result: &RunResult) {
         let verdict = result.verdict();
-        let is_worst = self.verdicts.iter().all(|other| *other < verdict);
-        self.verdicts.push(verdict);
-
-        if is_worst {
-            self.measured.verdict =
-                result.decision().map_or(verdict.to_string(), |(_, why)| format!("{verdict}: {why}"));
-            self.run = result
-                .run_directory
-                .path
-                .strip_prefix(&result.test.spec.store)
-                .ok()
-                .map(|run| run.display().to_string());
-            self.command = Some(format!("tribunal {}", quote_for_shell(&result.file.reproduce)));
-        }
-        is_worst
+        self.measured.verdict =
+            result.decision().map_or(verdict.to_string(), |(_, why)| format!("{verdict}: {why}"));
+        let run = result.run_directory.path.strip_prefix(&result.test.spec.store);
+        self.run = run.ok().map(|run| run.display().to_string());
+        self.command = Some(format!("tribunal {}", quote_for_shell(&result.file.reproduce)));
     }
 
-    fn add_measurements(&mut self, result: &RunResult) {
+    /// Adds the values of a run, and returns the percentage of operations that it served under its faults.
+    fn add_measurements(&mut self, result: &RunResult, row: &str) -> f64 {
         let measured = &mut self.measured;
         let timeline = Timeline::of(&result.history, &result.analysis.faults, result.file.rate);
         // With --swarm, runs can have different workloads, and the last one is recorded.
@@ -228,7 +250,13 @@ impl Cell {
             *measured.reasons.entry(reason).or_default() += count;
         }
         self.recoveries_ms.extend(&timeline.recoveries_ms);
+        if row != RANDOM {
+            self.failovers_ms.extend(failover(result).map(|time| time.as_secs_f64() * 1e3));
+        }
+
+        let served = timeline.served_percent.unwrap_or_default();
         self.timelines.push(timeline);
+        served
     }
 }
 

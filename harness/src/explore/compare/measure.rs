@@ -4,6 +4,7 @@
 //! "faulty" if it began while a fault was active, and "calm" otherwise. `Spread` summarises the values of a
 //! metric over several runs.
 
+use super::successes::Successes;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
@@ -148,8 +149,17 @@ pub fn time_of(history: &History, event: usize) -> Time {
 pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap<Metric, f64> {
     let history = &result.history;
     let (begin, end) = main_phase(history);
-    let faults: Vec<&FaultAttempt> =
+    let mut faults: Vec<&FaultAttempt> =
         result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
+    faults.sort_by_key(|fault| fault.at);
+
+    // For each fault, when the last of it and the earlier ones ends.
+    let mut ends_so_far = Vec::new();
+    let mut latest = Time::ZERO;
+    for fault in &faults {
+        latest = latest.max(fault.until.unwrap_or(Time::NEVER));
+        ends_so_far.push(latest);
+    }
 
     // Count the failures by kind, and collect the latencies and completion times of the successes.
     let mut calls = 0_u64;
@@ -169,8 +179,8 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
             let from = time_of(history, op.invoked);
             let to = time_of(history, completed);
             successes.push(to);
-            let is_under_fault =
-                faults.iter().any(|fault| fault.at <= from && fault.until.is_none_or(|until| from < until));
+            let begun = faults.partition_point(|fault| fault.at <= from);
+            let is_under_fault = ends_so_far[..begun].last().is_some_and(|until| from < *until);
             let latencies = if is_under_fault { &mut faulty } else { &mut calm };
             latencies.push(to.since(from).as_secs_f64() * 1e3);
         }
@@ -188,9 +198,9 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         measures.insert(metric, 100.0 * count as f64 / calls.max(1) as f64);
     }
 
-    let recoveries =
-        faults.iter().filter_map(|fault| recovery(history, in_force_from(fault, result), is_success));
-    let recoveries = recoveries.map(|time| time.as_secs_f64() * 1e3).collect();
+    let in_force: Vec<Time> = faults.iter().map(|fault| in_force_from(fault, result)).collect();
+    let recoveries = recoveries(history, &in_force, is_success);
+    let recoveries = recoveries.iter().map(|time| time.as_secs_f64() * 1e3).collect();
     for (metric, value) in [
         (Metric::CalmP50Ms, quantile(calm.clone(), 0.5)),
         (Metric::CalmP99Ms, quantile(calm, 0.99)),
@@ -227,20 +237,35 @@ fn in_force_from(fault: &FaultAttempt, result: &RunResult) -> Time {
     if is_of_network && result.test.spec.on.properties().is_simulated { fault.at } else { fault.seen }
 }
 
-/// Returns the time from a fault that took effect at `fault` to the first success of an operation that began
-/// after it. If none succeeded, also not after the repair of all faults, this is the time to the end of the
-/// history. `None` if no operation of the main phase began after the fault, so that nothing shows its effect.
-fn recovery(history: &History, fault: Time, is_success: fn(&Outcome) -> bool) -> Option<Duration> {
+/// Returns the time from each fault to the first success of an operation that began after it. If none
+/// succeeded, also not after the repair of all faults, this is the time to the end of the history. A fault is
+/// left out if no operation of the main phase began after it, so that nothing shows its effect.
+fn recoveries(history: &History, faults: &[Time], is_success: fn(&Outcome) -> bool) -> Vec<Duration> {
     let (_, end) = main_phase(history);
-    if !history.ops().any(|op| (fault..end).contains(&time_of(history, op.invoked))) {
-        return None;
-    }
-    let successes = history
-        .ops()
-        .filter(|op| time_of(history, op.invoked) >= fault && is_success(op.outcome))
-        .filter_map(|op| Some(time_of(history, op.completed?)));
-    let last = history.entries().last().map_or(fault, |entry| entry.time);
-    Some(successes.min().unwrap_or(last).since(fault))
+    let last_call = history.ops().map(|op| time_of(history, op.invoked)).filter(|time| *time < end).max();
+    let last_event = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
+
+    let succeeded = history.ops().filter(|op| is_success(op.outcome));
+    let successes = Successes::new(
+        succeeded.filter_map(|op| Some((time_of(history, op.invoked), time_of(history, op.completed?)))),
+    );
+    let shown = faults.iter().filter(|fault| Some(**fault) <= last_call);
+    shown.map(|fault| successes.first_begun_from(*fault).unwrap_or(last_event).since(*fault)).collect()
+}
+
+/// Returns the time from a fault to the first node that leads and did not lead before the first fault; `None`
+/// if there is no such node before the repair.
+pub fn failover(result: &RunResult) -> Option<Duration> {
+    let faults = &result.analysis.faults;
+    let first = faults.first()?.at;
+    let changes = &result.observations.leaders;
+    let (_, old) = changes.iter().rfind(|(since, _)| *since < first)?;
+    let mut later = changes.iter().filter(|(since, _)| *since >= first);
+    let (elected, _) = later.find(|(_, leaders)| leaders.iter().any(|leader| !old.contains(leader)))?;
+
+    let cause =
+        faults.iter().rfind(|fault| (fault.at..fault.until.unwrap_or(Time::NEVER)).contains(elected))?;
+    Some(elected.since(cause.at))
 }
 
 /// The smallest of some values, their median and the largest.
@@ -325,7 +350,9 @@ mod tests {
     #[test]
     fn a_system_that_does_not_recover_counts_as_down_until_the_end() {
         let after = |successes, fault| {
-            recovery(&history(successes), Time::from_secs(fault), is_answered).map(|time| time.as_secs())
+            recoveries(&history(successes), &[Time::from_secs(fault)], is_answered)
+                .pop()
+                .map(|time| time.as_secs())
         };
         assert_eq!(after([true; 4], 2), Some(2));
         assert_eq!(after([true, false, true, true], 2), Some(5));

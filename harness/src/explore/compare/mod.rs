@@ -12,6 +12,7 @@ pub mod output;
 pub mod plan;
 mod recorded_options;
 mod scenario;
+mod successes;
 mod timeline;
 mod workload;
 
@@ -63,12 +64,17 @@ pub struct Cell {
     pub untested: Option<String>,
     /// The verdict of each run.
     pub verdicts: Vec<Verdict>,
-    /// The run that was kept, relative to the store: the first with the worst verdict.
+    /// The run that was kept, relative to the store: the one with the worst verdict, and of
+    /// those the one that served the fewest operations.
     pub run: Option<String>,
     /// The command that repeats that run.
     pub command: Option<String>,
     /// The time from each fault to the next successful write, in milliseconds.
     pub recoveries_ms: Vec<f64>,
+    /// For each run in which the leader changed, the time from the fault to the first new leader, in
+    /// milliseconds.
+    #[serde(default)]
+    pub failovers_ms: Vec<f64>,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
     /// The values as 417a6f0d and earlier releases counted them, for their baselines.

@@ -106,7 +106,7 @@ impl ComparePlan {
             let applied =
                 scenario.apply(spec, &column.system, file.nodes).and_then(|(mut spec, is_outside)| {
                     if scenario.name != RANDOM {
-                        choose_clients(&mut spec, columns);
+                        choose_clients(&mut spec, column);
                         Test::from(spec.clone()).prepare()?;
                     }
                     Ok((spec, is_outside))
@@ -163,7 +163,7 @@ fn with_defaults(request: &CompareOptions, columns: &mut [Column]) -> Result<Vec
         options.extend(["--on".to_owned(), default_target(&systems).name().to_owned()]);
     }
     if !has_option(given, "--workload") {
-        options.extend(workload::choose(columns, has_option(given, "--keys")));
+        options.extend(workload::choose(columns, given));
     }
     options.extend(given.iter().cloned());
     Ok(options)
@@ -212,12 +212,9 @@ fn prepare(
 /// Makes the clients of the built-in protocols behave as those of a service do, so that a scenario measures
 /// the protocol. They try other nodes, and there are so many that new operations begin while earlier ones
 /// hang.
-fn choose_clients(spec: &mut TestSpec, columns: &[PreparedColumn]) {
-    spec.retry |= columns.iter().all(|prepared| prepared.column.system.detects_retries());
-    if columns.iter().all(|prepared| prepared.column.is_protocol())
-        && spec.concurrency.is_none()
-        && spec.rate > 0.0
-    {
+fn choose_clients(spec: &mut TestSpec, column: &Column) {
+    spec.retry |= column.system.detects_retries();
+    if column.is_protocol() && spec.concurrency.is_none() && spec.rate > 0.0 {
         // If every call hangs until its timeout, rate × timeout calls are open (Little's law). A fifth is
         // added as a reserve.
         let clients = (1.2 * spec.rate * spec.timeout().as_secs_f64()).clamp(10.0, MAX_CLIENTS);
@@ -250,6 +247,22 @@ fn distinct(columns: &[PreparedColumn], value: fn(&TestFile) -> String) -> Strin
     values.into_iter().collect::<Vec<_>>().join(" or ")
 }
 
+/// Returns which clients try other nodes in the named scenarios.
+fn notes_on_retries(columns: &[PreparedColumn]) -> Vec<String> {
+    let columns: Vec<&Column> = columns.iter().map(|prepared| &prepared.column).collect();
+    let mut notes = Vec::new();
+    if columns.iter().any(|column| column.system.detects_retries()) {
+        notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
+    }
+    for Column { name, .. } in columns.iter().filter(|column| !column.system.detects_retries()) {
+        notes.push(format!(
+            "The clients of {name} do not retry, because it could apply an operation twice. So those of a node \
+             that is down or cut off fail, which lowers its share of successes."
+        ));
+    }
+    notes
+}
+
 /// Returns what limits the comparison of these columns.
 fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<String> {
     let mut notes = Vec::new();
@@ -263,6 +276,14 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
             "No workload suits all systems: {workloads}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
              workloads. Safety and outages can."
         ));
+    }
+    let is_one_workload = columns.windows(2).all(|pair| pair[0].file.workload == pair[1].file.workload);
+    if is_one_workload && columns.windows(2).any(|pair| pair[0].file.level() != pair[1].file.level()) {
+        let levels: Vec<String> = columns
+            .iter()
+            .map(|PreparedColumn { column, file, .. }| format!("{} ({})", column.name, file.level()))
+            .collect();
+        notes.push(format!("The systems are checked for different guarantees: {}.", levels.join(", ")));
     }
     if columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
         let sizes = columns
@@ -293,15 +314,7 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
     }
 
     if scenarios.iter().any(|scenario| scenario.name != RANDOM) {
-        let without_retries =
-            columns.iter().map(|prepared| &prepared.column).find(|column| !column.system.detects_retries());
-        if let Some(Column { name, .. }) = without_retries {
-            notes.push(format!(
-"No client retries, because {name} would apply an operation twice. So the clients of a node that is down or cut off fail."
-));
-        } else {
-            notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
-        }
+        notes.extend(notes_on_retries(columns));
         if has_option(&request.test_options, "--time-limit") {
             notes.push("--time-limit applies only to the random mix. Each other scenario lasts as long as its steps need.".to_owned());
         }

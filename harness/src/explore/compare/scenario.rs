@@ -229,7 +229,15 @@ pub fn missed(name: &str, result: &RunResult) -> Option<String> {
     if let Some(report) = steps.filter(|report| report.verdict == Verdict::Unknown) {
         return Some(report.summary.trim_start_matches(&format!("{NOT_TESTED}: ")).to_owned());
     }
-    if let Some(fault) = faults.iter().find(|fault| fault.result != "installed") {
+    // A protocol may never use one of several delayed links, such as that between two followers.
+    let has_impaired_link =
+        faults.iter().any(|fault| fault.kind == FaultKind::Packets && fault.result == "installed");
+    let without_effect = faults.iter().find(|fault| {
+        let is_idle_link =
+            has_impaired_link && fault.kind == FaultKind::Packets && fault.result == "doubtful";
+        fault.result != "installed" && !is_idle_link
+    });
+    if let Some(fault) = without_effect {
         return Some(format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence));
     }
 

@@ -1,6 +1,7 @@
 //! The timeline of one run: its throughput and latency over time, its outages, and when faults were in force.
 
 use super::measure::{Metric, is_answered, quantile, time_of};
+use super::successes::Successes;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::main_phase;
 use history::History;
@@ -18,6 +19,16 @@ const SHORTEST_INTERVAL: f64 = 0.25;
 
 /// The median gap between the arrivals of a Poisson process, divided by the mean gap: ln 2.
 const MEDIAN_OF_ARRIVALS: f64 = 0.69;
+
+/// A run that sends a smaller share of the planned operations without faults has not reached its rate.
+const REACHED_SHARE: f64 = 0.9;
+
+/// The rate of a run that sent fewer operations than planned, in operations per second.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Shortfall {
+    pub reached: f64,
+    pub planned: f64,
+}
 
 /// A part of a run. Its times are seconds since the beginning of the main phase.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -47,7 +58,9 @@ pub struct Timeline {
     /// The time from each fault to the success of a write that began later.
     pub recoveries_ms: Vec<f64>,
     /// The share of successes among the operations that began under a fault; without faults, among all.
-    served_percent: Option<f64>,
+    pub served_percent: Option<f64>,
+    /// The rate before the first fault, if it was below the planned one.
+    pub shortfall: Option<Shortfall>,
     end: f64,
 }
 
@@ -94,10 +107,11 @@ impl Timeline {
         beginnings.reverse();
         beginnings.dedup_by(|earlier, later| *later - *earlier < SHORTEST_OUTAGE);
         let outages = outages(&writes, end);
+        let successes = Successes::new(writes.iter().map(|op| (op.begin, op.success.unwrap_or(end))));
         let recoveries_ms = beginnings
             .into_iter()
             .rev()
-            .filter_map(|fault| recovery_ms(fault, &writes, &outages, end))
+            .filter_map(|fault| recovery_ms(fault, &successes, &outages))
             .collect();
 
         // Faults that overlap become one period.
@@ -125,6 +139,7 @@ impl Timeline {
             throughput: latencies.iter().map(|all| all.len() as f64 / interval).collect(),
             latency_ms: latencies.into_iter().map(|all| quantile(all, 0.5)).collect(),
             served_percent: served_percent(operations, &faults, planned_rate),
+            shortfall: shortfall(operations, faults.first().map_or(end, |fault| fault.from), planned_rate),
             faults,
             outages,
             recoveries_ms,
@@ -157,20 +172,29 @@ impl Timeline {
 }
 
 /// Returns the time from a fault to the success of a write that began later; `None` if no write did.
-fn recovery_ms(fault: f64, writes: &[&Operation], outages: &[Period], end: f64) -> Option<f64> {
-    let later = writes.iter().filter(|op| op.begin >= fault);
-    let success = later.map(|op| op.success.unwrap_or(end)).reduce(f64::min)?;
+fn recovery_ms(fault: f64, writes: &Successes<f64>, outages: &[Period]) -> Option<f64> {
+    let success = writes.first_begun_from(fault)?;
     // A real fault takes a moment to come into force, so an outage that begins soon afterwards belongs to it.
     let outage = outages.iter().find(|outage| outage.from < fault + SHORTEST_OUTAGE && outage.to > success);
     let recovered = outage.map_or(success, |outage| outage.to);
     Some(1e3 * (recovered - fault))
 }
 
+/// Compares the rate of the first `seconds` of a run with the planned one.
+fn shortfall(operations: &[Operation], seconds: f64, planned: f64) -> Option<Shortfall> {
+    let sent = operations.partition_point(|op| op.begin < seconds) as f64;
+    let due = planned * seconds;
+    // Operations arrive at random, so a shortfall within four standard deviations may be chance.
+    let is_short = seconds >= 1.0 && sent < REACHED_SHARE * due && sent < due - 4.0 * due.sqrt();
+    if is_short { Some(Shortfall { reached: sent / seconds, planned }) } else { None }
+}
+
 /// Returns the share of successes among the operations that began under these faults; without faults, among
 /// all.
 fn served_percent(operations: &[Operation], faults: &[Period], planned_rate: f64) -> Option<f64> {
     let exposed = operations.iter().filter(|op| {
-        faults.is_empty() || faults.iter().any(|fault| (fault.from..fault.to).contains(&op.begin))
+        let begun = &faults[..faults.partition_point(|fault| fault.from <= op.begin)];
+        faults.is_empty() || begun.last().is_some_and(|fault| op.begin < fault.to)
     });
     let mut sent = exposed.clone().count();
     let served = exposed.filter(|op| op.success.is_some()).count();
@@ -264,6 +288,17 @@ mod tests {
             Timeline::new(&operations, vec![period(2.0, 6.0)], 10.0, 100.0).served_percent,
             Some(25.0)
         );
+    }
+
+    #[test]
+    fn a_rate_is_not_reached_only_if_chance_does_not_explain_it() {
+        for (sent, planned, reached) in
+            [(500, 100.0, Some(50.0)), (950, 100.0, None), (15, 2.0, None), (5, 0.0, None)]
+        {
+            let operations: Vec<_> =
+                (0..sent).map(|_| Operation { begin: 1.0, success: None, is_write: true }).collect();
+            assert_eq!(shortfall(&operations, 10.0, planned).map(|rate| rate.reached), reached, "{sent}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! protocol, the workload is `commit`. Otherwise it is the first workload that all systems support.
 
 use super::column::Column;
+use super::recorded_options::has_option;
 use crate::spec::setup::{documented_level, supports};
 use protocols::internal::commits_across_nodes;
 
@@ -14,22 +15,31 @@ const COMMIT: &str = "commit";
 /// clients would hide the effect of faults.
 const KEYS_OF_COMMIT: &str = "1000";
 
+/// The workload of single-decree Paxos. A node answers further calls on a decided key from its memory, so
+/// each key gets only one.
+const CONSENSUS: &str = "consensus";
+
 fn option(flag: &str, value: &str) -> [String; 2] {
     [flag.to_owned(), value.to_owned()]
 }
 
 /// Returns the options for all columns. If only some columns can run `commit`, the options are added to those
-/// columns instead. `has_keys` is whether the user has given `--keys`.
-pub fn choose(columns: &mut [Column], has_keys: bool) -> Vec<String> {
+/// columns instead. `given` are the options of the user.
+pub fn choose(columns: &mut [Column], given: &[String]) -> Vec<String> {
     if !columns.iter().any(needs_transactions) {
         let common = workloads::WORKLOADS
             .iter()
             .find(|workload| columns.iter().all(|column| supports(&column.system, workload)));
-        return common.map_or(Vec::new(), |workload| option("--workload", workload.name).to_vec());
+        let Some(workload) = common else { return Vec::new() };
+        let mut options = option("--workload", workload.name).to_vec();
+        if workload.name == CONSENSUS && !has_option(given, "--ops-per-key") {
+            options.extend(option("--ops-per-key", "1"));
+        }
+        return options;
     }
 
     let mut options = vec![option("--workload", COMMIT)];
-    if !has_keys {
+    if !has_option(given, "--keys") {
         options.push(option("--keys", KEYS_OF_COMMIT));
     }
     if columns.iter().all(|column| level_of_commit(column).is_some()) {
@@ -65,12 +75,13 @@ mod tests {
         for (systems, common, with_own) in [
             ("raft etcd", "--workload register", 0),
             ("raft abd", "--workload atomic", 0),
+            ("multipaxos paxos", "--workload consensus --ops-per-key 1", 0),
             ("abd gossip", "", 0),
             ("raft zab 2pc sharded", "--workload commit --keys 1000", 0),
             ("raft paxos abd 2pc", "", 2),
         ] {
             let mut columns: Vec<_> = systems.split(' ').map(|name| Column::parse(name).unwrap()).collect();
-            assert_eq!(choose(&mut columns, false).join(" "), common, "{systems}");
+            assert_eq!(choose(&mut columns, &[]).join(" "), common, "{systems}");
             assert_eq!(
                 columns.iter().filter(|column| !column.options.is_empty()).count(),
                 with_own,

@@ -65,7 +65,7 @@ impl Summary {
             Metric::CalmP50Ms,
         ]
         .map(|metric| cell.measured.spread(metric).unwrap_or_default());
-        let served = served.median;
+        let served = served.least;
         let availability = if down.most > 0.0 {
             format!("down {}", seconds(down))
         } else if served < HEALTHY_PERCENT {
@@ -74,13 +74,21 @@ impl Summary {
             "up".to_owned()
         };
 
-        let is_stuck = cell.timelines.iter().all(Timeline::is_down_until_repair);
+        let stuck_runs = cell.timelines.iter().filter(|run| run.is_down_until_repair()).count();
+        let is_stuck = stuck_runs == cell.timelines.len();
         let until = if cell.timelines.iter().all(Timeline::ends_in_outage) {
             "until the run ends"
         } else {
             "until the repair"
         };
         let mut details = vec![if is_stuck { until.to_owned() } else { format!("{served:.0} % ok") }];
+        if stuck_runs > 0 && !is_stuck {
+            details.push(format!("until the repair in {stuck_runs} of {} runs", cell.timelines.len()));
+        }
+        let shortfalls = cell.timelines.iter().filter_map(|run| run.shortfall);
+        if let Some(rate) = shortfalls.min_by(|one, other| one.reached.total_cmp(&other.reached)) {
+            details.push(format!("only {:.0} of {:.0} ops/s sent", rate.reached, rate.planned));
+        }
         let slowdown = faulty.median / calm.median;
         if blocked.most >= BLOCKED_MS {
             details.push(format!("blocked {:.1} s", blocked.most / 1e3));
@@ -88,13 +96,19 @@ impl Summary {
             details.push(format!("{slowdown:.0}× slower"));
         }
 
-        // A second detail means that the system was blocked or much slower.
+        // A second detail means that the system was blocked, much slower, or short of the rate.
         let grade = match worst {
-            _ if is_stuck => "stuck",
+            _ if is_stuck || stuck_runs > 0 => "stuck",
             Verdict::Unknown => "untested",
             _ if served < HEALTHY_PERCENT || details.len() > 1 => "degraded",
             _ => "good",
         };
+        // A longer failover shows as the time in which the system was down.
+        if down.most == 0.0
+            && let Some(failover) = Spread::of(&cell.failovers_ms)
+        {
+            details.push(format!("new leader after {:.0} ms", failover.median));
+        }
         Summary {
             grade,
             safety: format!("{}{mark}", if worst == Verdict::Valid { "safe" } else { "undecided" }),
@@ -123,7 +137,7 @@ fn seconds(Spread { least, median, most }: Spread) -> String {
 
 /// Explains the words in the cells.
 pub fn legend(comparison: &Comparison) -> String {
-    let mut text = "Safe: these runs had no anomaly. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded.".to_owned();
+    let mut text = "Safe: these runs had no anomaly. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded, in the worst run.".to_owned();
     if comparison.cells().any(|cell| cell.measured.spread(Metric::BlockedMs).is_some()) {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
