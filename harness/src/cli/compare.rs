@@ -12,10 +12,11 @@ use serde_json::json;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
+fn options(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>) -> CompareOptions {
     CompareOptions {
         systems: args.systems.clone(),
         scenarios,
+        axis,
         runs: args.runs,
         test_options: args.options.clone(),
         store: args.store.clone(),
@@ -24,9 +25,9 @@ fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
 
 /// Tests each system several times, and prints and stores the measurements. The comparison fails only if a
 /// value or a verdict is worse than in the earlier comparison that `--baseline` names. `jobs` is `--jobs`.
-pub fn compare(args: &CompareArgs, scenarios: Vec<String>, jobs: Option<u16>) -> Exit {
+pub fn compare(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>, jobs: Option<u16>) -> Exit {
     terminal::start_logging();
-    let (plan, baseline) = match prepare(args, scenarios) {
+    let (plan, baseline) = match prepare(args, options(args, scenarios, axis)) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -52,13 +53,12 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>, jobs: Option<u16>) ->
 /// Returns the plan of the runs and the baseline, and warns where the plan differs from the baseline's.
 fn prepare(
     args: &CompareArgs,
-    scenarios: Vec<String>,
+    mut request: CompareOptions,
 ) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
     let baseline = match &args.baseline {
         Some(path) => Some(baseline::read(path, &args.store)?),
         None => None,
     };
-    let mut request = options(args, scenarios);
     if let Some(baseline) = &baseline {
         baseline::inherit(baseline, &mut request);
     }

@@ -95,7 +95,9 @@ fn run(command: Command) -> ExitCode {
             sweep::sweep(&args, &more, Some(&corpus), trust.is_given).into()
         }
         Command::Merge { args, corpus, known, .. } => sweep::merge(&args, &corpus, &known).into(),
-        Command::Compare { args, scenarios, jobs, .. } => compare::compare(&args, scenarios, jobs).into(),
+        Command::Compare { args, scenarios, axis, jobs, .. } => {
+            compare::compare(&args, scenarios, axis, jobs).into()
+        }
         Command::Serve(args) => serve::serve(&args).into(),
         Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),
         Command::Shrink { args, target, trust, .. } => shrink::shrink(&args, &target, trust.is_given).into(),

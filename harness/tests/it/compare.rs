@@ -382,3 +382,25 @@ fn an_idle_link_among_delayed_ones_is_measured() {
             [0][0];
     assert_eq!((&cell["untested"], &cell["faults"]["packets"]), (&Value::Null, &json!(2)), "{cell}");
 }
+
+#[test]
+fn an_axis_shows_that_a_failover_grows_with_the_election_timeout() {
+    let store = TempDir::new().unwrap();
+    let options = "--scenarios leader-crash --runs 1 --rate 10 --nodes 3";
+    let row = &compare(&format!("raft {options} --axis election_timeout=300ms,3s"), store.path())[0];
+    let [short, long] = [0, 1].map(|column| row[column]["failovers_ms"][0].as_f64().unwrap());
+    assert!(short < 1000.0 && long > 1000.0, "{short} and {long}");
+
+    let page = fs::read_to_string(store.path().join("compare.html")).unwrap();
+    assert!(page.contains("time from the fault to a new leader") && page.contains(">3s</text>"));
+    assert!(!page.contains("class=\"ring\""));
+}
+
+#[test]
+fn the_plots_of_an_axis_mark_unsafe_results() {
+    let store = TempDir::new().unwrap();
+    let options = "--scenarios leader-in-minority --runs 1 --nodes 3 --axis rate=50,100";
+    let row = &compare(&format!("raft:bug=reads-without-quorum {options}"), store.path())[0];
+    assert!(row[0]["values"]["ok_per_second"][0].as_f64() < row[1]["values"]["ok_per_second"][0].as_f64());
+    assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("class=\"ring\""));
+}

@@ -144,6 +144,10 @@ pub enum Command {
         /// random]
         #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
         scenarios: Vec<String>,
+        /// Plot the results against the values of an option or a setting, such as nodes=3,5,7 or
+        /// rate=100..800 (then the default scenario is no-fault)
+        #[arg(long, value_name = "NAME=VALUES")]
+        axis: Option<String>,
         /// Number of runs at the same time [default: one per CPU for simulated built-in protocols, else 1]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
         jobs: Option<u16>,

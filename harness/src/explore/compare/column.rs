@@ -9,6 +9,9 @@ use systems::internal::SystemSpec;
 
 /// The options of `tribunal test` that a variant can have. Any other name is a setting of the system.
 const OPTIONS: [&str; 6] = ["nodes", "bug", "image", "static-binary", "disk-model", "snapshot-every"];
+/// Further options that a variant can have, unless the system has a setting with that name.
+const OPTIONS_OF_LOAD: [&str; 7] =
+    ["rate", "concurrency", "timeout", "keys", "key-dist", "ops-per-key", "txn-length"];
 
 /// One system of a comparison, with the options of its variant.
 pub struct Column {
@@ -45,16 +48,14 @@ impl Column {
                 let why = format!("its variant must be a list of NAME=VALUE, as in {argument}:nodes=3");
                 return Err(HarnessError::new(format!("compare {argument}"), why));
             };
+            let is_setting = matches!(&system, SystemSpec::Defined(definition) if definition.settings.contains_key(key.trim()));
             let key = typed::name(key);
+            let is_option = OPTIONS.contains(&&*key) || (OPTIONS_OF_LOAD.contains(&&*key) && !is_setting);
             let setting = ["--set".to_owned(), part.to_owned()];
 
             name.push(if options.is_empty() { ':' } else { ',' });
             name.push_str(&passwords::hide(&setting)[1]);
-            options.push(if OPTIONS.contains(&&*key) {
-                [format!("--{key}"), value.trim().to_owned()]
-            } else {
-                setting
-            });
+            options.push(if is_option { [format!("--{key}"), value.trim().to_owned()] } else { setting });
         }
         Ok(Column { name, argument, system, options })
     }

@@ -62,11 +62,17 @@ pub enum Metric {
     /// How often nodes synced a file to disk per successful operation, both in the main phase. Missing if it
     /// was not counted.
     SyncsPerOk,
+    /// The median and the 99th percentile of the latency of all successful reads, and of all other successful
+    /// operations, in milliseconds.
+    ReadP50Ms,
+    ReadP99Ms,
+    WriteP50Ms,
+    WriteP99Ms,
 }
 
 impl Metric {
-    /// Every metric, in display order.
-    pub const ALL: [Metric; 17] = [
+    /// The metrics in the table of a scenario, in display order.
+    pub const IN_TABLE: [Metric; 17] = [
         Metric::OkPercent,
         Metric::AbortedPercent,
         Metric::TimeoutPercent,
@@ -101,6 +107,10 @@ impl Metric {
             Metric::CalmP99Ms => "latency without faults, 99 %, ms",
             Metric::FaultyP50Ms => "latency under faults, median, ms",
             Metric::FaultyP99Ms => "latency under faults, 99 %, ms",
+            Metric::ReadP50Ms => "latency of reads, median, ms",
+            Metric::ReadP99Ms => "latency of reads, 99 %, ms",
+            Metric::WriteP50Ms => "latency of writes, median, ms",
+            Metric::WriteP99Ms => "latency of writes, 99 %, ms",
             Metric::OutageMs => "longest outage, ms",
             Metric::RecoveryMs => "recovery after a fault, median, ms",
             Metric::MessagesPerOk => "messages per successful operation",
@@ -170,6 +180,8 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     ]);
     let mut calm = Vec::new();
     let mut faulty = Vec::new();
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
     let mut successes = Vec::new();
     for op in history.ops().filter(|op| time_of(history, op.invoked) < end) {
         calls += 1;
@@ -182,7 +194,10 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
             let begun = faults.partition_point(|fault| fault.at <= from);
             let is_under_fault = ends_so_far[..begun].last().is_some_and(|until| from < *until);
             let latencies = if is_under_fault { &mut faulty } else { &mut calm };
-            latencies.push(to.since(from).as_secs_f64() * 1e3);
+            let latency = to.since(from).as_secs_f64() * 1e3;
+            latencies.push(latency);
+            let of_kind = if op.call.is_read() { &mut reads } else { &mut writes };
+            of_kind.push(latency);
         }
     }
 
@@ -206,6 +221,10 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         (Metric::CalmP99Ms, quantile(calm, 0.99)),
         (Metric::FaultyP50Ms, quantile(faulty.clone(), 0.5)),
         (Metric::FaultyP99Ms, quantile(faulty, 0.99)),
+        (Metric::ReadP50Ms, quantile(reads.clone(), 0.5)),
+        (Metric::ReadP99Ms, quantile(reads, 0.99)),
+        (Metric::WriteP50Ms, quantile(writes.clone(), 0.5)),
+        (Metric::WriteP99Ms, quantile(writes, 0.99)),
         (Metric::RecoveryMs, quantile(recoveries, 0.5)),
     ] {
         if let Some(value) = value {

@@ -3,6 +3,7 @@
 //! A comparison is a matrix. Each column is a system or a variant of one, each row a failure scenario, and
 //! each cell has several runs.
 
+mod axis;
 pub mod baseline;
 mod column;
 mod common_faults;
@@ -16,6 +17,7 @@ mod successes;
 mod timeline;
 mod workload;
 
+use axis::Axis;
 use checkers::Verdict;
 use measure::{Metric, Spread};
 use serde::{Deserialize, Serialize};
@@ -41,6 +43,9 @@ pub struct Comparison {
     /// What a reader must know to compare the columns.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// The option or setting for whose values each system has a column.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub axis: Option<Axis>,
 }
 
 /// The results of all systems in one scenario.

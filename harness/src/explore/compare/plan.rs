@@ -5,10 +5,11 @@
 //! in one scenario, and is measured in several runs with consecutive seeds. A scenario is a fixed sequence of
 //! faults, such as a crash of the leader, except for `RANDOM`, whose faults are drawn or given by the user.
 
+use super::axis::Axis;
 use super::column::Column;
 use super::common_faults::CommonFaults;
 use super::recorded_options::{choose_faults, default_target, has_option};
-use super::scenario::{self, RANDOM, Scenario};
+use super::scenario::{self, NO_FAULT, RANDOM, Scenario};
 use super::{Cell, Comparison, Row, SystemMeasurement, workload};
 use crate::report::count::counted;
 use crate::run::Test;
@@ -29,6 +30,8 @@ pub struct CompareOptions {
     pub systems: Vec<String>,
     /// The names or files of the scenarios; none for the default.
     pub scenarios: Vec<String>,
+    /// The value of `--axis`.
+    pub axis: Option<String>,
     /// The number of runs of each system in each scenario, with consecutive seeds.
     pub runs: u32,
     /// Options of `tribunal test` for every run.
@@ -58,8 +61,9 @@ impl ComparePlan {
     /// # Errors
     /// If a test is invalid.
     pub fn of(request: &CompareOptions, syntax: &dyn Syntax) -> Result<ComparePlan, HarnessError> {
-        let mut columns =
-            request.systems.iter().map(|text| Column::parse(text)).collect::<Result<Vec<_>, _>>()?;
+        let axis = request.axis.as_deref().map(Axis::parse).transpose()?;
+        let systems = axis.as_ref().map_or(request.systems.clone(), |axis| axis.columns(&request.systems));
+        let mut columns = systems.iter().map(|text| Column::parse(text)).collect::<Result<Vec<_>, _>>()?;
         let mut options = with_defaults(request, &mut columns)?;
         let scenarios = scenarios_of(request, &columns)?;
         let mut columns = prepare(columns, &options, request, syntax)?;
@@ -81,8 +85,13 @@ impl ComparePlan {
         }
 
         let conditions = conditions(request, &columns);
-        let outline =
-            Comparison { options: passwords::hide(&options), conditions, notes, ..Comparison::default() };
+        let outline = Comparison {
+            options: passwords::hide(&options),
+            conditions,
+            notes,
+            axis,
+            ..Comparison::default()
+        };
         let mut plan = ComparePlan { outline, tests: Vec::new() };
         for scenario in scenarios {
             plan.add_row(scenario, &columns, request.runs)?;
@@ -174,6 +183,8 @@ fn scenarios_of(request: &CompareOptions, columns: &[Column]) -> Result<Vec<Scen
     let mut names = request.scenarios.clone();
     if has_faults {
         names.push(RANDOM.to_owned());
+    } else if names.is_empty() && request.axis.is_some() {
+        names.push(NO_FAULT.to_owned());
     } else if names.is_empty() {
         // Real servers would need a quarter of an hour for all scenarios.
         names.push(if columns.iter().all(Column::is_protocol) { scenario::ALL } else { RANDOM }.to_owned());
@@ -254,7 +265,8 @@ fn notes_on_retries(columns: &[PreparedColumn]) -> Vec<String> {
     if columns.iter().any(|column| column.system.detects_retries()) {
         notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
     }
-    for Column { name, .. } in columns.iter().filter(|column| !column.system.detects_retries()) {
+    let without_retries = columns.iter().filter(|column| !column.system.detects_retries());
+    for name in without_retries.map(|column| &column.argument).collect::<BTreeSet<_>>() {
         notes.push(format!(
             "The clients of {name} do not retry, because it could apply an operation twice. So those of a node \
              that is down or cut off fail, which lowers its share of successes."
@@ -285,7 +297,11 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
             .collect();
         notes.push(format!("The systems are checked for different guarantees: {}.", levels.join(", ")));
     }
-    if columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
+    let has_several_rates = columns.windows(2).any(|pair| pair[0].file.rate != pair[1].file.rate);
+    if has_several_rates && columns.iter().any(|prepared| prepared.spec.on.properties().is_simulated) {
+        notes.push("The simulator does not model the CPU time of a message, so these rates do not show where a real node saturates.".to_owned());
+    }
+    if request.axis.is_none() && columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
         let sizes = columns
             .iter()
             .map(|PreparedColumn { column, file, .. }| format!("{} has {}", column.name, file.nodes))
@@ -341,8 +357,14 @@ mod tests {
             let systems = parts.next().unwrap();
             let test_options = parts.next().unwrap_or_default();
             let scenarios = vec![RANDOM.to_owned()];
-            let request =
-                CompareOptions { systems, scenarios, runs: 3, test_options, store: store.path().to_owned() };
+            let request = CompareOptions {
+                systems,
+                scenarios,
+                axis: None,
+                runs: 3,
+                test_options,
+                store: store.path().to_owned(),
+            };
             let ComparePlan { outline, tests } = ComparePlan::of(&request, &CommandLine).unwrap();
             let options = outline.options;
             let notes = outline.notes.concat();

@@ -225,10 +225,10 @@ mod tests {
 
     #[test]
     fn a_pass_under_a_slow_clock_names_its_limit_only_for_servers() {
-        let limit = |scenario: &str, system: &str| {
+        fn limit(scenario: &str, system: &str) -> Option<&'static str> {
             let system = setup::system(&TestSpec::new(system)).unwrap();
             super::super::classics::find(scenario).unwrap().limit(&system)
-        };
+        }
         assert!(limit("slow-clock", "etcd").unwrap().contains("monotonic"));
         assert_eq!(limit("slow-clock", "raft"), None);
         assert_eq!(limit("figure-8", "etcd"), None);

@@ -237,6 +237,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_worst_run_decides_the_colour() {
+        for (served, grade, line) in [
+            ([100.0, 95.0, 100.0], "good", "safe, up, 95 % ok"),
+            ([100.0, 33.0, 100.0], "degraded", "safe, partly up, 33 % ok"),
+        ] {
+            let timeline = Timeline::of(&history::History::new(), &[], 0.0);
+            let mut cell =
+                Cell { verdicts: vec![Verdict::Valid; 3], timelines: vec![timeline; 3], ..Cell::default() };
+            cell.measured.values.insert(Metric::ServedPercent, served.to_vec());
+            let summary = Summary::of(&cell);
+            assert_eq!((summary.grade, summary.line().as_str()), (grade, line));
+        }
+    }
+
+    #[test]
     fn no_column_wins_within_the_noise() {
         let low = &[10.0, 11.0, 12.0][..];
         let near = &[13.0, 14.0, 15.0][..];

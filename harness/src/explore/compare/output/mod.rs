@@ -1,5 +1,6 @@
 //! Shows a comparison: as text, as a page, and as CSV.
 
+mod axis;
 mod matrix;
 mod page;
 mod plots;
@@ -29,7 +30,8 @@ fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
 /// Returns a comparison for a terminal. The matrix comes last, so that it stays on the screen.
 pub fn text(comparison: &Comparison) -> String {
     let mut parts = Vec::new();
-    if !comparison.systems.is_empty()
+    if comparison.axis.is_none()
+        && !comparison.systems.is_empty()
         && let Some(row) = comparison.row(RANDOM)
     {
         parts.push(table::text([vec![heads(comparison, &row.title)], table::rows(row)].concat()));
@@ -37,7 +39,10 @@ pub fn text(comparison: &Comparison) -> String {
 
     let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
     let mut notes = vec![comparison.conditions.clone()];
-    if !named.is_empty() {
+    if comparison.axis.is_some() {
+        parts.extend(comparison.scenarios.iter().map(axis::text));
+        notes.push(matrix::legend(comparison));
+    } else if !named.is_empty() {
         let cells = named
             .iter()
             .map(|row| (row.name.clone(), row.cells.iter().map(|cell| Summary::of(cell).line()).collect()));

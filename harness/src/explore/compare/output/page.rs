@@ -1,7 +1,7 @@
 //! The page of a comparison.
 
 use super::matrix::{self, Summary};
-use super::{plots, table};
+use super::{axis, plots, table};
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
 use crate::explore::compare::{Cell, Comparison, Row, SystemMeasurement};
 use crate::report::{markup, results};
@@ -15,8 +15,15 @@ pub fn html(comparison: &Comparison, csv: &str) -> String {
     let columns: Vec<_> = columns.map(|(index, measured)| values_of_column(index, measured)).collect();
     let rows: Vec<_> = comparison.scenarios.iter().map(|row| values_of_row(row, &panels)).collect();
 
+    let mut plots_by_axis = Vec::new();
+    if let Some(given) = &comparison.axis {
+        let plots = comparison.scenarios.iter().filter_map(|row| axis::plot(row, given));
+        plots_by_axis.extend(plots.map(Value::from_safe_string));
+    }
+
     let values = context! {
         csv,
+        plots_by_axis,
         conditions => comparison.conditions,
         notes => comparison.notes,
         options => quote_for_shell(&comparison.options),
@@ -34,7 +41,8 @@ fn values_of_column(index: usize, measured: &SystemMeasurement) -> Value {
     let (system, variant) = measured.system.split_once(':').unwrap_or((&measured.system, ""));
     context! {
         system,
-        variant => variant.replace(',', ", "),
+        // The space of zero width lets a narrow column break before a value, and not within it.
+        variant => variant.replace(',', ", ").replace('=', "=\u{200b}"),
         name => measured.system,
         level => measured.level,
         colour => plots::colour(index),

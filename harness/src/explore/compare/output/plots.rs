@@ -27,15 +27,15 @@ pub fn colour(column: usize) -> &'static str {
 
 /// Maps values to coordinates.
 #[derive(Clone)]
-struct Axis {
-    ticks: Vec<f64>,
+pub struct Axis {
+    pub ticks: Vec<f64>,
     is_logarithmic: bool,
 }
 
 impl Axis {
     /// Creates an axis from 0 to at least `most`. It has at most 7 steps, each of 1, 2 or 5 times a power of
     /// ten.
-    fn linear(most: f64) -> Axis {
+    pub fn linear(most: f64) -> Axis {
         let unit = 10_f64.powf((most.max(1.0) / 7.0).log10().floor());
         let step = [1.0, 2.0, 5.0]
             .into_iter()
@@ -61,7 +61,7 @@ impl Axis {
     }
 
     /// Returns the coordinate of a value, if the axis leads from the coordinate `from` to `to`.
-    fn coordinate(&self, value: f64, from: f64, to: f64) -> f64 {
+    pub fn coordinate(&self, value: f64, from: f64, to: f64) -> f64 {
         let low = self.ticks[0];
         let high = self.ticks[self.ticks.len() - 1];
         let offset = self.scaled(value.clamp(low, high)) - self.scaled(low);
@@ -73,16 +73,16 @@ impl Axis {
     }
 }
 
-fn label(x: f64, y: f64, anchor: &str, text: &str) -> String {
+pub fn label(x: f64, y: f64, anchor: &str, text: &str) -> String {
     format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}">{}</text>"#, escaped(text))
 }
 
 /// Returns the label of a tick, rounded to three decimals to hide floating-point errors.
-fn tick_text(value: f64) -> String {
+pub fn tick_text(value: f64) -> String {
     ((value * 1e3).round() / 1e3).to_string()
 }
 
-fn document(title: &str, height: f64, body: &str) -> String {
+pub fn document(title: &str, height: f64, body: &str) -> String {
     let title = escaped(title);
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" role="img" aria-label="{title}" font-family="sans-serif" font-size="12"><rect width="{WIDTH}" height="{height}" fill="white"/><text x="10" y="18" font-weight="bold">{title}</text>{body}</svg>"#

@@ -14,7 +14,7 @@ pub fn rows(scenario: &Row) -> Vec<(String, Vec<String>)> {
         ("workload and model".to_owned(), systems.iter().map(|system| system.level.clone()).collect()),
         ("verdict".to_owned(), systems.iter().map(|system| system.verdict.clone()).collect()),
     ];
-    for metric in Metric::ALL {
+    for metric in Metric::IN_TABLE {
         let cells: Vec<String> = systems.iter().map(|system| cell(system.values(metric))).collect();
         if cells.iter().any(|cell| cell != "–") {
             rows.push((metric.name().to_owned(), cells));
