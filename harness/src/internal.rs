@@ -1,6 +1,8 @@
 //! What the fuzz targets need of this crate. It is not part of the public API.
 
+use crate::explore::compare::Axis;
 pub use crate::report::sequence::readable;
+use crate::spec::environment::Environment;
 use crate::spec::scenario::Scenario;
 use crate::spec::{TestSpec, setup};
 use crate::store::node_logs::{self, stack_traces};
@@ -10,6 +12,13 @@ pub fn line_of_mistake_in_scenario(text: &str) -> Option<usize> {
     let raft = setup::system(&TestSpec::new("raft")).expect("Raft is built in");
     let checked = Scenario::parse(text).and_then(|scenario| scenario.sample_plan(&raft, 5));
     checked.err().map(|mistake| mistake.line)
+}
+
+/// Reads a text as an environment and as an axis. Returns the zones that have one of five nodes, and the
+/// values of the axis.
+pub fn zones_and_values(text: &str) -> (Vec<String>, Vec<String>) {
+    let environment = Environment::parse(text).ok().flatten().unwrap_or_default();
+    (environment.zones_with_nodes(5), Axis::parse(text).map(|axis| axis.values).unwrap_or_default())
 }
 
 /// Splits a log into stack traces and other lines. Returns the message of each trace.

@@ -32,6 +32,10 @@ impl<G: Generator> Generator for Limit<G> {
     fn observe(&mut self, event: &Event) {
         self.inner.observe(event);
     }
+
+    fn set_share_of_reads(&mut self, permille: u16) {
+        self.inner.set_share_of_reads(permille);
+    }
 }
 
 /// A generator that makes the calls of another one for a limited time. [`time_limit`] creates it.
@@ -61,6 +65,10 @@ impl<G: Generator> Generator for TimeLimit<G> {
 
     fn observe(&mut self, event: &Event) {
         self.inner.observe(event);
+    }
+
+    fn set_share_of_reads(&mut self, permille: u16) {
+        self.inner.set_share_of_reads(permille);
     }
 }
 
@@ -102,6 +110,10 @@ impl<G: Generator> Generator for Stagger<G> {
 
     fn observe(&mut self, event: &Event) {
         self.inner.observe(event);
+    }
+
+    fn set_share_of_reads(&mut self, permille: u16) {
+        self.inner.set_share_of_reads(permille);
     }
 }
 

@@ -91,7 +91,7 @@ struct DistributedWrites;
 
 impl MainCalls for DistributedWrites {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        if inputs.rng.below(5) == 0 {
+        if inputs.wants_read.unwrap_or_else(|| inputs.rng.below(5) == 0) {
             let key = inputs.key();
             let key = inputs.key_to_read(key);
             return Some((inputs.free_process(), read_txn(&[key])));

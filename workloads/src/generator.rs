@@ -14,6 +14,10 @@ pub trait Generator: Send {
     fn observe(&mut self, event: &Event) {
         let _ = event;
     }
+
+    /// Makes this many of a thousand calls reads, if the generator is one that allows this.
+    #[doc(hidden)]
+    fn set_share_of_reads(&mut self, _permille: u16) {}
 }
 
 /// The state of the run from which a generator decides its next step.

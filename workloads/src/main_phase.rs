@@ -32,6 +32,8 @@ pub(crate) struct CallInputs<'h> {
     pub(crate) rng: &'h mut Rng,
     /// The time, the free processes and the number of workers.
     pub(crate) context: &'h Context<'h>,
+    /// Whether the next call must only read, or must write; `None` if the workload decides.
+    pub(crate) wants_read: Option<bool>,
     last_value: &'h mut i64,
     all_edges: bool,
 }
@@ -95,8 +97,15 @@ pub(crate) fn main_phase(
 ) -> Box<dyn Generator> {
     let rng_of_calls = rng.split("calls");
     let all_edges = settings.all_edges;
-    let generator =
-        MainPhase { calls, keys, rng: rng_of_calls, open: BTreeMap::new(), last_value: 0, all_edges };
+    let generator = MainPhase {
+        calls,
+        keys,
+        rng: rng_of_calls,
+        open: BTreeMap::new(),
+        last_value: 0,
+        all_edges,
+        reads: None,
+    };
     let generator = limit(settings.ops.unwrap_or(u64::MAX), generator);
     Box::new(time_limit(settings.time_limit, stagger(settings.rate, rng.split("pauses"), generator)))
 }
@@ -108,17 +117,24 @@ struct MainPhase<A> {
     open: BTreeMap<ProcessId, Call>,
     last_value: i64,
     all_edges: bool,
+    /// The share of reads in thousandths, if the user has chosen one.
+    reads: Option<u16>,
 }
 
 impl<A: MainCalls> Generator for MainPhase<A> {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        let MainPhase { calls, keys, rng, last_value, all_edges, .. } = self;
-        let mut inputs = CallInputs { keys, rng, context, last_value, all_edges: *all_edges };
+        let MainPhase { calls, keys, rng, last_value, all_edges, reads, .. } = self;
+        let wants_read = reads.map(|share| rng.permille(share));
+        let mut inputs = CallInputs { keys, rng, context, wants_read, last_value, all_edges: *all_edges };
         let Some((process, call)) = calls.next_call(&mut inputs) else {
             return GeneratorStep::Wait(Time::NEVER);
         };
         self.open.insert(process, call.clone());
         GeneratorStep::Call { process, call, node: None }
+    }
+
+    fn set_share_of_reads(&mut self, permille: u16) {
+        self.reads = Some(permille);
     }
 
     fn observe(&mut self, event: &Event) {

@@ -23,14 +23,24 @@ impl Mix {
     }
 }
 
+/// How often a call is drawn until it is a read, or until it is none. Some mixes have only one kind.
+const MAX_DRAWS: u32 = 1000;
+
 impl MainCalls for Mix {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let (_, make) = self.choose(inputs)?;
+        let (_, mut make) = *self.choose(inputs)?;
         let key = inputs.key();
-        let call = match make(key, inputs) {
-            call if call.is_read() => make(inputs.key_to_read(key), inputs),
-            call => call,
-        };
+        let mut call = make(key, inputs);
+        for _ in 0..MAX_DRAWS {
+            if inputs.wants_read.is_none_or(|wanted| wanted == call.is_read()) {
+                break;
+            }
+            (_, make) = *self.choose(inputs)?;
+            call = make(key, inputs);
+        }
+        if call.is_read() {
+            call = make(inputs.key_to_read(key), inputs);
+        }
         Some((inputs.free_process(), call))
     }
 }

@@ -58,7 +58,12 @@ impl MainCalls for Registers {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let key = inputs.key();
         let known = self.known.entry(key).or_default();
-        let call = match inputs.rng.below(10) {
+        let kind = match inputs.wants_read {
+            Some(true) => 0,
+            Some(false) => inputs.rng.between(4, 9),
+            None => inputs.rng.below(10),
+        };
+        let call = match kind {
             0..4 => Call::Read { key: inputs.key_to_read(key) },
             4..7 => Call::Write { key, value: known.attempt(inputs) },
             _ => {

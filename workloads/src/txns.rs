@@ -32,9 +32,14 @@ impl MainCalls for Transactions {
             inputs.rng.between(self.min_length.into(), self.max_length.into())
         };
         let mut mops = Vec::with_capacity(length as usize);
-        for _ in 0..length {
+        for index in 0..length {
             let key = inputs.key();
-            if inputs.rng.coin(0.5) {
+            let is_read = match inputs.wants_read {
+                Some(true) => true,
+                Some(false) if index + 1 == length => false,
+                _ => inputs.rng.coin(0.5),
+            };
+            if is_read {
                 mops.push(Mop::Read { key: inputs.key_to_read(key) });
             } else {
                 mops.push((self.change)(key, inputs.value()));

@@ -86,7 +86,7 @@ impl Backend for SimOptions {
 
 /// Converts a request and the options into the settings of a protocol simulation.
 fn setup(request: &Request<'_>, options: SimOptions) -> Setup {
-    let Request { nodes, spares, bug, timing, elections, conditions, .. } = *request;
+    let Request { nodes, spares, bug, timing, variant, conditions, .. } = *request;
     let usual = Compaction::default();
     let compaction =
         options.snapshot_every.map_or(usual, |every| Compaction { every, keep: every / 2, ..usual });
@@ -95,10 +95,11 @@ fn setup(request: &Request<'_>, options: SimOptions) -> Setup {
         nodes,
         spares,
         options: Options { bug, compaction, timing },
-        elections,
+        variant,
         conditions,
         has_stable_delays: request.steady,
         skips_invariants: options.black_box,
-        retries: request.retry,
+        retry: request.retry,
+        hardware: request.hardware.clone(),
     }
 }

@@ -8,6 +8,7 @@ use crate::backends::{Backend, Form, Request, docker, netns};
 use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetOptions};
 use crate::cli::args::{self as current, without_effect};
 use crate::spec;
+use cluster::internal::Retry;
 use cluster::{Cluster, HarnessError};
 use live::DockerOptions;
 use live::ssh::{HostLine, SshOptions};
@@ -47,7 +48,7 @@ impl Deployment {
         let Deployment { system, nodes, spares, engine, home, rng, .. } = self.clone();
         let request = Request {
             bug: self.bug,
-            retry: self.retry,
+            retry: if self.retry { Retry::All } else { Retry::Never },
             steady: self.steady,
             rng,
             lossy_disks: self.lossy_disks,

@@ -65,6 +65,8 @@ macro_rules! test_args {
                     disk_model: None,
                     processors: None,
                     scenario: None,
+                    reads: None,
+                    environment: Vec::new(),
                     strikes: Vec::new(),
                     services: Vec::new(),
                     suite_interval: None,

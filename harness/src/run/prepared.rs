@@ -271,6 +271,11 @@ impl PreparedTest {
         if !is_invalid && let Some(warning) = self.assembly.missed_strikes() {
             reporter.warning(&warning);
         }
+        if let Some(environment) = &self.assembly.environment
+            && let Some(warning) = environment.without_effect(self.spec(), &self.assembly.system)
+        {
+            reporter.warning(&warning);
+        }
         if let Some(remark) = self.spec().operations.as_ref().and_then(|given| given.remark()) {
             reporter.warning(remark);
         }
@@ -286,6 +291,7 @@ impl PreparedTest {
                 .map(|error| self.secrets.masked_error(error)),
             reach: self.assembly.reach(&history, &self.faults, &self.observations),
             explored,
+            longest_time_in_doubt: self.assembly.longest_time_in_doubt,
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),
             analysis,

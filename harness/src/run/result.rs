@@ -64,6 +64,8 @@ pub struct RunResult {
     /// A remark on the configuration.
     pub remark: Option<String>,
     pub(crate) reach: Reach,
+    /// How long a transaction has held locks at most, if the cluster has measured that.
+    pub(crate) longest_time_in_doubt: Option<std::time::Duration>,
     pub(crate) explored: Option<super::places::Explored>,
     pub(super) keep_data: bool,
 }

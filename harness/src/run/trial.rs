@@ -110,7 +110,7 @@ impl Trial {
             nodes: self.nodes,
             spares: self.spares,
             options,
-            retries: self.retry,
+            retry: if self.retry { cluster::internal::Retry::All } else { cluster::internal::Retry::Never },
             ..Setup::default()
         };
         let mut cluster = simulator(setup, &rng.split("cluster"));

@@ -28,7 +28,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         system, set, client_option, on, workload, command, expect, keys, key_dist, ops_per_key, txn_length, lease, retry, faults,
         swarm, delay_threads, allow_missing, operations, nodes, concurrency, rate, time_limit, chosen_defaults, nemesis_interval,
         disk_model, processors, first_start, strikes, steps, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
-        store, time_budget, keep_data, services, suite, scenario,
+        store, time_budget, keep_data, services, suite, scenario, environment, reads,
     } = args;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
     words.settings([("--set", set), ("--client-option", client_option)]);
@@ -39,6 +39,8 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--key-dist", *key_dist);
     words.if_some("--ops-per-key", *ops_per_key);
     words.if_some("--txn-length", *txn_length);
+    words.if_some("--reads", reads.map(|permille| format!("{}%", f64::from(permille) / 10.0)));
+    words.if_some("--environment", environment.as_deref());
     words.span("--lease", *lease, usual(DEFAULT_LEASE_MS, *swarm));
     words.if_some("--nodes", *nodes);
     let drawn = *swarm || chosen_defaults.others;
@@ -203,7 +205,7 @@ mod tests {
     /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
     const LINES: [&str; 11] = [
         "raft",
-        "raft --scenario old-leader-reads",
+        "raft --scenario old-leader-reads --environment three-regions --environment sync=2ms --reads 99.5%",
         "raft --on docker --compose compose.yaml --step 7:request:lose --services a,b --suite-interval 3s --suite-baseline 9;1,2;t -- true",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",

@@ -1,7 +1,7 @@
 //! The parts of a test that users can write into files.
 
 use super::faults::{NEMESIS_FILE, PLAN_FILE};
-use super::{TestSpec, operations, scenario};
+use super::{TestSpec, environment, operations, scenario};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use nemesis::Plan;
@@ -152,6 +152,9 @@ impl TestSpec {
         }
         if let Some(source) = &mut self.scenario {
             *source = scenario::Source::read(&source.file)?;
+        }
+        if let Some(items) = &mut self.environment {
+            *items = environment::with_files_read(items)?;
         }
         Ok(self)
     }

@@ -10,6 +10,7 @@
 pub(crate) mod api;
 pub(crate) mod command;
 pub(crate) mod compose;
+pub(crate) mod environment;
 pub(crate) mod faults;
 pub(crate) mod first_start;
 pub(crate) mod guarantees;
@@ -32,7 +33,7 @@ pub(crate) mod syntax;
 mod target;
 pub(crate) mod themes;
 mod toml_text;
-mod values;
+pub(crate) mod values;
 
 pub use crate::backends::Target;
 pub use crate::backends::docker::EngineOptions;
@@ -94,6 +95,9 @@ pub struct TestSpec {
     pub on: Target,
     /// The number of nodes.
     pub nodes: Option<u16>,
+    /// The items of `--environment`, with commas between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) environment: Option<String>,
     /// The name of the workload.
     pub workload: Option<String>,
     /// A test suite or a job that must succeed under faults. Unless `workload` is set, it replaces the
@@ -110,6 +114,9 @@ pub struct TestSpec {
     pub ops_per_key: Option<u32>,
     /// The number of operations in a transaction.
     pub txn_length: Option<TxnLength>,
+    /// How many of a thousand operations only read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reads: Option<u16>,
     /// The lease of a lock; zero for locks that do not expire.
     pub lease: Option<Duration>,
     /// The operations to repeat instead of generated ones.
@@ -216,6 +223,7 @@ impl TestSpec {
             bug: None,
             on: Target::Auto,
             nodes: None,
+            environment: None,
             workload: None,
             command: Vec::new(),
             expect: None,
@@ -223,6 +231,7 @@ impl TestSpec {
             key_dist: None,
             ops_per_key: None,
             txn_length: None,
+            reads: None,
             lease: None,
             operations: None,
             scenario: None,
@@ -277,6 +286,7 @@ impl TestSpec {
             key_dist: None,
             ops_per_key: None,
             txn_length: None,
+            reads: None,
             lease: None,
             nemesis_interval: None,
             swarm: false,
@@ -302,6 +312,7 @@ impl TestSpec {
             || self.ops_per_key.is_some()
             || self.key_dist.is_some()
             || self.txn_length.is_some()
+            || self.reads.is_some()
             || self.lease.is_some()
     }
 

@@ -1,15 +1,31 @@
 //! The settings that `--set` changes for a protocol of the reference node, which has no definition.
 
-use super::{Setting, TestSpec};
+use super::{Setting, TestSpec, values};
 use cluster::HarnessError;
 use protocols::Timing;
-use protocols::internal::Elections;
+use protocols::internal::Variant;
 use sim::Conditions;
 use std::time::Duration;
 use systems::internal::SystemSpec;
 
-/// The names of all settings.
-const NAMES: [&str; 5] = ["election_timeout", "pre_vote", "check_quorum", "stragglers", "late_duplicates"];
+/// The protocols with an elected leader whose elections can be changed.
+const WITH_PRE_VOTE: &[&str] = &["raft", "multipaxos", "sharded"];
+
+/// The names of all settings, each with the protocols that have it unless all do.
+const SETTINGS: [(&str, &[&str]); 9] = [
+    ("election_timeout", &[]),
+    ("pre_vote", WITH_PRE_VOTE),
+    ("check_quorum", WITH_PRE_VOTE),
+    ("lease_reads", &["raft", "multipaxos"]),
+    ("lease_drift", &["raft", "multipaxos"]),
+    ("election_quorum", &["multipaxos"]),
+    ("write_quorum", &["multipaxos"]),
+    ("stragglers", &[]),
+    ("late_duplicates", &[]),
+];
+
+/// The largest drift that a lease can assume, in thousandths.
+const MAX_LEASE_DRIFT: u16 = 900;
 
 /// The number of heartbeat intervals in one election timeout.
 const HEARTBEATS_PER_ELECTION: u64 = 6;
@@ -18,7 +34,7 @@ const HEARTBEATS_PER_ELECTION: u64 = 6;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProtocolSettings {
     pub timing: Timing,
-    pub elections: Elections,
+    pub variant: Variant,
     pub conditions: Conditions,
 }
 
@@ -36,12 +52,14 @@ impl ProtocolSettings {
         for Setting(text) in &spec.set {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
             let name = &history::typed::name(name).replace('-', "_");
+            let before = settings.variant;
             settings.set(name, value.trim()).map_err(|why| refused(name, why))?;
-            if settings.elections != Elections::default() && !Elections::PROTOCOLS.contains(&system.name()) {
-                return Err(refused(
-                    name,
-                    format!("it is a setting of {}", Elections::PROTOCOLS.join(" and ")),
-                ));
+            let owners = SETTINGS.iter().find(|(known, _)| known.replace('_', "") == name.replace('_', ""));
+            if let Some((_, owners)) = owners
+                && settings.variant != before
+                && !owners.contains(&system.name())
+            {
+                return Err(refused(name, format!("it is a setting of {}", owners.join(" and "))));
             }
             if ["stragglers", "late_duplicates"].contains(&name.as_str())
                 && !spec.on.properties().is_simulated
@@ -49,7 +67,26 @@ impl ProtocolSettings {
                 return Err(refused(name, "it requires --on sim".to_owned()));
             }
         }
+
+        let Variant { lease_reads, lease_drift, .. } = settings.variant;
+        if !lease_reads && lease_drift != Variant::default().lease_drift {
+            return Err(refused("lease_drift", "it needs lease_reads=on".to_owned()));
+        }
         Ok(settings)
+    }
+
+    /// Refuses quorums that are larger than the cluster.
+    ///
+    /// # Errors
+    /// If one is.
+    pub fn check_quorums(&self, nodes: u16) -> Result<(), HarnessError> {
+        let Variant { election_quorum, write_quorum, .. } = self.variant;
+        for (name, size) in [("election_quorum", election_quorum), ("write_quorum", write_quorum)] {
+            if size > Some(nodes) {
+                return Err(refused(name, format!("the cluster has only {nodes} nodes")));
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether messages can take longer than the timeouts of the protocol without any fault.
@@ -59,8 +96,12 @@ impl ProtocolSettings {
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
-            "pre_vote" | "prevote" => self.elections.pre_vote = parse_switch(value)?,
-            "check_quorum" | "checkquorum" => self.elections.check_quorum = parse_switch(value)?,
+            "pre_vote" | "prevote" => self.variant.pre_vote = parse_switch(value)?,
+            "check_quorum" | "checkquorum" => self.variant.check_quorum = parse_switch(value)?,
+            "lease_reads" => self.variant.lease_reads = parse_switch(value)?,
+            "lease_drift" => self.variant.lease_drift = values::share(value, MAX_LEASE_DRIFT)?,
+            "election_quorum" => self.variant.election_quorum = Some(parse_quorum(value)?),
+            "write_quorum" => self.variant.write_quorum = Some(parse_quorum(value)?),
             "election_timeout" => {
                 let ms = nemesis::duration(value)?.as_millis() as u64;
                 // Below 6 ms, the heartbeat interval would be rounded down to zero.
@@ -72,7 +113,12 @@ impl ProtocolSettings {
             }
             "stragglers" => self.conditions.stragglers = parse_permille(value)?,
             "late_duplicates" => self.conditions.late_duplicates = parse_permille(value)?,
-            _ => return Err(format!("protocols have no such setting; theirs: {}", NAMES.join(", "))),
+            _ => {
+                return Err(format!(
+                    "protocols have no such setting; theirs: {}",
+                    SETTINGS.map(|(name, _)| name).join(", ")
+                ));
+            }
         }
         Ok(())
     }
@@ -87,6 +133,13 @@ fn parse_switch(value: &str) -> Result<bool, String> {
         "on" | "true" | "yes" | "1" => Ok(true),
         "off" | "false" | "no" | "0" => Ok(false),
         _ => Err(format!("use on or off, not {value:?}")),
+    }
+}
+
+fn parse_quorum(value: &str) -> Result<u16, String> {
+    match value.parse() {
+        Ok(size) if size > 0 => Ok(size),
+        _ => Err(format!("use a number of nodes from 1 on, not {value:?}")),
     }
 }
 

@@ -4,11 +4,13 @@
 //! clients. The code calls a consistency model a *level*. A system is either a built-in protocol or is
 //! described by a definition, a TOML file that also lists the guarantees that the system documents.
 
+use super::environment::Environment;
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
 use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs, suggest};
 use crate::backends::Disks;
+use cluster::internal::Retry;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use nemesis::internal::Need;
@@ -26,6 +28,13 @@ const RESERVE: Duration = Duration::from_secs(3600);
 
 /// The largest value of `--late-answers`.
 const LATEST_ANSWER: Duration = Duration::from_secs(600);
+
+/// The workloads in which `--reads` chooses the share of reads.
+const WITH_SHARE_OF_READS: [&str; 7] = ["register", "atomic", "counter", "list", "rw", "append", "commit"];
+
+/// The consistency models that hold for a client which changes its node, besides those of atomic commitment.
+const LEVELS_WITHOUT_SESSIONS: [&str; 4] =
+    ["linearizable", "strict-serializable", "serializable", "all-or-nothing"];
 
 /// Returns the settings of the workload of a test.
 pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
@@ -52,8 +61,18 @@ pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workl
     let rules =
         Rules::of_system(system).map_err(|why| HarnessError::new(format!("test {}", system.name()), why))?;
     let name = args.workload.clone().unwrap_or_else(|| default_workload(args, system, &rules));
-    let (workload, level) = named_workload(&name, args, system, rules, rng)
+    let (mut workload, level) = named_workload(&name, args, system, rules, rng)
         .map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))?;
+    if let Some(permille) = args.reads {
+        if !WITH_SHARE_OF_READS.contains(&workload.name) || programs::definition(system).is_some() {
+            let why = format!(
+                "it applies to the workloads {}, except for Maelstrom nodes",
+                WITH_SHARE_OF_READS.join(", ")
+            );
+            return Err(HarnessError::new(format!("use --reads with the workload {name:?}"), why));
+        }
+        workload.main.set_share_of_reads(permille);
+    }
     Ok((workload, level.to_owned()))
 }
 
@@ -101,7 +120,9 @@ fn claimed_level<'a>(
     system: &'a SystemSpec,
     workload: &WorkloadInfo,
 ) -> Result<&'a str, String> {
-    let may_be_late = ProtocolSettings::of(args, system).is_ok_and(|settings| settings.may_miss_timeouts());
+    let is_slow = Environment::of(args).ok().flatten().is_some_and(|stated| stated.is_slow(args.rate));
+    let may_be_late =
+        is_slow || ProtocolSettings::of(args, system).is_ok_and(|settings| settings.may_miss_timeouts());
     Ok(match documented_level(system, workload)? {
         "atomic" if may_be_late => "atomic-may-abort",
         "atomic-nonblocking" if may_be_late => "atomic-nonblocking-may-abort",
@@ -325,16 +346,30 @@ fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> Harness
     HarnessError::new(format!("use {flag} {value}"), why)
 }
 
-/// Refuses `--retry` for a system that would apply a repeated operation twice.
+/// Refuses `--retry` for Maelstrom nodes, whose clients are part of the simulated network.
 ///
 /// # Errors
-/// If it was given, and the system does not detect retries.
+/// If it was given for such nodes.
 pub fn check_retry(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
-    if !args.retry || system.detects_retries() {
-        return Ok(());
+    if args.retry && programs::definition(system).is_some() {
+        return Err(HarnessError::new("use --retry", "the clients of Maelstrom nodes cannot retry"));
     }
-    let why = format!("{} does not detect retried operations and would apply them twice", system.name());
-    Err(HarnessError::new("use --retry", why))
+    Ok(())
+}
+
+/// Returns which calls the clients of a test send again. `level` is the consistency model to check.
+pub fn retry(args: &TestSpec, system: &SystemSpec, level: Option<&str>) -> Retry {
+    let may_change_node =
+        level.is_some_and(|level| LEVELS_WITHOUT_SESSIONS.contains(&level) || level.starts_with("atomic"));
+    if !args.retry {
+        Retry::Never
+    } else if system.detects_retries() {
+        Retry::All
+    } else if may_change_node {
+        Retry::Refusals
+    } else {
+        Retry::RefusalsAtNode
+    }
 }
 
 /// Refuses a workload with calls that the cluster does not support.

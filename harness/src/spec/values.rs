@@ -54,3 +54,19 @@ mod tests {
         }
     }
 }
+
+/// Reads a percentage such as `2.5%`, and returns it in thousandths, of which it may have `most`.
+pub(crate) fn share(text: &str, most: u16) -> Result<u16, String> {
+    let text = text.trim();
+    // Another number without `%` could be meant as a fraction or as a percentage.
+    let number = if text == "0" { Some(text) } else { text.strip_suffix('%') };
+    let permille = number.and_then(|number| number.trim().parse::<f64>().ok()).map(|percent| 10.0 * percent);
+    match permille {
+        Some(permille)
+            if (0.0..=f64::from(most)).contains(&permille) && (permille - permille.round()).abs() < 1e-6 =>
+        {
+            Ok(permille.round() as u16)
+        }
+        _ => Err(format!("use a percentage such as 10% or 2.5%, up to {}%, not {text:?}", most / 10)),
+    }
+}

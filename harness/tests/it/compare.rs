@@ -12,7 +12,7 @@ use tempfile::TempDir;
 const WHOLE_FAULT: f64 = 7500.0;
 
 /// Runs a comparison, and returns the cells of each row.
-fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
+pub fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
     let ended = run(&["compare"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>(), store);
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let data = json_file(&store.join("compare.json"));
@@ -54,7 +54,10 @@ fn only_two_phase_commit_blocks_for_as_long_as_its_coordinator_is_down() {
 #[test]
 fn three_phase_commit_can_lose_atomicity_in_a_partition() {
     let store = TempDir::new().unwrap();
-    let cell = &compare("3pc --scenarios leader-in-minority --runs 2", store.path())[0][0];
+    // The partition must begin between the phases of a transaction, which take longer between regions.
+    let cell =
+        &compare("3pc --scenarios leader-in-minority --runs 1 --environment three-regions", store.path())[0]
+            [0];
     assert_eq!((&cell["verdict"], &cell["outside_guarantees"]), (&json!("invalid: AC1"), &json!(true)));
 
     let repeated =
@@ -202,7 +205,7 @@ fn the_page_fits_two_and_eight_columns_and_saves_its_plots() {
         let seen = opened(&store.path().join("compare.html"), script);
         assert_eq!(
             json!([seen["fits"], seen["ordered"], seen["counts"]]),
-            json!([true, true, [0, 2, 0]]),
+            json!([true, true, [0, 1, 0]]),
             "{systems}"
         );
         assert_eq!(seen["csv"], fs::read_to_string(store.path().join("compare.csv")).unwrap());
@@ -362,6 +365,22 @@ fn a_cell_shows_a_short_failover_and_links_to_its_worst_run() {
     let worst = (0..3).min_by(|one, other| served[*one].total_cmp(&served[*other])).unwrap();
     let kept = json_file(&store.path().join(cell["run"].as_str().unwrap()).join("test.json"));
     assert!(worst > 0 && kept["seed"] == worst + 1, "{served:?}: {}", kept["seed"]);
+}
+
+/// The leader repeats lost messages only with its heartbeats, so only some seeds are bad.
+#[test]
+#[ignore = "soak: needs seven long runs"]
+fn soak_a_cell_with_one_run_that_was_down_is_not_green() {
+    let store = TempDir::new().unwrap();
+    let scenario = store.path().join("slow.scenario");
+    fs::write(&scenario, "load\nwait 2s\nclock:skew:by=-30s:rate=0.1:leader\nwait 8s\nrepair\nwait 3s")
+        .unwrap();
+    let options = format!("--scenarios {} --runs 7 -w atomic --environment drawn", scenario.display());
+    let cell = &compare(&format!("zab-sync {options}"), store.path())[0][0];
+
+    let served: Vec<f64> = serde_json::from_value(cell["values"]["served_percent"].clone()).unwrap();
+    assert!((1..=3).contains(&served.iter().filter(|share| **share < 80.0).count()), "{served:?}");
+    assert!(!fs::read_to_string(store.path().join("compare.html")).unwrap().contains("<td class=\"good\""));
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod disks;
 mod drivers;
 mod edges;
 mod engines;
+mod environments;
 mod evidence;
 mod false_alarms;
 mod fault_pages;

@@ -3,6 +3,33 @@
 use history::{FailReason, NodeId, Outcome, UnknownReason};
 use std::time::Duration;
 
+/// Which calls a client sends again until its timeout.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Retry {
+    /// None. It only follows hints at the leader.
+    #[default]
+    Never,
+    /// Refused calls, to the node that the client called first. This is for guarantees that hold only while a
+    /// client stays with its node.
+    RefusalsAtNode,
+    /// Refused calls, to each node in turn. They had no effect, so none is executed twice.
+    Refusals,
+    /// Also calls that may have taken effect, which the system must recognise.
+    All,
+}
+
+impl Retry {
+    /// Returns the state of a call that a client sends to `node` first.
+    pub fn begin(self, node: NodeId, members: impl FnOnce() -> Vec<NodeId>) -> Redirect {
+        let round = match self {
+            Retry::Never => Vec::new(),
+            Retry::RefusalsAtNode => vec![node],
+            Retry::Refusals | Retry::All => members(),
+        };
+        Redirect { round, repeats_unknown: self == Retry::All, ..Redirect::new(node) }
+    }
+}
+
 /// Decides to which node a client sends a call next, after a node has refused it or the connection was lost.
 /// There is one for each call.
 ///
@@ -17,6 +44,8 @@ pub struct Redirect {
     visited: Vec<NodeId>,
     /// The nodes that a retrying client tries in turn; empty if it does not retry.
     round: Vec<NodeId>,
+    /// Whether a retrying client also repeats a call that may have taken effect.
+    repeats_unknown: bool,
     /// Why an earlier attempt may have taken effect, if one may.
     unknown_reason: Option<UnknownReason>,
 }
@@ -30,7 +59,7 @@ impl Redirect {
 
     /// Creates the state of a call that the client sends to `node` first.
     pub fn new(node: NodeId) -> Redirect {
-        Redirect { visited: vec![node], round: Vec::new(), unknown_reason: None }
+        Redirect { visited: vec![node], round: Vec::new(), repeats_unknown: true, unknown_reason: None }
     }
 
     /// Makes the client retry: after the first node it tries the nodes in `round` one after the other, again
@@ -55,7 +84,9 @@ impl Redirect {
         // Only a refusal, a lost connection or a deposed leader allows a retry. After the last two, the call
         // may have taken effect.
         match outcome {
-            Outcome::Unknown(unknown_reason @ (UnknownReason::Disconnected | UnknownReason::Deposed)) => {
+            Outcome::Unknown(unknown_reason @ (UnknownReason::Disconnected | UnknownReason::Deposed))
+                if self.repeats_unknown =>
+            {
                 self.unknown_reason.get_or_insert_with(|| unknown_reason.clone());
             }
             outcome if is_refusal(outcome) => {}
@@ -138,6 +169,18 @@ mod tests {
         let lost_state = Outcome::Fail(FailReason::Other("unrecoverable".to_owned()));
         assert_eq!(redirect.next(&lost_state), None);
         assert_eq!(redirect.conclude(lost_state), lost(), "the second attempt may have taken effect");
+    }
+
+    #[test]
+    fn without_deduplication_only_refusals_are_repeated() {
+        let unreachable = Outcome::Fail(FailReason::Unreachable);
+        for (retry, next) in [(Retry::Refusals, NodeId(3)), (Retry::RefusalsAtNode, NodeId(2))] {
+            let mut redirect = retry.begin(NodeId(2), || NODES.to_vec());
+            assert_eq!(redirect.next(&unreachable), Some((next, Redirect::PAUSE)));
+            assert_eq!(redirect.next(&lost()), None);
+            assert_eq!(redirect.next(&Outcome::Unknown(UnknownReason::Deposed)), None);
+            assert_eq!(redirect.conclude(lost()), lost());
+        }
     }
 
     #[test]

@@ -46,6 +46,7 @@ pub(crate) mod run_id;
 mod sleeper;
 pub mod warden;
 mod worker;
+mod zones;
 
 pub use control::node_control::NodeControl;
 pub use earlier_runs::clean_groups;

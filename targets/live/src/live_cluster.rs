@@ -19,8 +19,9 @@ use crate::node::EXIT_TIMEOUT;
 use crate::node::calm::CLOSE_INTERVAL;
 use crate::node::log_lines::LogLines;
 use crate::platform::Platform;
-use crate::worker::{self, Job};
-use cluster::internal::{Orchestration, Reported};
+use crate::worker::{self, ClientOptions, Job};
+use crate::zones::Delays;
+use cluster::internal::{Orchestration, Reported, Retry, Zones};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
 };
@@ -71,6 +72,7 @@ pub struct LiveCluster<G> {
     first_read: Option<Call>,
     /// The number of clients to get ready during the start.
     clients: u32,
+    client_options: ClientOptions,
     running: Option<Running>,
 }
 
@@ -132,6 +134,7 @@ impl<G> LiveCluster<G> {
             thread_delays: None,
             first_read: None,
             clients: 0,
+            client_options: ClientOptions::default(),
             running: None,
         }
     }
@@ -158,6 +161,22 @@ impl<G> LiveCluster<G> {
     #[must_use]
     pub fn with_first_start(mut self, first_start: FirstStart) -> LiveCluster<G> {
         self.first_start = first_start;
+        self
+    }
+
+    /// Selects which calls the clients send again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_retry(mut self, retry: Retry) -> LiveCluster<G> {
+        self.client_options.retry = retry;
+        self
+    }
+
+    /// Delays the messages of nodes and clients between zones, once the cluster has started.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_zones(mut self, zones: Option<Arc<Zones>>) -> LiveCluster<G> {
+        self.client_options.zones = zones;
         self
     }
 
@@ -306,6 +325,21 @@ impl<G: Platform> LiveCluster<G> {
         })
     }
 
+    /// Moves the nodes of a cluster that has started to their zones, if it has zones.
+    fn place_nodes(&self) -> Result<(), HarnessError> {
+        let (Some(zones), Some(running)) = (&self.client_options.zones, &self.running) else { return Ok(()) };
+        zones.place_leader(&running.cluster.primaries(), &self.initial_members());
+        let delays = Delays::of(zones, &self.nodes);
+
+        // On a thread of the runtime, as faults are injected.
+        let injector = Arc::clone(&running.injector);
+        let installed = running.runtime.block_on(running.runtime.spawn(async move {
+            injector.zone_delays.get_or_init(|| delays).install(injector.cluster.hosts.network())
+        }));
+        let installed = installed.unwrap_or_else(|why| Err(why.to_string()));
+        installed.map_err(|why| HarnessError::new("delay the links between zones", why))
+    }
+
     /// Mounts the disks, and starts nodes and clients. After an error, the cluster must be stopped.
     fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
         // A platform without lossy disks reports crash and disk faults as unavailable.
@@ -431,7 +465,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         let rng = Rng::new(self.seed);
         self.running = Some(self.set_up(&rng)?);
 
-        self.start_nodes(&rng).map_err(|error| match self.stop() {
+        self.start_nodes(&rng).and_then(|()| self.place_nodes()).map_err(|error| match self.stop() {
             Ok(()) => error,
             Err(cleanup_error) => HarnessError {
                 why: format!("{}; then cleaning up failed: {cleanup_error}", error.why),
@@ -447,11 +481,12 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         call: Call,
         timeout: Duration,
     ) -> Result<(), HarnessError> {
+        let options = self.client_options.clone();
         let running = self.running("send a call")?;
         let Running { runtime, cluster, workers, .. } = running;
         let worker = workers.entry(process).or_insert_with(|| {
             let (sender, jobs) = unbounded_channel();
-            runtime.spawn(worker::run_client(process, jobs, Arc::clone(cluster)));
+            runtime.spawn(worker::run_client(process, jobs, Arc::clone(cluster), options));
             sender
         });
         let deadline = tokio::time::Instant::now() + timeout;
@@ -565,8 +600,9 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             self.nodes.iter().flat_map(|from| self.nodes.iter().map(|to| Link { from: *from, to: *to }));
         let links: Vec<Link> = pairs.filter(|link| link.from != link.to).collect();
         let counts = cluster.hosts.network().counts(&links).unwrap_or_default();
-        // Nothing is counted if the nodes' traffic does not pass the proxies.
-        let bytes_sent = Some(counts.iter().map(|link| link.bytes).sum()).filter(|bytes| *bytes > 0);
+        // Nothing is counted if the nodes' traffic does not pass the proxies. Delayed links count no bytes.
+        let bytes: u64 = counts.iter().map(|link| link.bytes).sum();
+        let bytes_sent = if bytes > 0 && self.client_options.zones.is_none() { Some(bytes) } else { None };
         ResourceUsage { bytes_sent, syncs: cluster.nodes.values().map(|node| node.syncs()).sum() }
     }
 

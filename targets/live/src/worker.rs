@@ -6,7 +6,8 @@
 //! replaced when its node has a new process.
 
 use crate::cluster_state::ClusterState;
-use cluster::{Client, ClusterEvent, Redirect};
+use cluster::internal::{Retry, Zones};
+use cluster::{Client, ClusterEvent};
 use history::{Call, CallId, FailReason, NodeId, Outcome, ProcessId, UnknownReason};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -33,12 +34,21 @@ pub struct Job {
     pub deadline: Instant,
 }
 
+/// What all clients of a cluster do besides sending their calls.
+#[derive(Debug, Clone, Default)]
+pub struct ClientOptions {
+    pub retry: Retry,
+    /// The zones whose distance a client waits for.
+    pub zones: Option<Arc<Zones>>,
+}
+
 /// The client address of a node, and the process behind it.
 type ProcessAddress = (SocketAddr, Pid);
 
 /// A client's open connections, one for each node, with the processes that they lead to.
 struct Connections {
     cluster: Arc<ClusterState>,
+    options: ClientOptions,
     open: BTreeMap<NodeId, (ProcessAddress, Box<dyn Client>)>,
 }
 
@@ -73,9 +83,10 @@ pub async fn run_client(
     process: ProcessId,
     mut jobs: mpsc::UnboundedReceiver<Job>,
     cluster: Arc<ClusterState>,
+    options: ClientOptions,
 ) {
     let events = cluster.events.clone();
-    let mut connections = Connections { cluster, open: BTreeMap::new() };
+    let mut connections = Connections { cluster, options, open: BTreeMap::new() };
     let mut call_id = CallId { process, number: 0 };
     while let Some(job) = jobs.recv().await {
         let deadline = job.deadline;
@@ -90,18 +101,41 @@ pub async fn run_client(
     }
 }
 
+/// Waits for as long as a message to or from another zone takes. Returns whether it arrives in time.
+async fn travel(time: Duration, deadline: Instant) -> bool {
+    if time.is_zero() {
+        return true;
+    }
+    let arrival = Instant::now() + time;
+    sleep_until(arrival.min(deadline)).await;
+    arrival <= deadline
+}
+
 impl Connections {
     /// Sends a call, and follows redirects to the leader; or, if the system requires that, retries it on
     /// other members.
     async fn make_call(&mut self, call_id: CallId, Job { node, call, deadline }: Job) -> Outcome {
-        let mut redirect = Redirect::new(node);
+        let retry = match self.options.retry {
+            // A call about one node cannot be answered by another.
+            _ if call.reads_node_state() => Retry::Never,
+            _ if self.cluster.system.retries() => Retry::All,
+            retry => retry,
+        };
+        let mut redirect = retry.begin(node, || self.cluster.members.roster(|roster| roster.members()));
+        let first = node;
         let mut node = node;
-        // A call about one node cannot be answered by another.
-        if self.cluster.system.retries() && !call.reads_node_state() {
-            redirect = redirect.retrying(self.cluster.members.roster(|roster| roster.members()));
-        }
         loop {
+            let round_trip = match &self.options.zones {
+                Some(zones) => zones.round_trip(zones.of_client(call_id.process, first), node),
+                None => Duration::ZERO,
+            };
+            if !travel(round_trip / 2, deadline).await {
+                return redirect.conclude(Outcome::Fail(FailReason::Unreachable));
+            }
             let outcome = self.call_node(node, call_id, &call, deadline).await;
+            if !travel(round_trip / 2, deadline).await {
+                return Outcome::Unknown(UnknownReason::Timeout);
+            }
             match redirect.next(&outcome) {
                 Some((next, pause)) if Instant::now() + pause < deadline => {
                     node = next;

@@ -10,7 +10,6 @@ pub mod catalog;
 pub mod commit;
 #[cfg(test)]
 mod commit_costs;
-mod elections;
 pub mod gossip;
 #[doc(hidden)]
 pub mod internal;
@@ -26,6 +25,7 @@ pub mod sharded;
 mod store;
 pub mod three_phase;
 pub mod two_phase;
+mod variant;
 pub mod viewstamped;
 pub mod wire;
 pub mod zab;

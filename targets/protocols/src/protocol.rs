@@ -56,7 +56,14 @@ pub trait Protocol: Sized + Send + 'static {
 
     /// Applies the settings that [`Options`] has no place for, just after the boot.
     #[doc(hidden)]
-    fn set_elections(&mut self, _elections: crate::elections::Elections) {}
+    fn set_variant(&mut self, _elections: crate::variant::Variant) {}
+
+    /// Returns the locks that the last input has taken or released; `None` unless the protocol commits
+    /// transactions across groups of replicas.
+    #[doc(hidden)]
+    fn lock_changes(&self) -> Option<&[LockChange]> {
+        None
+    }
 
     /// Processes one input. Appends the resulting effects to `out`, in the order in which they must be
     /// performed.
@@ -146,6 +153,15 @@ pub enum Effect<M, R> {
         /// The result of the call.
         outcome: Outcome,
     },
+}
+
+/// A replicated participant has locked or released the keys of a transaction.
+#[derive(Debug, Clone, Copy)]
+pub struct LockChange {
+    /// The number of the group of replicas, and the transaction.
+    pub holder: (u64, CallId),
+    /// Whether the keys were locked, or else released.
+    pub is_locked: bool,
 }
 
 /// Identifies a client's request at one node, so that the node's reply can be matched to it.

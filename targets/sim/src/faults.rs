@@ -176,7 +176,9 @@ impl<P: Protocol> Simulation<P> {
             }
             FaultKind::Clock => {
                 // A rate of a million parts per million is normal speed.
-                return self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: 1_000_000 });
+                let result = self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: 1_000_000 });
+                self.restore_drift();
+                return result;
             }
         }
         FaultResult::Installed(fact!("repaired", "all links are restored"))
@@ -200,7 +202,7 @@ impl<P: Protocol> Simulation<P> {
     }
 
     /// Reschedules the wake of a node after its clock was changed.
-    fn reschedule_wake(&mut self, node: NodeId) {
+    pub(crate) fn reschedule_wake(&mut self, node: NodeId) {
         self.machine(node).wake = None;
         self.schedule_wake(node);
     }

@@ -5,24 +5,28 @@
 
 use crate::{Conditions, Simulation};
 use cluster::Cluster;
+use cluster::internal::Retry;
 use history::Rng;
 use protocols::catalog::{self, Visitor};
-use protocols::internal::Elections;
+use protocols::internal::Variant;
 use protocols::{Options, Protocol};
 
+pub use crate::hardware::Hardware;
 pub use crate::trace::Tracer;
 
 /// All that distinguishes the simulations of one protocol, except the seed.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Setup {
     pub nodes: u16,
     pub spares: u16,
     pub options: Options,
-    pub elections: Elections,
+    pub variant: Variant,
     pub conditions: Conditions,
     pub has_stable_delays: bool,
     pub skips_invariants: bool,
-    pub retries: bool,
+    pub retry: Retry,
+    /// `None` if the seed draws the environment.
+    pub hardware: Option<Hardware>,
 }
 
 /// A simulation of any protocol.
@@ -52,10 +56,13 @@ pub type Simulator = fn(Setup, &Rng) -> Box<dyn AnySimulation>;
 pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn AnySimulation> {
     let mut cluster =
         Simulation::<P>::new(setup.nodes, setup.spares, setup.options, rng).under(setup.conditions);
-    cluster.elections = setup.elections;
+    cluster.variant = setup.variant;
+    cluster.retry = setup.retry;
+    if let Some(hardware) = setup.hardware {
+        cluster.use_hardware(hardware);
+    }
     let cluster = if setup.has_stable_delays { cluster.with_stable_delays(rng) } else { cluster };
-    let cluster = if setup.skips_invariants { cluster.without_invariants() } else { cluster };
-    Box::new(if setup.retries { cluster.retrying() } else { cluster })
+    Box::new(if setup.skips_invariants { cluster.without_invariants() } else { cluster })
 }
 
 /// Returns the simulator of a protocol in the catalogue.

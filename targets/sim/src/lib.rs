@@ -14,10 +14,12 @@ mod disk_and_cpu;
 mod environment;
 mod event_queue;
 mod faults;
+mod hardware;
 #[doc(hidden)]
 pub mod internal;
 mod link_evidence;
 mod links;
+mod lock_times;
 mod machine;
 mod members;
 mod network;

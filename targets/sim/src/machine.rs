@@ -27,6 +27,8 @@ pub struct Machine<P: Protocol> {
     pub disk_fault: Option<DiskFault>,
     /// The limit of the node's processor time; `None` if there is none.
     pub throttle: Option<Throttle>,
+    /// When the CPU has finished the messages so far. It is used only with stated hardware.
+    pub busy_until: Time,
     /// Whether the node is paused because its control group is frozen.
     pub frozen: bool,
     /// Whether the process was started but does not run the protocol yet ([`Event::Boot`]).
@@ -72,6 +74,8 @@ pub enum Event<P: Protocol> {
         /// The id of the request, from which the client's call is found.
         id: RequestId,
     },
+    /// The CPU of a node has read a message or a request, which is this event.
+    Received(Box<Event<P>>),
     /// A response arrives at its client.
     Response {
         /// The id of the request that it answers.
@@ -134,6 +138,7 @@ impl<P: Protocol> Machine<P> {
             disk: Disk::new(),
             disk_fault: None,
             throttle: None,
+            busy_until: Time::ZERO,
             frozen: false,
             starting: false,
             disk_failed: false,

@@ -27,6 +27,10 @@ pub struct Network<M> {
     links: Vec<LinkState<M>>,
     environment: Environment,
     pub(crate) conditions: Conditions,
+    /// Whether messages overtake each other only because of a fault.
+    keeps_order: bool,
+    /// How long the next message waits for the CPU of its sender.
+    pub(crate) next_wait: Duration,
     rng: Rng,
     /// Makes random delays depend only on the nodes and the time, and on no earlier message, if it has a
     /// seed.
@@ -55,6 +59,10 @@ struct LinkState<M> {
     // When the queue of the link is empty again, if its rate is limited.
     busy_until: Time,
     held: Vec<M>,
+    /// How much longer messages take because its ends are in different zones.
+    detour: Duration,
+    /// When its latest message arrives, not counting the delays of faults.
+    last_arrival: Time,
 }
 
 /// The arrival times of a message: none if it is lost or held back, two if it is duplicated.
@@ -69,12 +77,16 @@ impl<M> Network<M> {
             fault: LinkFault::default(),
             busy_until: Time::ZERO,
             held: Vec::new(),
+            detour: Duration::ZERO,
+            last_arrival: Time::ZERO,
         };
         Network {
             nodes,
             links: (0..nodes * nodes).map(|_| healthy()).collect(),
             environment,
             conditions: Conditions::default(),
+            keeps_order: false,
+            next_wait: Duration::ZERO,
             rng,
             delay_seed: DelaySeed::default(),
             sent: 0,
@@ -85,6 +97,18 @@ impl<M> Network<M> {
             matched: 0,
             late_copies: BinaryHeap::new(),
         }
+    }
+
+    /// Replaces the environment, and keeps the messages of each link in order.
+    pub(crate) fn keep_order(&mut self, environment: Environment) {
+        self.environment = environment;
+        self.keeps_order = true;
+    }
+
+    /// Makes all messages of a link take this much longer. That is no fault, so no repair undoes it.
+    pub(crate) fn set_detour(&mut self, link: Link, detour: Duration) {
+        let at = self.index(link);
+        self.links[at].detour = detour;
     }
 
     /// Draws the latencies and losses of later messages from `rng`.
@@ -166,8 +190,8 @@ impl<M> Network<M> {
         }
         let leaves = if bytes_per_second > 0 { self.queue(at, now, bytes_per_second) } else { now };
         let twice = self.rng.permille(self.environment.duplicate) || self.affects(duplicate);
-        let first = self.arrival_time(fault, leaves);
-        let second = if twice { Some(self.arrival_time(fault, leaves)) } else { None };
+        let first = self.arrival_time(at, fault, leaves);
+        let second = if twice { Some(self.arrival_time(at, fault, leaves)) } else { None };
         let Conditions { stragglers, late_duplicates } = self.conditions;
         let late_copy = self.long_delay(late_duplicates).map(|delay| first + delay);
         let late_copy = late_copy.filter(|arrival| self.admit_late_copy(now, *arrival));
@@ -213,6 +237,12 @@ impl<M> Network<M> {
         now + self.rng.span(Duration::from_micros(20), Duration::from_micros(200))
     }
 
+    /// Returns the arrival time of a client's message that takes as long as one between nodes of one zone.
+    pub(crate) fn send_nearby(&mut self, now: Time) -> Time {
+        self.delay_seed.reseed(&mut self.rng, 0, 0, now);
+        now + self.usual_delay()
+    }
+
     /// Cuts these links: every message on them is lost until [`Network::heal`] restores them.
     pub fn cut(&mut self, links: &[Link]) {
         for link in links {
@@ -256,14 +286,28 @@ impl<M> Network<M> {
         let mut held = Vec::new();
         for link in &mut self.links {
             link.fault = LinkFault::default();
+            if link.busy_until > Time::ZERO {
+                // The messages in its queue are sent again.
+                link.last_arrival = Time::ZERO;
+            }
             link.busy_until = Time::ZERO;
             held.append(&mut link.held);
         }
         held
     }
 
-    fn arrival_time(&mut self, fault: LinkFault, leaves: Time) -> Time {
-        let mut delay = self.environment.delay_min + self.rng.exponential(self.environment.delay_mean);
+    fn usual_delay(&mut self) -> Duration {
+        self.environment.delay_min + self.rng.exponential(self.environment.delay_mean)
+    }
+
+    /// Returns when a message arrives that leaves on the link with the index `at`.
+    fn arrival_time(&mut self, at: usize, fault: LinkFault, leaves: Time) -> Time {
+        let mut delay = self.usual_delay();
+        if self.keeps_order {
+            let link = &mut self.links[at];
+            link.last_arrival = link.last_arrival.max(leaves + self.next_wait + link.detour + delay);
+            delay = link.last_arrival.since(leaves);
+        }
         if fault != LinkFault::default() {
             delay += Duration::from_millis(u64::from(fault.delay_ms));
             if fault.jitter_ms > 0 {

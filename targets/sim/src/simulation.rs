@@ -10,12 +10,14 @@
 
 use crate::clock::Clock;
 use crate::event_queue::EventQueue;
+use crate::hardware::Hardware;
 use crate::link_evidence::UnconfirmedFaults;
+use crate::lock_times::LockTimes;
 use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::trace::Tracer;
 use crate::{Conditions, Environment};
-use cluster::internal::Reported;
+use cluster::internal::{Reported, Retry, Zone};
 use cluster::{
     Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Redirect, ResourceUsage, Roster,
     SentMessage,
@@ -24,7 +26,7 @@ use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
     MessageKind, NodeId, Outcome, ProcessId, Rng, Time, UnknownReason,
 };
-use protocols::internal::Elections;
+use protocols::internal::Variant;
 use protocols::internal::notation::label;
 use protocols::{Bug, ClusterInvariants, Effect, Input, Options, Protocol, RequestId, wire};
 use std::collections::{BTreeMap, VecDeque};
@@ -52,11 +54,15 @@ pub struct Simulation<P: Protocol> {
     // Number of membership changes so far; it identifies the current one.
     pub(crate) change_number: u64,
     pub(crate) network: Network<(NodeId, NodeId, P::Message)>,
-    environment: Environment,
+    pub(crate) environment: Environment,
+    /// `None` if the seed has drawn the environment.
+    pub(crate) hardware: Option<Hardware>,
+    /// The leader at the start, if the hardware is stated.
+    pub(crate) first_leader: Option<NodeId>,
+    lock_times: LockTimes,
     options: Options,
-    /// Whether clients send a call again if no response has arrived.
-    retries: bool,
-    pub(crate) elections: Elections,
+    pub(crate) retry: Retry,
+    pub(crate) variant: Variant,
     unconfirmed: UnconfirmedFaults,
     pub(crate) tracer: Option<Tracer>,
     /// The open calls, by their numbers.
@@ -86,6 +92,8 @@ pub struct Simulation<P: Protocol> {
 
 struct OpenCall {
     process: ProcessId,
+    /// The zone of the client; 0 if there are no zones.
+    zone: Zone,
     call: Call,
     redirect: Redirect,
     attempt: u64,
@@ -125,8 +133,11 @@ impl<P: Protocol> Simulation<P> {
             initial_members,
             environment,
             options,
-            retries: false,
-            elections: Elections::default(),
+            hardware: None,
+            first_leader: None,
+            lock_times: LockTimes::default(),
+            retry: Retry::Never,
+            variant: Variant::default(),
             unconfirmed: UnconfirmedFaults::default(),
             tracer: None,
             calls: BTreeMap::new(),
@@ -150,7 +161,7 @@ impl<P: Protocol> Simulation<P> {
     /// Lets clients send a call again if no response arrived, as `--retry` does.
     #[must_use]
     pub fn retrying(self) -> Simulation<P> {
-        Simulation { retries: true, ..self }
+        Simulation { retry: Retry::All, ..self }
     }
 
     /// Makes the network harsher than the seed has drawn it.
@@ -206,7 +217,7 @@ impl<P: Protocol> Simulation<P> {
 
     /// Lets an event happen, unless its node is paused or has to wait for CPU time. Then it happens
     /// later.
-    fn handle(&mut self, event: Event<P>) {
+    pub(crate) fn handle(&mut self, event: Event<P>) {
         let node = match &event {
             Event::Deliver { to, .. } | Event::Request { to, .. } => Some(*to),
             Event::Synced { node, .. } | Event::Boot { node, .. } => Some(*node),
@@ -232,6 +243,7 @@ impl<P: Protocol> Simulation<P> {
                 self.drive(to, Input::Message { from, message });
             }
             Event::Request { to, id } => self.receive_request(to, id),
+            Event::Received(event) => self.handle(*event),
             Event::Response { id, outcome } => self.receive_response(id, outcome),
             Event::Timeout { call } => self.time_out(call),
             Event::Wake { node, incarnation } => self.wake(node, incarnation),
@@ -263,6 +275,10 @@ impl<P: Protocol> Simulation<P> {
         let Some(core) = machine.core.as_mut() else { return };
         debug_assert!(machine.paused.is_none(), "{node} is paused, and takes a step");
         core.handle(machine.clock.read(now), input, &mut effects);
+        if let Some(changes) = self.machines[usize::from(node.0 - 1)].core.as_ref().and_then(P::lock_changes)
+        {
+            self.lock_times.observe(changes, now);
+        }
         self.effects = effects;
         self.check_invariants(node);
         self.flush(node);
@@ -296,7 +312,7 @@ impl<P: Protocol> Simulation<P> {
                 _ => Duration::ZERO,
             };
             self.network.delay_seed.reseed(&mut self.disk_rng, node.0, node.0, self.now);
-            let takes = self.disk_rng.exponential(self.environment.sync_mean) + Duration::from_micros(20);
+            let takes = self.draw_sync_time();
             self.events.schedule(self.now + takes + slowness, Event::Synced { node, incarnation });
             if !self.awaited_messages.is_empty()
                 && let Ok(kind) = history::internal::SYNC_BEGINS.parse()
@@ -322,13 +338,20 @@ impl<P: Protocol> Simulation<P> {
                 Effect::Send { to, message } => self.send(node, to, message),
                 Effect::Reply { id, outcome } => {
                     self.machine(node).open_requests.remove(&id);
-                    let at = self.network.send_client(self.now);
-                    self.events.schedule(at, Event::Response { id, outcome });
+                    self.respond(node, id, outcome);
                 }
                 Effect::Persist(_) | Effect::Rewrite(_) => unreachable!("records go to the disk"),
             }
         }
         self.ready = ready;
+    }
+
+    /// Sends a response from a node to the client that made the request.
+    fn respond(&mut self, node: NodeId, id: RequestId, outcome: Outcome) {
+        // The response to a call that has ended is ignored, so its zone does not matter.
+        let zone = self.calls.get(&(id.0 / MAX_ATTEMPTS)).map_or(0, |open| open.zone);
+        let at = self.arrival_of_client_message(zone, node) + self.use_cpu(node);
+        self.events.schedule(at, Event::Response { id, outcome });
     }
 
     /// Sends a message over the simulated network, which may delay, lose or duplicate it.
@@ -345,6 +368,7 @@ impl<P: Protocol> Simulation<P> {
             tracer.sent(self.now, [from, to], number, label(&message));
         }
 
+        self.network.next_wait = self.use_cpu(from);
         let arrivals = self.network.send(
             self.now,
             Link { from, to },
@@ -454,7 +478,7 @@ impl<P: Protocol> Simulation<P> {
         };
         let mut core =
             P::boot(node, &initial_members, disk, options, self.machine(node).clock.read(now), rng);
-        core.set_elections(self.elections);
+        core.set_variant(self.variant);
         self.machine(node).core = Some(core);
         self.check_invariants(node);
         self.schedule_wake(node);
@@ -467,9 +491,7 @@ impl<P: Protocol> Simulation<P> {
         let call = open.call.clone();
         let call_id = CallId { process: open.process, number };
         if self.machine(to).core.is_none() {
-            let at = self.network.send_client(self.now);
-            let outcome = Outcome::Fail(FailReason::Unreachable);
-            return self.events.schedule(at, Event::Response { id, outcome });
+            return self.respond(to, id, Outcome::Fail(FailReason::Unreachable));
         }
         if let Some(tracer) = &mut self.tracer
             && tracer.is_on(self.now)
@@ -497,7 +519,8 @@ impl<P: Protocol> Simulation<P> {
         open.attempt += 1;
         open.refused = Some(outcome);
         let id = RequestId(call * MAX_ATTEMPTS + open.attempt);
-        let at = self.network.send_client(self.now) + pause;
+        let zone = open.zone;
+        let at = self.arrival_of_client_message(zone, to) + pause;
         self.events.schedule(at, Event::Request { to, id });
     }
 
@@ -505,7 +528,7 @@ impl<P: Protocol> Simulation<P> {
     /// under way, so that refusal counts as the last outcome instead of a timeout.
     fn time_out(&mut self, call: u64) {
         let Some(open) = self.calls.get(&call) else { return };
-        let refused = if self.retries { open.refused.clone() } else { None };
+        let refused = if self.retry == Retry::Never { None } else { open.refused.clone() };
         let last = refused.unwrap_or(Outcome::Unknown(UnknownReason::Timeout));
         let outcome = open.redirect.conclude(last);
         self.complete(call, outcome);
@@ -530,9 +553,7 @@ impl<P: Protocol> Simulation<P> {
 
         self.machine(node).stop();
         for id in std::mem::take(&mut self.machine(node).open_requests) {
-            let at = self.network.send_client(self.now);
-            self.events
-                .schedule(at, Event::Response { id, outcome: Outcome::Unknown(UnknownReason::Disconnected) });
+            self.respond(node, id, Outcome::Unknown(UnknownReason::Disconnected));
         }
         self.check_invariants(node);
     }
@@ -663,8 +684,9 @@ impl<P: Protocol> Cluster for Simulation<P> {
                 ));
             };
             self.advance_to(time);
-            self.handle(event);
+            self.take_up(event);
         }
+        self.place_nodes();
         Ok(())
     }
 
@@ -677,13 +699,13 @@ impl<P: Protocol> Cluster for Simulation<P> {
     ) -> Result<(), HarnessError> {
         let number = self.calls_made;
         self.calls_made += 1;
-        let mut redirect = Redirect::new(node);
         // A question about one node can be answered only by that node.
-        if self.retries && !call.reads_node_state() {
-            redirect = redirect.retrying(self.roster.members());
-        }
-        self.calls.insert(number, OpenCall { process, call, redirect, attempt: 0, refused: None });
-        let at = self.network.send_client(self.now);
+        let retry = if call.reads_node_state() { Retry::Never } else { self.retry };
+        let redirect = retry.begin(node, || self.roster.members());
+        let zones = self.hardware.as_ref().and_then(|hardware| hardware.zones.as_ref());
+        let zone = zones.map_or(0, |zones| zones.of_client(process, node));
+        self.calls.insert(number, OpenCall { process, zone, call, redirect, attempt: 0, refused: None });
+        let at = self.arrival_of_client_message(zone, node);
         self.events.schedule(at, Event::Request { to: node, id: RequestId(number * MAX_ATTEMPTS) });
         self.events.schedule(self.now + timeout, Event::Timeout { call: number });
         Ok(())
@@ -730,6 +752,10 @@ impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
         self.inject(fault.into())
     }
 
+    fn longest_time_in_doubt(&self) -> Option<Duration> {
+        self.lock_times.longest(self.now)
+    }
+
     fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
         loop {
             if let Some(event) = self.cluster_events.pop_front() {
@@ -743,7 +769,7 @@ impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
             };
             self.advance_to(time);
             let arrived = self.arrived_messages.len();
-            self.handle(event);
+            self.take_up(event);
             // Return early, so that the harness can inject the fault that waits for this message.
             if self.arrived_messages.len() > arrived && self.cluster_events.is_empty() {
                 return Ok(None);

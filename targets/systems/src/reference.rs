@@ -7,7 +7,7 @@ use cluster::{
     NodeConfig, NodeStatus, Ports, System,
 };
 use history::{Call, CallId, CallKind, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason};
-use protocols::internal::Elections;
+use protocols::internal::Variant;
 use protocols::rpc::{self, NodeAddresses, Request, Response, StatusReport};
 use protocols::{Timing, catalog};
 use std::future::Future;
@@ -27,7 +27,7 @@ pub struct ReferenceSystem {
     bug: Option<String>,
     retries: bool,
     timing: Timing,
-    elections: Elections,
+    variant: Variant,
 }
 
 impl ReferenceSystem {
@@ -41,7 +41,7 @@ impl ReferenceSystem {
             bug,
             retries: false,
             timing: Timing::default(),
-            elections: Elections::default(),
+            variant: Variant::default(),
         }
     }
 
@@ -57,11 +57,11 @@ impl ReferenceSystem {
         ReferenceSystem { timing, ..self }
     }
 
-    /// Sets the extensions of Raft's elections.
+    /// Sets the optional parts of the protocol.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_elections(self, elections: Elections) -> ReferenceSystem {
-        ReferenceSystem { elections, ..self }
+    pub fn with_variant(self, variant: Variant) -> ReferenceSystem {
+        ReferenceSystem { variant, ..self }
     }
 }
 
@@ -115,7 +115,7 @@ impl System for ReferenceSystem {
         for (name, value) in options {
             args.extend([format!("--{name}"), value]);
         }
-        NodeCommand { program: self.program.clone(), args, env: self.elections.environment() }
+        NodeCommand { program: self.program.clone(), args, env: self.variant.environment() }
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {

@@ -2,15 +2,16 @@
 
 use super::Form;
 use crate::backends::nodes::own_client::Connect;
-use cluster::internal::Cluster;
+use cluster::internal::{Cluster, Retry, Zones};
 use history::{Call, CallKind, MessageKind, Rng};
 use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;
-use protocols::internal::Elections;
+use protocols::internal::Variant;
 use protocols::{Bug, Timing};
 use sim::Conditions;
-use sim::internal::Simulator;
+use sim::internal::{Hardware, Simulator};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use systems::drivers::RunFacts;
 use systems::internal::SystemSpec;
@@ -32,11 +33,14 @@ pub struct Request<'r> {
     pub home: PathBuf,
     /// The planted bug to enable in the system, if any.
     pub bug: Option<Bug>,
-    /// Whether clients retry unanswered operations.
-    pub retry: bool,
+    pub retry: Retry,
+    /// The zones of the nodes and the clients, if there are several.
+    pub zones: Option<Arc<Zones>>,
+    /// The hardware of a simulated protocol; `None` if the seed draws it.
+    pub hardware: Option<Hardware>,
     /// The timeouts of a protocol.
     pub timing: Timing,
-    pub elections: Elections,
+    pub variant: Variant,
     /// How a simulated network treats messages without any fault.
     pub conditions: Conditions,
     /// Whether each random delay of a message in the simulator depends only on its nodes and time, not on
@@ -104,9 +108,11 @@ impl Request<'_> {
             spares,
             home,
             bug: None,
-            retry: false,
+            retry: Retry::Never,
+            zones: None,
+            hardware: None,
             timing: Timing::default(),
-            elections: Elections::default(),
+            variant: Variant::default(),
             conditions: Conditions::default(),
             steady: false,
             rng: Rng::new(0),

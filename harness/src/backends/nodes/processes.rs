@@ -46,6 +46,7 @@ pub fn cluster<G: Platform + 'static>(
     let disk_model = request.disk_model.unwrap_or_else(|| request.system.application().disk_model);
     let cluster =
         cluster.with_spares(request.spares).with_disk_model(disk_model).with_first_start(request.first_start);
+    let cluster = cluster.with_retry(request.retry).with_zones(request.zones.clone());
     let cluster = if request.lossy_disks { cluster.with_lossy_disks() } else { cluster };
     Ok(Box::new(match request.thread_delays {
         Some(time) => cluster.with_thread_delays(time),
@@ -68,9 +69,8 @@ fn system(
         ),
         SystemSpec::Protocol(info) => Arc::new(
             ReferenceSystem::new(program, info.name.to_owned(), request.bug.map(|bug| bug.name().to_owned()))
-                .retrying(request.retry)
                 .with_timing(request.timing)
-                .with_elections(request.elections),
+                .with_variant(request.variant),
         ),
     };
 

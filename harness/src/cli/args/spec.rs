@@ -55,6 +55,8 @@ impl TestArgs {
             key_dist,
             ops_per_key,
             txn_length,
+            reads,
+            environment,
             lease,
             nemesis,
             nemesis_file,
@@ -108,7 +110,8 @@ impl TestArgs {
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
             time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start, chosen_defaults,
-            strikes, steps, survey: None, services,
+            environment: if environment.is_empty() { None } else { Some(environment.join(",")) },
+            reads, strikes, steps, survey: None, services,
             suite: crate::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, control: None },
         };
         spec

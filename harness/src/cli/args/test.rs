@@ -3,7 +3,7 @@
 use super::commands::{self, Command, Output};
 use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
 use super::{DEFAULT_RATE, STORE, TxnLength, store};
-use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords};
+use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords, values};
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use linux::disk::internal::DiskModel;
@@ -83,6 +83,9 @@ pub struct TestArgs {
     /// Number of operations in a transaction: a number or a range such as 2-6 [default: 1-4]
     #[arg(long, value_name = "N", value_parser = txn_length, help_heading = "Workload", hide_short_help = true)]
     pub txn_length: Option<TxnLength>,
+    /// Share of the operations that only read, such as 90% [default: the workload's]
+    #[arg(long, value_name = "PERCENT", value_parser = |text: &str| values::share(text, 1000), conflicts_with = "operations", help_heading = "Workload", hide_short_help = true)]
+    pub reads: Option<u16>,
     /// Lease of a lock; `0s` for locks that do not expire [default: 500ms]
     #[arg(long, value_parser = lease, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub lease: Option<Duration>,
@@ -108,7 +111,8 @@ pub struct TestArgs {
     /// is the length of the test [default: 1s]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub timeout: Option<Duration>,
-    /// Retry rejected and disconnected operations on other nodes until --timeout
+    /// Retry refused operations until --timeout, and disconnected ones too if the system recognises a repeated
+    /// operation
     #[arg(long, help_heading = "Workload", hide_short_help = true)]
     pub retry: bool,
     /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target
@@ -205,6 +209,10 @@ pub struct TestArgs {
         help_heading = "Where it runs"
     )]
     pub nodes: Option<u16>,
+    /// Zones, round trips and hardware: one-zone, three-regions, a file, or items such as leader=oregon (see
+    /// docs/guides/compare.md); can be repeated [default: drawn by the seed; one-zone in a comparison]
+    #[arg(long, value_name = "ITEMS", help_heading = "Where it runs", hide_short_help = true)]
+    pub environment: Vec<String>,
     #[command(flatten)]
     pub machine: MachineArgs,
     /// Stop the main phase as soon as the verdict is certain to be invalid. Also called --stop-early, which

@@ -12,6 +12,7 @@ use super::scenario::{self, NO_FAULT, RANDOM};
 use super::{Cell, Comparison, DATA, Row, SystemMeasurement};
 use crate::check::claims::Claims;
 use crate::spec::command::quote_for_shell;
+use crate::spec::environment::{DRAWN, Environment, ONE_ZONE};
 use crate::spec::syntax::Syntax;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -24,7 +25,8 @@ const TOLERANCE: f64 = 0.05;
 
 /// The options that a comparison takes from its baseline, unless they are given. They describe the load. A
 /// baseline may come from a stranger, so it chooses no program, file or host.
-const INHERITED: [&str; 13] = [
+const INHERITED: [&str; 14] = [
+    "--reads",
     "--workload",
     "--expect",
     "--keys",
@@ -62,6 +64,15 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
         }
     }
 
+    // Valid items name no file.
+    let environment = environment_of(baseline);
+    if !has_option(given, "--environment")
+        && environment != ONE_ZONE
+        && Environment::parse(environment).is_ok()
+    {
+        options.push(format!("--environment={environment}"));
+    }
+
     // The first releases recorded the workload only with each system.
     let names_workload = has_option(given, "--workload")
         || has_option(recorded, "--workload")
@@ -81,6 +92,15 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
     }
     if request.scenarios.is_empty() {
         request.scenarios.push(RANDOM.to_owned());
+    }
+}
+
+/// Returns the items of the environment that all columns of a comparison have.
+fn environment_of(comparison: &Comparison) -> &str {
+    match comparison.environment.as_deref() {
+        None => DRAWN,
+        Some("") => ONE_ZONE,
+        Some(items) => items,
     }
 }
 
@@ -155,6 +175,10 @@ pub fn differences(
         }
     }
 
+    let [before, now] = [baseline, &plan.outline].map(environment_of);
+    if Environment::parse(before).ok() != Environment::parse(now).ok() {
+        warnings.push(format!("the baseline was measured in the environment {before}, and not in {now}"));
+    }
     match (in_one_spelling(&baseline.options, &measured, syntax), in_one_spelling(options, &systems, syntax)) {
         (Some(before), Some(now)) if before == now => {}
         (Some(before), Some(now)) => warnings.push(format!(

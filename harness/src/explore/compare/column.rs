@@ -1,7 +1,7 @@
 //! A column of a comparison: a system, perhaps with a variant, as in `raft:nodes=3,pre_vote=off`.
 
 use super::recorded_options::without_option;
-use crate::spec::{Target, compose, passwords, suggest};
+use crate::spec::{Target, compose, environment, passwords, suggest};
 use cluster::HarnessError;
 use history::typed;
 use std::path::Path;
@@ -10,8 +10,19 @@ use systems::internal::SystemSpec;
 /// The options of `tribunal test` that a variant can have. Any other name is a setting of the system.
 const OPTIONS: [&str; 6] = ["nodes", "bug", "image", "static-binary", "disk-model", "snapshot-every"];
 /// Further options that a variant can have, unless the system has a setting with that name.
-const OPTIONS_OF_LOAD: [&str; 7] =
-    ["rate", "concurrency", "timeout", "keys", "key-dist", "ops-per-key", "txn-length"];
+const OPTIONS_OF_LOAD: [&str; 9] = [
+    "rate",
+    "concurrency",
+    "timeout",
+    "keys",
+    "key-dist",
+    "ops-per-key",
+    "txn-length",
+    "reads",
+    "environment",
+];
+/// The options of a column that add to those of all columns, instead of replacing them.
+const REPEATABLE: [&str; 2] = ["--set", "--environment"];
 
 /// One system of a comparison, with the options of its variant.
 pub struct Column {
@@ -55,17 +66,25 @@ impl Column {
 
             name.push(if options.is_empty() { ':' } else { ',' });
             name.push_str(&passwords::hide(&setting)[1]);
-            options.push(if is_option { [format!("--{key}"), value.trim().to_owned()] } else { setting });
+            let is_of_environment =
+                environment::SETTINGS.contains(&&*key.replace('_', "-")) || key.contains('/');
+            if is_option {
+                options.push([format!("--{key}"), value.trim().to_owned()]);
+            } else if is_of_environment && !is_setting {
+                options.push(["--environment".to_owned(), part.to_owned()]);
+            } else {
+                options.push(setting);
+            }
         }
         Ok(Column { name, argument, system, options })
     }
 
     /// Returns the command line for the runs of this column. The options of the column replace the `common`
-    /// options of the same name, except `--set`, which can be repeated.
+    /// options of the same name, unless that option can be repeated.
     pub fn words(&self, common: &[String]) -> Vec<String> {
         let (common, command) =
             common.split_at(common.iter().position(|word| word == "--").unwrap_or(common.len()));
-        let replacing = self.options.iter().filter(|[flag, _]| flag != "--set");
+        let replacing = self.options.iter().filter(|[flag, _]| !REPEATABLE.contains(&flag.as_str()));
         let common = replacing.fold(common.to_vec(), |common, [flag, _]| without_option(&common, flag));
         [&["test".to_owned(), self.argument.clone()], &common[..], self.options.as_flattened(), command]
             .concat()

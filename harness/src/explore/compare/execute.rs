@@ -233,6 +233,7 @@ impl Cell {
         measured.level = result.file.level();
 
         let in_doubt = checkers::atomicity::longest_time_in_doubt(&result.history)
+            .or(result.longest_time_in_doubt)
             .map(|time| (Metric::BlockedMs, time.as_secs_f64() * 1e3));
         for (metric, value) in
             measure(result, is_answered).into_iter().chain(timeline.metrics()).chain(in_doubt)

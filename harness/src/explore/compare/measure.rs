@@ -5,6 +5,7 @@
 //! metric over several runs.
 
 use super::successes::Successes;
+use super::waiting;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
@@ -63,7 +64,7 @@ pub enum Metric {
     /// was not counted.
     SyncsPerOk,
     /// The median and the 99th percentile of the latency of all successful reads, and of all other successful
-    /// operations, in milliseconds.
+    /// operations, in milliseconds. They include the wait for a free client.
     ReadP50Ms,
     ReadP99Ms,
     WriteP50Ms,
@@ -72,13 +73,17 @@ pub enum Metric {
 
 impl Metric {
     /// The metrics in the table of a scenario, in display order.
-    pub const IN_TABLE: [Metric; 17] = [
+    pub const IN_TABLE: [Metric; 21] = [
         Metric::OkPercent,
         Metric::AbortedPercent,
         Metric::TimeoutPercent,
         Metric::RefusedPercent,
         Metric::ServedPercent,
         Metric::OkPerSecond,
+        Metric::WriteP50Ms,
+        Metric::WriteP99Ms,
+        Metric::ReadP50Ms,
+        Metric::ReadP99Ms,
         Metric::CalmP50Ms,
         Metric::CalmP99Ms,
         Metric::FaultyP50Ms,
@@ -183,6 +188,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     let mut reads = Vec::new();
     let mut writes = Vec::new();
     let mut successes = Vec::new();
+    let waits = waiting::times(history, result.file.concurrency, result.file.rate);
     for op in history.ops().filter(|op| time_of(history, op.invoked) < end) {
         calls += 1;
         if !is_success(op.outcome) {
@@ -197,7 +203,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
             let latency = to.since(from).as_secs_f64() * 1e3;
             latencies.push(latency);
             let of_kind = if op.call.is_read() { &mut reads } else { &mut writes };
-            of_kind.push(latency);
+            of_kind.push(latency + waits.get(&op.invoked).map_or(0.0, |wait| wait.as_secs_f64() * 1e3));
         }
     }
 

@@ -8,16 +8,19 @@ pub mod baseline;
 mod column;
 mod common_faults;
 mod execute;
+mod load;
 mod measure;
+mod notes;
 pub mod output;
 pub mod plan;
 mod recorded_options;
 mod scenario;
 mod successes;
 mod timeline;
+mod waiting;
 mod workload;
 
-use axis::Axis;
+pub use axis::Axis;
 use checkers::Verdict;
 use measure::{Metric, Spread};
 use serde::{Deserialize, Serialize};
@@ -46,6 +49,13 @@ pub struct Comparison {
     /// The option or setting for whose values each system has a column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub axis: Option<Axis>,
+    /// The items of the environment that all columns have, without files; empty for the default. It is
+    /// `None` in the files of releases in which each seed drew the environment.
+    #[serde(default)]
+    pub environment: Option<String>,
+    /// For each column, the guarantee and the timeouts in which it differs from others.
+    #[serde(default)]
+    pub differences: Vec<String>,
 }
 
 /// The results of all systems in one scenario.

@@ -8,21 +8,16 @@
 use super::axis::Axis;
 use super::column::Column;
 use super::common_faults::CommonFaults;
-use super::recorded_options::{choose_faults, default_target, has_option};
+use super::recorded_options::{choose_faults, default_target, has_option, values_of};
 use super::scenario::{self, NO_FAULT, RANDOM, Scenario};
-use super::{Cell, Comparison, Row, SystemMeasurement, workload};
-use crate::report::count::counted;
+use super::{Cell, Comparison, Row, SystemMeasurement, load, notes, workload};
 use crate::run::Test;
+use crate::spec::environment::{self, Environment};
 use crate::spec::syntax::Syntax;
 use crate::spec::{Faults, TestSpec, passwords};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
-use history::CallKind;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
-
-/// The most clients that a scenario gets by default.
-const MAX_CLIENTS: f64 = 500.0;
 
 /// What to compare.
 #[derive(Debug, Clone)]
@@ -49,10 +44,10 @@ pub struct ComparePlan {
 }
 
 /// A column with the test of its first seed, which is known to be valid.
-struct PreparedColumn {
-    column: Column,
-    spec: TestSpec,
-    file: TestFile,
+pub(super) struct PreparedColumn {
+    pub column: Column,
+    pub spec: TestSpec,
+    pub file: TestFile,
 }
 
 impl ComparePlan {
@@ -68,7 +63,7 @@ impl ComparePlan {
         let scenarios = scenarios_of(request, &columns)?;
         let mut columns = prepare(columns, &options, request, syntax)?;
 
-        let mut notes = notes(request, &columns, &scenarios);
+        let mut notes = notes::notes(request, &columns, &scenarios);
         if !choose_faults(&request.test_options) {
             let defaults: Vec<_> = columns
                 .iter()
@@ -84,10 +79,15 @@ impl ComparePlan {
             options.splice(0..0, ["--nemesis".to_owned(), common.nemesis]);
         }
 
-        let conditions = conditions(request, &columns);
+        let environment = common_environment(&request.test_options)?;
+        let is_drawn = columns.iter().all(|prepared| prepared.spec.environment.is_none());
+        // The common items may be invalid without those of a column.
+        let common = if is_drawn { None } else { Environment::parse(&environment).unwrap_or_default() };
         let outline = Comparison {
             options: passwords::hide(&options),
-            conditions,
+            conditions: notes::conditions(request, &columns, common.as_ref()),
+            environment: Some(environment),
+            differences: notes::differences(&columns),
             notes,
             axis,
             ..Comparison::default()
@@ -115,7 +115,7 @@ impl ComparePlan {
             let applied =
                 scenario.apply(spec, &column.system, file.nodes).and_then(|(mut spec, is_outside)| {
                     if scenario.name != RANDOM {
-                        choose_clients(&mut spec, column);
+                        load::choose_clients(&mut spec, column);
                         Test::from(spec.clone()).prepare()?;
                     }
                     Ok((spec, is_outside))
@@ -213,134 +213,18 @@ fn prepare(
     }
 
     let mut prepared = Vec::new();
-    for (column, spec) in columns.into_iter().zip(specs) {
+    for (column, mut spec) in columns.into_iter().zip(specs) {
+        load::fix_conditions(&mut spec, &column);
         let file = Test::from(spec.clone()).prepare()?.test_file();
         prepared.push(PreparedColumn { column, spec, file });
     }
     Ok(prepared)
 }
 
-/// Makes the clients of the built-in protocols behave as those of a service do, so that a scenario measures
-/// the protocol. They try other nodes, and there are so many that new operations begin while earlier ones
-/// hang.
-fn choose_clients(spec: &mut TestSpec, column: &Column) {
-    spec.retry |= column.system.detects_retries();
-    if column.is_protocol() && spec.concurrency.is_none() && spec.rate > 0.0 {
-        // If every call hangs until its timeout, rate × timeout calls are open (Little's law). A fifth is
-        // added as a reserve.
-        let clients = (1.2 * spec.rate * spec.timeout().as_secs_f64()).clamp(10.0, MAX_CLIENTS);
-        spec.concurrency = Some(format!("{clients:.0}"));
-    }
-}
-
-/// Returns the nodes, the target, the load and the number of runs, in words.
-fn conditions(request: &CompareOptions, columns: &[PreparedColumn]) -> String {
-    let nodes = distinct(columns, |file| file.nodes.to_string());
-    let target = distinct(columns, |file| match file.target.as_str() {
-        "sim" => "the simulator, in virtual time".to_owned(),
-        other => other.to_owned(),
-    });
-    let workload = distinct(columns, |file| file.workload.clone());
-    let rate =
-        distinct(
-            columns,
-            |file| if file.rate > 0.0 { file.rate.to_string() } else { "unlimited".to_owned() },
-        );
-    let runs = counted(request.runs, "run", "runs");
-    format!(
-        "{nodes} nodes on {target}; workload {workload} at {rate} operations per second; {runs} for each cell."
-    )
-}
-
-/// Returns the different values that the columns have, such as `3 or 5`.
-fn distinct(columns: &[PreparedColumn], value: fn(&TestFile) -> String) -> String {
-    let values: BTreeSet<_> = columns.iter().map(|prepared| value(&prepared.file)).collect();
-    values.into_iter().collect::<Vec<_>>().join(" or ")
-}
-
-/// Returns which clients try other nodes in the named scenarios.
-fn notes_on_retries(columns: &[PreparedColumn]) -> Vec<String> {
-    let columns: Vec<&Column> = columns.iter().map(|prepared| &prepared.column).collect();
-    let mut notes = Vec::new();
-    if columns.iter().any(|column| column.system.detects_retries()) {
-        notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
-    }
-    let without_retries = columns.iter().filter(|column| !column.system.detects_retries());
-    for name in without_retries.map(|column| &column.argument).collect::<BTreeSet<_>>() {
-        notes.push(format!(
-            "The clients of {name} do not retry, because it could apply an operation twice. So those of a node \
-             that is down or cut off fail, which lowers its share of successes."
-        ));
-    }
-    notes
-}
-
-/// Returns what limits the comparison of these columns.
-fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<String> {
-    let mut notes = Vec::new();
-    if columns.windows(2).any(|pair| pair[0].file.workload != pair[1].file.workload) {
-        let workloads = columns
-            .iter()
-            .map(|PreparedColumn { column, file, .. }| format!("{} runs {}", column.name, file.workload))
-            .collect::<Vec<_>>()
-            .join(", ");
-        notes.push(format!(
-            "No workload suits all systems: {workloads}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
-             workloads. Safety and outages can."
-        ));
-    }
-    let is_one_workload = columns.windows(2).all(|pair| pair[0].file.workload == pair[1].file.workload);
-    if is_one_workload && columns.windows(2).any(|pair| pair[0].file.level() != pair[1].file.level()) {
-        let levels: Vec<String> = columns
-            .iter()
-            .map(|PreparedColumn { column, file, .. }| format!("{} ({})", column.name, file.level()))
-            .collect();
-        notes.push(format!("The systems are checked for different guarantees: {}.", levels.join(", ")));
-    }
-    let has_several_rates = columns.windows(2).any(|pair| pair[0].file.rate != pair[1].file.rate);
-    if has_several_rates && columns.iter().any(|prepared| prepared.spec.on.properties().is_simulated) {
-        notes.push("The simulator does not model the CPU time of a message, so these rates do not show where a real node saturates.".to_owned());
-    }
-    if request.axis.is_none() && columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
-        let sizes = columns
-            .iter()
-            .map(|PreparedColumn { column, file, .. }| format!("{} has {}", column.name, file.nodes))
-            .collect::<Vec<_>>()
-            .join(", ");
-        notes.push(format!("The numbers of nodes differ: {sizes}."));
-    }
-    for PreparedColumn { column, file, .. } in columns {
-        if workload::needs_transactions(column)
-            && workloads::lookup(&file.workload)
-                .is_ok_and(|workload| !workload.calls.contains(&CallKind::Txn))
-        {
-            notes.push(format!(
-                "The workload {} has no transactions, so {} never runs its commit protocol.",
-                file.workload, column.name
-            ));
-        }
-    }
-    if columns.iter().any(|PreparedColumn { column, file, .. }| {
-        workload::needs_transactions(column) && protocols::internal::is_leaderless(&file.system)
-    }) {
-        notes.push("The commit protocols keep each key on one node, without a replica. Every node coordinates some transactions.".to_owned());
-    }
-    if columns.iter().any(|prepared| prepared.file.system == "paxos-commit") {
-        notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());
-    }
-
-    if scenarios.iter().any(|scenario| scenario.name != RANDOM) {
-        notes.extend(notes_on_retries(columns));
-        if has_option(&request.test_options, "--time-limit") {
-            notes.push("--time-limit applies only to the random mix. Each other scenario lasts as long as its steps need.".to_owned());
-        }
-    } else if request.scenarios.is_empty() && !choose_faults(&request.test_options) {
-        notes.push(
-            "Add `--scenarios all` to compare the systems in named failures, such as a crash of the leader."
-                .to_owned(),
-        );
-    }
-    notes
+/// Returns the items of `--environment` among the options for all columns, with their files read.
+fn common_environment(options: &[String]) -> Result<String, HarnessError> {
+    let values = values_of(options, "--environment");
+    if values.is_empty() { Ok(String::new()) } else { environment::with_files_read(&values.join(",")) }
 }
 
 #[cfg(test)]

@@ -23,6 +23,13 @@ pub fn value_of<'o>(options: &'o [String], flag: &str) -> Option<&'o str> {
     }
 }
 
+/// Returns the values of an option that can be repeated. The user's command after `--` does not count.
+pub fn values_of<'o>(options: &'o [String], flag: &str) -> Vec<&'o str> {
+    let end = options.iter().position(|word| word == "--").unwrap_or(options.len());
+    let places = (0..end).filter(|place| has_option(&options[*place..=*place], flag));
+    places.filter_map(|place| value_of(&options[place..], flag)).collect()
+}
+
 /// Removes an option that takes a value.
 pub fn without_option(options: &[String], flag: &str) -> Vec<String> {
     let mut kept = Vec::new();
@@ -50,7 +57,8 @@ pub fn default_target(systems: &[String]) -> Target {
 /// Returns the options of a comparison of these systems in one spelling, so that options with the same
 /// meaning are equal: ordered, without defaults and passwords, and with the faults and the target that
 /// earlier versions did not record. The workload and the consistency model are left out, because each system
-/// can have its own. `None` if this version does not support an option.
+/// can have its own. The environment is recorded separately. `None` if this version does not support an
+/// option.
 pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Syntax) -> Option<Vec<String>> {
     // Parse the options as a test, and print that test again. `raft` is only a placeholder for the system.
     let mut words = vec!["test", "raft"];
@@ -67,6 +75,7 @@ pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Synt
     let spec = TestSpec {
         workload: None,
         expect: None,
+        environment: None,
         // The first seed of a comparison is 1 by default.
         seed: spec.seed.filter(|seed| *seed != 1),
         store: PathBuf::from(STORE),

@@ -1,10 +1,12 @@
 //! The rows of a comparison: scenario files with `load`, or plans, which give each system the same failure.
 
+use super::load;
 use crate::check::scenario::{NAME, NOT_TESTED};
 use crate::run::RunResult;
 use crate::spec::faults::{check_leader, registry};
+use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::scenario::{EXTENSION, Source};
-use crate::spec::{Faults, Input, TestSpec, suggest};
+use crate::spec::{Faults, Input, TestSpec, environment, suggest};
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::internal::Fault;
@@ -46,7 +48,11 @@ const BUILT_IN: &[(&str, &str)] = files![
     "lossy-link",
     "clock-skew",
     "power-loss",
+    "two-crashes",
 ];
+
+/// `all` leaves this scenario out: its result follows from the sizes of the cluster and its quorums.
+const TWO_CRASHES: &str = "two-crashes";
 
 /// The built-in scenarios whose failure needs more nodes than their faults name. Of three nodes, for example,
 /// the leader and one follower are still a majority.
@@ -82,9 +88,10 @@ pub fn is_built_in(name: &str) -> bool {
 /// If one is neither.
 pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
     let names: Vec<_> = BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]).collect();
+    let all: Vec<_> = names.iter().copied().filter(|name| *name != TWO_CRASHES).collect();
     let expanded = words
         .iter()
-        .flat_map(|word| if history::typed::name(word) == ALL { names.clone() } else { vec![word.trim()] });
+        .flat_map(|word| if history::typed::name(word) == ALL { all.clone() } else { vec![word.trim()] });
 
     let mut selected: Vec<Scenario> = Vec::new();
     for word in expanded {
@@ -167,7 +174,11 @@ impl Scenario {
         let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
         let mut faults =
             faults.filter(|action| self.name != CRASH_AFTER_VOTES || action.kind() != FaultKind::Partition);
-        Ok((applied, faults.any(|action| !is_tolerated(action, system, nodes))))
+        let trusts_clocks = ProtocolSettings::of(spec, system)?.variant.lease_reads;
+        let is_outside = faults.any(|action| {
+            !is_tolerated(action, system, nodes) || (trusts_clocks && action.kind() == FaultKind::Clock)
+        });
+        Ok((applied, is_outside))
     }
 
     /// Lets a test follow a scenario file. Returns an example of each of its faults.
@@ -178,7 +189,13 @@ impl Scenario {
         system: &SystemSpec,
         nodes: u16,
     ) -> Result<Plan, HarnessError> {
-        let source = Source { file: self.name.clone().into(), text: text.to_owned() };
+        let mut source = Source { file: self.name.clone().into(), text: text.to_owned() };
+        // At a high rate, the usual time would take millions of operations.
+        if self.name == NO_FAULT
+            && let Some(time) = load::time_without_faults(spec).filter(|time| *time < SHORTEST)
+        {
+            source.text = format!("# {}\nload\nwait {}ms\n", self.title, time.as_millis());
+        }
         let scenario = source.parse()?;
         if !scenario.has_load {
             let error = self.refuse("it has no line `load`, and a comparison measures the workload's calls");
@@ -186,7 +203,10 @@ impl Scenario {
                 error.advise("Put `load` before all steps, or run it with `tribunal test --scenario`.")
             );
         }
-        let plan = scenario.sample_plan(system, nodes).map_err(|mistake| source.refuse(&mistake))?;
+        let zones = environment::zone_names(spec, nodes);
+        let plan = scenario
+            .sample_plan_with_zones(system, nodes, &zones)
+            .map_err(|mistake| source.refuse(&mistake))?;
 
         // All rows have the nodes and the rate of their column.
         if scenario.nodes.is_some() {

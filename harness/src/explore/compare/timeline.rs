@@ -51,6 +51,8 @@ pub struct Timeline {
     pub throughput: Vec<f64>,
     /// Their median latency in milliseconds, if there are any.
     pub latency_ms: Vec<Option<f64>>,
+    /// The latency of successful operations at each percentile from 0 to 100, in milliseconds.
+    pub percentiles_ms: Vec<f64>,
     /// When at least one fault was in force.
     pub faults: Vec<Period>,
     /// When no write succeeded. Reads do not count, because some systems serve them without a quorum.
@@ -134,7 +136,13 @@ impl Timeline {
             }
         }
 
+        let mut all: Vec<f64> =
+            operations.iter().filter_map(|op| Some(1e3 * (op.success? - op.begin))).collect();
+        all.sort_unstable_by(f64::total_cmp);
+        let percentiles = (0..=100).filter_map(|percent| history::quantile(&all, f64::from(percent) / 100.0));
+
         Timeline {
+            percentiles_ms: percentiles.collect(),
             interval,
             throughput: latencies.iter().map(|all| all.len() as f64 / interval).collect(),
             latency_ms: latencies.into_iter().map(|all| quantile(all, 0.5)).collect(),
@@ -185,7 +193,7 @@ fn shortfall(operations: &[Operation], seconds: f64, planned: f64) -> Option<Sho
     let sent = operations.partition_point(|op| op.begin < seconds) as f64;
     let due = planned * seconds;
     // Operations arrive at random, so a shortfall within four standard deviations may be chance.
-    let is_short = seconds >= 1.0 && sent < REACHED_SHARE * due && sent < due - 4.0 * due.sqrt();
+    let is_short = sent < REACHED_SHARE * due && sent < due - 4.0 * due.sqrt();
     if is_short { Some(Shortfall { reached: sent / seconds, planned }) } else { None }
 }
 

@@ -22,6 +22,7 @@ use cluster::HarnessError;
 use cluster::internal::{Cluster, FaultSupport};
 use history::{Rng, Time};
 use linux::virtual_time::internal::Depth;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
@@ -31,6 +32,9 @@ use workloads::api::is_api;
 /// The time limits of repairs and of the final phase in real time.
 const HEAL_LIMIT: Duration = Duration::from_secs(15);
 const FINAL_LIMIT: Duration = Duration::from_secs(60);
+
+/// The file in the run directory that lists the nodes of each zone.
+const ZONES_FILE: &str = "zones.json";
 
 /// Where a run records its events, and what observes or steers it from outside.
 pub struct Recording<'r> {
@@ -111,6 +115,14 @@ impl Assembly {
 
         let mut clients = Clients::new(config.concurrency, cluster.client_nodes(), &rng);
         clients.set_balance(self.system.application().balance);
+        let mut members_of_zones = BTreeMap::new();
+        if let Some(zones) = &self.zones {
+            clients.set_zones(Arc::clone(zones));
+            members_of_zones = zones.members(&cluster.nodes());
+            if let Some(directory) = recording.directory {
+                directory.write_json(ZONES_FILE, &members_of_zones)?;
+            }
+        }
         clients.accept_late_answers(spec.late_answers.unwrap_or_default());
         if spec.survey == Some(Depth::All) {
             self.places.survey_messages(cluster);
@@ -122,7 +134,7 @@ impl Assembly {
             let run = recording.directory.map(|directory| directory.path.as_path());
             let steps =
                 ScenarioSteps::new(scenario, &mut self.course, &self.system, run, rng.split("scenario"));
-            parts.insert(0, Box::new(steps));
+            parts.insert(0, Box::new(steps.with_zones(members_of_zones)));
         }
         let engine = Engine {
             state: State::new(cluster, config, clients, Journal::new(recording.events), stop),
@@ -133,6 +145,7 @@ impl Assembly {
             parts,
         };
         let ended = engine.run(std::mem::take(&mut faults.plan));
+        self.longest_time_in_doubt = cluster.longest_time_in_doubt();
 
         if let Some(rounds) = rounds
             && let Some(directory) = recording.directory

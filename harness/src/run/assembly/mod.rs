@@ -9,6 +9,7 @@ mod checking;
 mod execution;
 mod request;
 mod steps;
+mod zones;
 
 pub use execution::Recording;
 pub use steps::random_seed;
@@ -18,17 +19,20 @@ use super::parts::interruptions::Interruptions;
 use super::test::Test;
 use crate::backends::Deployed;
 use crate::check::scenario::Course;
+use crate::spec::environment::Environment;
 use crate::spec::faults::{FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::Check;
 use crate::spec::scenario::Scenario;
 use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::ApplicationFacts;
 use cluster::HarnessError;
-use cluster::internal::FaultSupport;
+use cluster::internal::{FaultSupport, Zones};
 use history::{FaultKind, Rng};
 use live::internal::FirstStart;
 use protocols::Bug;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 use systems::internal::SystemSpec;
 use workloads::Workload;
 
@@ -44,6 +48,9 @@ pub struct Assembly {
     pub spares: u16,
     pub requested: RequestedFaults,
     pub concurrency: u32,
+    /// `None` if the test states no environment.
+    pub environment: Option<Environment>,
+    pub zones: Option<Arc<Zones>>,
     pub bug: Option<Bug>,
     pub workload: Workload,
     /// The consistency model to check; `None` for a workload of the user.
@@ -55,6 +62,8 @@ pub struct Assembly {
     pub scenario: Option<Scenario>,
     /// How far the run has followed the scenario.
     pub course: Course,
+    /// How long a transaction has held locks at most, if the cluster has measured that.
+    pub longest_time_in_doubt: Option<Duration>,
 }
 
 impl Assembly {
@@ -67,6 +76,11 @@ impl Assembly {
         let spec = &self.test.spec;
         let rng = Rng::new(self.seed);
         let (deployed, support) = self.create(run)?;
+        if self.zones.is_some()
+            && let Err(why) = support.check(&FaultKind::Packets.into())
+        {
+            return Err(HarnessError::new("delay the links between zones", why));
+        }
         let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
         let mut faults = planner.plan(&self.requested, &rng)?;
         if self.scenario.is_some() {

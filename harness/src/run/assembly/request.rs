@@ -23,7 +23,7 @@ impl Assembly {
     pub fn request(&self, run: Option<&Path>) -> Result<Request<'_>, HarnessError> {
         let spec = &self.test.spec;
         let workload = &self.workload;
-        let ProtocolSettings { timing, elections, conditions } = ProtocolSettings::of(spec, &self.system)?;
+        let ProtocolSettings { timing, variant, conditions } = ProtocolSettings::of(spec, &self.system)?;
 
         let thread_delays = if spec.delay_threads { Some(spec.time_limit) } else { None };
         let suite_service = self.checks.iter().find_map(|check| check.in_service.clone());
@@ -35,9 +35,11 @@ impl Assembly {
             spares: self.spares,
             home: run.map(Path::to_owned).unwrap_or_default(),
             bug: self.bug,
-            retry: spec.retry,
+            retry: setup::retry(spec, &self.system, self.level.as_deref()),
+            zones: self.zones.clone(),
+            hardware: self.environment.as_ref().map(|stated| stated.hardware(self.zones.clone())),
             timing,
-            elections,
+            variant,
             conditions,
             steady: spec.operations.is_some(),
             rng: Rng::new(self.seed).split("cluster"),

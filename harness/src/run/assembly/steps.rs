@@ -1,13 +1,15 @@
 //! The steps from the test that a user has described to a complete one.
 
-use super::{Assembly, bursts};
+use super::{Assembly, bursts, zones};
 use crate::backends::nodes::maelstrom_programs;
 use crate::check::limits;
 use crate::check::scenario::Course;
 use crate::report::results;
 use crate::run::engine::places::Places;
 use crate::run::test::Test;
+use crate::spec::environment::Environment;
 use crate::spec::faults::{self, RequestedFaults, strikes};
+use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::rules::{Check, Method, Rules};
 use crate::spec::scenario::Scenario;
 use crate::spec::{
@@ -60,6 +62,9 @@ impl Assembly {
             concurrency = concurrency.max(needed.min(MAX_SCENARIO_CLIENTS));
         }
         setup::check_retry(spec, &system)?;
+        ProtocolSettings::of(spec, &system)?.check_quorums(nodes)?;
+        let environment = Environment::of(spec)?;
+        let zones = zones::of(environment.as_ref(), &system, nodes, concurrency)?;
         let bug = match &spec.bug {
             Some(name) => Some(setup::bug(name, system.name())?),
             None => None,
@@ -99,6 +104,8 @@ impl Assembly {
             spares,
             requested,
             concurrency,
+            environment,
+            zones,
             bug,
             workload,
             level,
@@ -107,6 +114,7 @@ impl Assembly {
             places,
             scenario,
             course: Course::default(),
+            longest_time_in_doubt: None,
         })
     }
 }

@@ -2,9 +2,10 @@
 
 use super::late_calls::LateCalls;
 use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::internal::{Cluster, Zones};
 use history::internal::CallName;
 use history::{Call, NodeId, Outcome, ProcessId, Rng};
+use std::sync::Arc;
 use std::time::Duration;
 use systems::Balance;
 
@@ -18,6 +19,8 @@ pub struct Clients {
     workers: Vec<Worker>,
     balance: Balance,
     balance_rng: Rng,
+    /// The zones, if they say where the clients are.
+    zones: Option<Arc<Zones>>,
 }
 
 struct Worker {
@@ -38,12 +41,20 @@ impl Clients {
             workers,
             balance: Balance::Sticky,
             balance_rng: rng.split("balance"),
+            zones: None,
         }
     }
 
     /// Sets how clients choose the node for a call.
     pub fn set_balance(&mut self, balance: Balance) {
         self.balance = balance;
+    }
+
+    /// Lets each client call the nodes that are closest to its zone, if it has one of its own.
+    pub fn set_zones(&mut self, zones: Arc<Zones>) {
+        if !zones.layout.clients.is_empty() {
+            self.zones = Some(zones);
+        }
     }
 
     /// Keeps the calls of the main phase open for this long after their timeout.
@@ -109,6 +120,11 @@ impl Clients {
             Balance::Random => self.balance_rng.bits(),
             _ => self.worker_of(process) as u64,
         };
+        if let Some(zones) = &self.zones {
+            // The clients of one zone take turns among themselves.
+            let nearest = zones.nearest(process, &self.nodes);
+            return nearest[(turn / zones.layout.clients.len() as u64 % nearest.len() as u64) as usize];
+        }
         self.nodes[(turn % self.nodes.len() as u64) as usize]
     }
 

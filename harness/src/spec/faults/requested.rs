@@ -55,9 +55,9 @@ impl RequestedFaults {
             return Ok(RequestedFaults::Plan(super::steps::plan()));
         }
         if let Some(source) = &spec.scenario {
-            let plan =
-                source.parse()?.sample_plan(system, nodes).map_err(|mistake| source.refuse(&mistake))?;
-            return Ok(RequestedFaults::Plan(plan));
+            let zones = crate::spec::environment::zone_names(spec, nodes);
+            let plan = source.parse()?.sample_plan_with_zones(system, nodes, &zones);
+            return plan.map(RequestedFaults::Plan).map_err(|mistake| source.refuse(&mistake));
         }
         if let Some((name, list)) = faults_of_scenario(spec, system) {
             return RequestedFaults::of_list(&list, system)

@@ -93,12 +93,22 @@ impl Scenario {
     /// Checks the names, times and faults of each step. Returns a plan with an example of each fault, which
     /// tells the target what the run needs.
     pub fn sample_plan(&self, system: &SystemSpec, nodes: u16) -> Result<Plan, Mistake> {
+        self.sample_plan_with_zones(system, nodes, &[])
+    }
+
+    /// Like [`Scenario::sample_plan`], for a test whose `zones` are names from the start.
+    pub fn sample_plan_with_zones(
+        &self,
+        system: &SystemSpec,
+        nodes: u16,
+        zones: &[String],
+    ) -> Result<Plan, Mistake> {
         let mut checker = StepChecker {
             system,
             registry: registry(system),
             nodes,
             has_load: self.has_load,
-            names: BTreeSet::new(),
+            names: zones.iter().map(String::as_str).collect(),
             has_fault: false,
             has_failover: false,
             plan: Plan::default(),

@@ -15,6 +15,7 @@ pub mod variations;
 
 pub use calls::{CallTemplate, Expectation};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
+pub use parse::is_free_name;
 
 use cluster::HarnessError;
 use history::formats::decode_text;

@@ -221,6 +221,12 @@ fn is_word(text: &str) -> bool {
         && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
 }
 
+/// Returns whether a word has no meaning in scenarios yet, so that it can name a zone.
+pub fn is_free_name(word: &str) -> bool {
+    let is_numbered = word.parse::<history::NodeId>().is_ok() || word.starts_with("follower");
+    is_word(word) && !is_numbered && !KEYWORDS.contains(&word) && !RESERVED.contains(&word)
+}
+
 /// Parses words for nodes, which `+` joins.
 fn parse_nodes(text: &str) -> Result<Nodes, String> {
     let words: Nodes = text.split('+').map(|word| word.trim().to_owned()).collect();

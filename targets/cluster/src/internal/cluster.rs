@@ -61,6 +61,12 @@ pub trait Cluster: crate::Cluster {
     fn traffic(&self) -> Vec<ServiceTraffic> {
         Vec::new()
     }
+
+    /// Returns the longest time so far for which a replicated participant has held the locks of a
+    /// transaction, if that can be observed. Other participants report it in the history.
+    fn longest_time_in_doubt(&self) -> Option<std::time::Duration> {
+        None
+    }
 }
 
 /// The internal form of a [`ClusterEvent`].

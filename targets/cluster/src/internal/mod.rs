@@ -7,7 +7,9 @@ mod fault_support;
 mod released;
 mod responses;
 mod trace;
+mod zones;
 
+pub use crate::redirect::Retry;
 pub use cache::cache_folder;
 pub use cluster::{Cluster, Orchestration, Reported};
 pub use colours::without_colours;
@@ -15,6 +17,7 @@ pub use fault_support::{FaultSupport, NamedFaults};
 pub use released::Released;
 pub use responses::{GRPC_FAILURES, grpc_code, http_headers};
 pub use trace::{Activity, Traced, mark_synced};
+pub use zones::{Layout, Zone, Zones};
 
 /// Why a compare-and-set has failed, if its driver cannot vouch for the value that it has found.
 pub const CAS_MISMATCH: &str = "the register has another value";

@@ -9,6 +9,7 @@ use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::PORTS;
+use crate::zones::ZonedNetwork;
 use history::internal::End;
 use history::{Link, NodeId};
 use std::collections::BTreeSet;
@@ -31,6 +32,10 @@ fn node_of(link: &Link) -> Option<NodeId> {
 }
 
 impl AllLinks<'_> {
+    fn of_platform(&self) -> ZonedNetwork<'_> {
+        ZonedNetwork { network: self.0.cluster.hosts.network(), delays: self.0.zone_delays.get() }
+    }
+
     /// Locks the set of the clients' links that are cut.
     fn cut(&self) -> MutexGuard<'_, BTreeSet<Link>> {
         self.0.client_links.lock().unwrap_or_else(PoisonError::into_inner)
@@ -50,11 +55,11 @@ impl AllLinks<'_> {
 
 impl Network for AllLinks<'_> {
     fn traffic_unit(&self) -> TrafficUnit {
-        self.0.cluster.hosts.network().traffic_unit()
+        self.of_platform().traffic_unit()
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let mut links = self.0.cluster.hosts.network().links_where(which);
+        let mut links = self.of_platform().links_where(which);
         let cut = LinkCondition { cut: true, ..LinkCondition::default() };
         if which(cut) {
             links.extend(self.cut().iter());
@@ -63,10 +68,10 @@ impl Network for AllLinks<'_> {
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let needs_filter = !self.0.cluster.hosts.network().has_client_links();
+        let needs_filter = !self.of_platform().has_client_links();
         let (of_clients, others): (Vec<Link>, Vec<Link>) =
             links.iter().partition(|link| needs_filter && node_of(link).is_some());
-        self.0.cluster.hosts.network().change(&others, change)?;
+        self.of_platform().change(&others, change)?;
         for link in &of_clients {
             let mut cut = self.cut();
             let mut condition = LinkCondition { cut: cut.remove(link), ..LinkCondition::default() };
@@ -87,12 +92,12 @@ impl Network for AllLinks<'_> {
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        if self.0.cluster.hosts.network().has_client_links() {
-            return self.0.cluster.hosts.network().counts(links);
+        if self.of_platform().has_client_links() {
+            return self.of_platform().counts(links);
         }
 
         let between_nodes: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
-        let mut counts_between_nodes = self.0.cluster.hosts.network().counts(&between_nodes)?.into_iter();
+        let mut counts_between_nodes = self.of_platform().counts(&between_nodes)?.into_iter();
 
         let mut counts = Vec::new();
         for link in links {

@@ -30,6 +30,8 @@ pub struct Injector {
     pub resource_limits: ResourceLimits,
     /// The links of clients that are cut.
     pub client_links: Mutex<BTreeSet<Link>>,
+    /// The delays between zones, from the moment at which the nodes are in their zones.
+    pub zone_delays: std::sync::OnceLock<crate::zones::Delays>,
     /// The faults of requests, connections and names that are in force.
     pub lasting: LastingFaults,
     /// The number of faults and repairs that were requested and are not in force yet.
@@ -56,6 +58,7 @@ impl Injector {
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
             client_links: Mutex::default(),
+            zone_delays: std::sync::OnceLock::new(),
             lasting: LastingFaults::default(),
             pending: AtomicUsize::new(0),
             crash_points: CrashPoints::default(),

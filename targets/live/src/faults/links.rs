@@ -69,8 +69,21 @@ pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -
         let why = format!("only --on sim can select messages of the kind {only}");
         return at_once(FaultResult::Skipped(why));
     }
+    let install = |condition: &mut LinkCondition| condition.impairment = impairment;
+    let delays = impairment.delay_ms > 0 || impairment.jitter_ms > 0 || impairment.bytes_per_second > 0;
+    if injector.zone_delays.get().is_some() && !delays {
+        // The zones delay packets in any case, which is no evidence of this fault.
+        let expected = Expected { effect: |counts| undelayed(counts).affected(), lasts: is_impaired };
+        return change(injector, links, install, expected, |seen, unit| {
+            impairment_result(&seen.iter().copied().map(undelayed).collect::<Vec<_>>(), unit)
+        });
+    }
     let expected = Expected { effect: |counts| counts.affected(), lasts: is_impaired };
-    change(injector, links, |condition| condition.impairment = impairment, expected, impairment_result)
+    change(injector, links, install, expected, impairment_result)
+}
+
+fn undelayed(counts: LinkCounts) -> LinkCounts {
+    LinkCounts { delayed: 0, ..counts }
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.

@@ -140,6 +140,7 @@ impl MultiPaxos {
         self.role =
             RoleState::Follower(Some(Following { ballot, last_contact: now, chosen: chosen.max(before) }));
         self.deadline = now + self.election_timeout;
+        self.lease_granted = now + self.options.timing.election;
     }
 
     fn refuse(&self, to: NodeId, ballot: Ballot, out: &mut Output) {

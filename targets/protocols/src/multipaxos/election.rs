@@ -20,6 +20,9 @@ impl MultiPaxos {
         }
         let round = self.highest.max(self.promised).round + 1;
         let ballot = Ballot { round, node: self.me };
+        if !self.variant.pre_vote {
+            return self.start_election(now, ballot, out);
+        }
         self.role = RoleState::PreCandidate(ballot, Tally::default());
         self.broadcast(&Message::PreVote { ballot, after: self.prefix() }, out);
         self.count_pre_vote(now, self.me, ballot, out);
@@ -49,7 +52,7 @@ impl MultiPaxos {
     }
 
     /// Whether this node is leader or has received a message from the leader within the election timeout.
-    fn has_live_leader(&self, now: Time) -> bool {
+    pub(super) fn has_live_leader(&self, now: Time) -> bool {
         match &self.role {
             RoleState::Leader(_) => true,
             RoleState::Follower(Some(following)) => {
@@ -61,7 +64,7 @@ impl MultiPaxos {
 
     /// Counts a granted pre-vote, and starts phase 1 when a majority has granted one.
     pub(super) fn count_pre_vote(&mut self, now: Time, from: NodeId, ballot: Ballot, out: &mut Output) {
-        let quorum = self.quorum();
+        let quorum = self.election_quorum();
         let RoleState::PreCandidate(mine, tally) = &mut self.role else { return };
         if *mine != ballot {
             return;
@@ -102,7 +105,7 @@ impl MultiPaxos {
             return;
         }
         self.learn(after, chosen, out);
-        let quorum = self.quorum();
+        let quorum = self.election_quorum();
         let me = self.me;
         let bug = self.options.bug;
         let RoleState::Candidate(scout) = &mut self.role else { return };
@@ -147,7 +150,7 @@ impl MultiPaxos {
             queue: VecDeque::new(),
             reads: Reads::default(),
             peers,
-            quorum: self.quorum(),
+            quorum: self.write_quorum(),
             next_heartbeat: now + self.options.timing.heartbeat,
             transfer_requested: false,
         }));

@@ -107,7 +107,7 @@ impl Invariants {
             while observed.known < state.prefix() {
                 let Some(command) = state.log.get(observed.known as usize) else { break };
                 observed.known += 1;
-                self.check_choice(node, observed.known, digest(command), (counts_under, state.nodes.len()))?;
+                self.check_choice(node, observed.known, digest(command), (counts_under, state))?;
             }
             observed.accepted = observed.accepted.split_off(&(observed.known + 1));
         }
@@ -208,7 +208,7 @@ impl Invariants {
         node: NodeId,
         slot: u64,
         command: Digest,
-        (ballot, nodes): (Option<Ballot>, usize),
+        (ballot, state): (Option<Ballot>, &MultiPaxos),
     ) -> CheckResult {
         if let Some(chosen) = self.chosen.get(slot as usize - 1) {
             if chosen.command == command {
@@ -227,7 +227,9 @@ impl Invariants {
         };
         let accepted = self.proposed.get(&(slot, ballot)).map(|one| &one.accepted);
         let accepted = accepted.map_or(0, BTreeSet::len);
-        if accepted <= nodes / 2 {
+        let nodes = state.nodes.len();
+        let quorum = state.variant.quorums(nodes).map_or(crate::majority(nodes), |(_, write)| write);
+        if accepted < quorum {
             let explanation = format!(
                 "{node} considers its proposal for slot {slot} under ballot {ballot} chosen, but only {accepted} of {nodes} nodes have accepted it"
             );

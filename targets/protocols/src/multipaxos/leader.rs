@@ -26,7 +26,7 @@ pub(super) struct Leader {
     pub(super) reads: Reads,
     /// The other nodes.
     pub(super) peers: Vec<Peer>,
-    /// The number of nodes in a majority.
+    /// The number of nodes in a quorum of phase 2.
     pub(super) quorum: usize,
     /// When the next heartbeat is due.
     pub(super) next_heartbeat: Time,

@@ -47,7 +47,13 @@
 //!
 //! ## Reads
 //!
-//! Reads use no slots. `read.rs` describes how a quorum confirms them instead.
+//! Reads use no slots. `read.rs` describes how a quorum confirms them instead, or a lease.
+//!
+//! ## Flexible quorums
+//!
+//! The argument above needs only that each quorum of phase 1 shares a node with each quorum of phase 2. The
+//! settings `election_quorum` and `write_quorum` replace the majorities by other sizes, as in Flexible Paxos.
+//! Heartbeats count as phase 2, and pre-votes as phase 1.
 //!
 //! ## What is persisted, and when
 //!
@@ -81,8 +87,7 @@
 //!
 //! * Snapshots: the whole log is kept in memory and on disk, and a node that lags is sent all that it lacks.
 //! * Membership changes (the configurations of PMMC §2.1, with a window α).
-//! * Master leases (*Paxos Made Live* §5.2), because they rely on clocks.
-//! * Collocated-roles shortcuts that save messages, fast and flexible quorums, leaderless variants.
+//! * Collocated-roles shortcuts that save messages, fast quorums, leaderless variants.
 //! * Disks that lose data after a successful sync.
 
 mod acceptor;
@@ -103,6 +108,7 @@ pub use record::Record;
 
 use crate::catalog::{ProtocolInfo, TOLERATED_BY_QUORUMS};
 use crate::paxos::Ballot;
+use crate::variant::Variant;
 use crate::{Bug, Effect, Input, Options, Protocol, RequestId, Role, Status, Store, majority};
 use history::{Call, CallId, FailReason, NodeId, Outcome, Rng, Time};
 use record::Recovered;
@@ -119,6 +125,7 @@ pub struct MultiPaxos {
     me: NodeId,
     nodes: Vec<NodeId>,
     options: Options,
+    variant: Variant,
     rng: Rng,
     /// Durable: the highest promised ballot. It accepts no lower one.
     promised: Ballot,
@@ -137,6 +144,9 @@ pub struct MultiPaxos {
     election_timeout: Duration,
     /// When it starts a pre-vote, unless it is leader.
     deadline: Time,
+    /// Until when a leader may have a lease that depends on this node. A restart forgets the last heartbeat,
+    /// so it counts as one.
+    lease_granted: Time,
     /// When its shutdown was requested.
     stopping: Option<Time>,
 }
@@ -174,6 +184,7 @@ impl Protocol for MultiPaxos {
             me,
             nodes: founders.to_vec(),
             options,
+            variant: Variant::default(),
             rng,
             promised,
             accepted,
@@ -184,10 +195,15 @@ impl Protocol for MultiPaxos {
             learn_requested: None,
             election_timeout: Duration::ZERO,
             deadline: now,
+            lease_granted: now + options.timing.election,
             stopping: None,
         };
         node.restart_election_timer(now);
         node
+    }
+
+    fn set_variant(&mut self, variant: Variant) {
+        self.variant = variant;
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
@@ -237,11 +253,22 @@ impl MultiPaxos {
         (majority(self.nodes.len()) - less).max(1)
     }
 
+    /// Returns the number of promises with which a candidate becomes leader.
+    fn election_quorum(&self) -> usize {
+        self.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(election, _)| election)
+    }
+
+    /// Returns the number of acceptances with which a command is chosen.
+    fn write_quorum(&self) -> usize {
+        self.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(_, write)| write)
+    }
+
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {
         match message {
             Message::PreVote { ballot, after } => self.handle_pre_vote(now, from, (ballot, after), out),
             Message::PreVoteReply { ballot, granted: true } => self.count_pre_vote(now, from, ballot, out),
             Message::PreVoteReply { .. } => {}
+            Message::Prepare { .. } if self.protects_lease(now) => {}
             Message::Prepare { ballot, after } => self.handle_prepare(now, from, (ballot, after), out),
             Message::Promise { ballot, after, chosen, accepted } => {
                 self.count_promise(now, (from, ballot), (after, chosen), accepted, out);
@@ -276,7 +303,7 @@ impl MultiPaxos {
         }
         let refusal = match &self.role {
             _ if self.stopping.is_some() => FailReason::Stopping,
-            RoleState::Leader(_) if call.is_read() => return self.read(id, call, out),
+            RoleState::Leader(_) if call.is_read() => return self.read(now, id, call, out),
             RoleState::Leader(_) => return self.write(now, id, (call_id, call), out),
             RoleState::Follower(Some(following)) => {
                 FailReason::NotLeader { hint: Some(following.ballot.node) }

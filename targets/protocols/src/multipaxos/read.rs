@@ -8,8 +8,11 @@
 //! one of these nodes first. So a read waits for such a heartbeat round, and until the state includes the
 //! barrier. This does not depend on clocks.
 //!
-//! The alternative, a slot for every read, is simpler but needs a disk write for every read. (*Paxos Made
-//! Live*, §5.2, introduces master leases to avoid that cost, but they rely on clocks.)
+//! The alternative, a slot for every read, is simpler but needs a disk write for every read.
+//!
+//! With master leases (*Paxos Made Live*, §5.2), a node that replies to a heartbeat promises no other ballot
+//! for an election timeout. So the leader may serve reads alone for almost that time from the start of a
+//! confirmed round. That is safe only if the drift of clocks is bounded.
 //!
 //! All reads that arrive during one round share the next.
 
@@ -30,6 +33,10 @@ pub(super) struct Reads {
     confirmed: u64,
     /// The waiting reads, in order of arrival, so that their rounds and slots never decrease.
     pub(super) waiting: VecDeque<Read>,
+    /// The end of the lease, by the leader's clock.
+    lease: Time,
+    /// The rounds that no quorum has confirmed yet, each with the end of the lease that it would give.
+    pub(super) requested_leases: VecDeque<(u64, Time)>,
 }
 
 /// A waiting read.
@@ -45,9 +52,9 @@ pub(super) struct Read {
 
 impl MultiPaxos {
     /// Handles a read at the leader.
-    pub(super) fn read(&mut self, id: RequestId, call: Call, out: &mut Output) {
+    pub(super) fn read(&mut self, now: Time, id: RequestId, call: Call, out: &mut Output) {
         // Planted bug reads-alone: it replies without confirming its leadership.
-        if self.has(Bug::ReadsAlone) {
+        if self.has(Bug::ReadsAlone) || self.holds_lease(now) {
             out.push(Effect::Reply { id, outcome: self.store.read(&call) });
             return;
         }
@@ -62,6 +69,17 @@ impl MultiPaxos {
         if reads.confirmed == reads.round {
             self.begin_round(out);
         }
+    }
+
+    /// Whether the leader's lease is valid by its own clock, and its state includes the barrier.
+    fn holds_lease(&self, now: Time) -> bool {
+        let RoleState::Leader(leader) = &self.role else { return false };
+        now < leader.reads.lease && self.prefix() >= leader.barrier
+    }
+
+    /// Whether this node must ignore requests for promises, because a leader may have a lease.
+    pub(super) fn protects_lease(&self, now: Time) -> bool {
+        self.variant.lease_reads && (now < self.lease_granted || self.has_live_leader(now))
     }
 
     /// Starts a heartbeat round.
@@ -101,6 +119,12 @@ impl MultiPaxos {
             return;
         }
         leader.reads.confirmed = confirmed;
+        while let Some(&(round, lease)) = leader.reads.requested_leases.front()
+            && round <= confirmed
+        {
+            leader.reads.requested_leases.pop_front();
+            leader.reads.lease = lease;
+        }
         self.serve_reads(out);
         let RoleState::Leader(leader) = &self.role else { return };
         let reads = &leader.reads;

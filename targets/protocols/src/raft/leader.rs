@@ -31,9 +31,9 @@ pub(super) struct Leader {
     /// Planted bug commit-old-term: the number of heartbeats for which entries of its own term are still held
     /// back.
     pub(super) held_back: u8,
-    /// Planted bug lease-reads: until when, by its own clock, it assumes that there is no other leader.
+    /// With leases: until when, by its own clock, it assumes that there is no other leader.
     pub(super) lease: Time,
-    /// Planted bug lease-reads: the start times of the heartbeat rounds that no majority has confirmed yet.
+    /// With leases: the start times of the heartbeat rounds that no majority has confirmed yet.
     pub(super) round_starts: VecDeque<(u64, Time)>,
 }
 

@@ -41,7 +41,8 @@
 //! Reads create no entries (ReadIndex, thesis 6.4): the leader notes its commit index, confirms its
 //! leadership in a heartbeat round that starts after the read arrived, waits until it has applied the noted
 //! index, and replies. Every append carries the number of the latest round, and every reply repeats it. All
-//! reads that arrive during one round share the next (`read.rs`).
+//! reads that arrive during one round share the next (`read.rs`). With the setting `lease_reads`, a leader
+//! skips that round while it has a lease (thesis 6.4.1). That is safe only if the drift of clocks is bounded.
 //!
 //! ## What is persisted, and when
 //!
@@ -96,7 +97,6 @@
 //!
 //! * Joint consensus (§6): members change one at a time, see `change.rs`.
 //! * Expiry of client sessions (thesis 6.3): the last call of each client is remembered for ever.
-//! * Lease reads (thesis 6.4.1), because they rely on clocks. The bug `lease-reads` shows what can go wrong.
 //! * Reads from followers, forwarding of requests, witnesses, priorities.
 //! * Disks that lose data after a successful sync.
 
@@ -124,7 +124,7 @@ pub use record::Record;
 pub use snapshot::Snapshot;
 
 use crate::catalog::ProtocolInfo;
-use crate::elections::Elections;
+use crate::variant::Variant;
 use crate::{Bug, ClockReading, Effect, Input, Options, Protocol, RequestId, Role, Status, Store};
 use history::{Call, CallId, FailReason, Membership, NodeId, Outcome, Reply, Rng, Time};
 use record::Recovered;
@@ -146,7 +146,7 @@ fn has_empty_reply(call: &Call) -> bool {
 #[derive(Debug)]
 pub struct Raft {
     me: NodeId,
-    elections: Elections,
+    variant: Variant,
     options: Options,
     rng: Rng,
     /// Durable.
@@ -169,6 +169,9 @@ pub struct Raft {
     election_timeout: Duration,
     /// When it starts a pre-vote, unless it is leader.
     deadline: Time,
+    /// Until when a leader may have a lease that depends on this node. A restart forgets the last heartbeat,
+    /// so it counts as one.
+    lease_granted: Time,
     /// When its shutdown was requested.
     stopping: Option<Time>,
     /// Planted bug members-not-rolled-back: the configuration that was truncated from the log.
@@ -218,7 +221,7 @@ impl Protocol for Raft {
         };
         let mut raft = Raft {
             me,
-            elections: Elections::default(),
+            variant: Variant::default(),
             options,
             rng,
             term,
@@ -232,6 +235,7 @@ impl Protocol for Raft {
             role: RoleState::Follower(None),
             election_timeout: Duration::ZERO,
             deadline: now,
+            lease_granted: now + options.timing.election,
             stopping: None,
             truncated_members: None,
             delayed_records: Vec::new(),
@@ -244,8 +248,8 @@ impl Protocol for Raft {
         raft
     }
 
-    fn set_elections(&mut self, elections: Elections) {
-        self.elections = elections;
+    fn set_variant(&mut self, variant: Variant) {
+        self.variant = variant;
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
@@ -314,11 +318,7 @@ impl Raft {
     /// Handles a message. Terms are compared first (§5.1): a higher one makes this node a follower in that
     /// term; the sender of a message with a lower one is informed.
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {
-        // Planted bug lease-reads: a node with a live leader ignores vote requests, as leases require.
-        if self.has(Bug::LeaseReads)
-            && matches!(message, Message::RequestVote { .. })
-            && self.has_live_leader(now)
-        {
+        if matches!(message, Message::RequestVote { .. }) && self.protects_lease(now) {
             return;
         }
         let raised = message.term() > self.term && message.raises_term();

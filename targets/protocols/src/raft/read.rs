@@ -10,6 +10,10 @@
 //! first entry.
 //!
 //! All reads that arrive during one round share the next.
+//!
+//! With leases (thesis 6.4.1), a node that replies to a heartbeat votes for no other node for an election
+//! timeout. So the leader may serve reads alone for almost that time from the start of a confirmed round. The
+//! planted bug `lease-reads` uses leases although the protocol claims to tolerate any clock.
 
 use super::role::RoleState;
 use super::{Output, Raft};
@@ -59,10 +63,21 @@ impl Raft {
         }
     }
 
-    /// Planted bug lease-reads: whether the leader's lease is valid by its own clock.
+    /// Whether a leader serves reads under a lease.
+    pub(super) fn uses_leases(&self) -> bool {
+        self.variant.lease_reads || self.has(Bug::LeaseReads)
+    }
+
+    /// Whether the leader's lease is valid by its own clock.
     fn holds_lease(&self, now: Time) -> bool {
         let RoleState::Leader(leader) = &self.role else { return false };
-        self.has(Bug::LeaseReads) && now < leader.lease && self.commit >= leader.first
+        self.uses_leases() && now < leader.lease && self.commit >= leader.first
+    }
+
+    /// Whether this node must ignore vote requests, because a leader may have a lease.
+    pub(super) fn protects_lease(&self, now: Time) -> bool {
+        let has_granted = self.variant.lease_reads && now < self.lease_granted;
+        has_granted || (self.uses_leases() && self.has_live_leader(now))
     }
 
     /// Starts a heartbeat round.
@@ -87,13 +102,11 @@ impl Raft {
             return;
         }
         leader.reads.confirmed = confirmed;
-        // Planted bug lease-reads: the lease is 10 % shorter than the election timeout, to allow for a little
-        // clock drift.
         while let Some(&(round, started)) = leader.round_starts.front()
             && round <= confirmed
         {
             leader.round_starts.pop_front();
-            leader.lease = started + self.options.timing.election * 9 / 10;
+            leader.lease = started + self.variant.lease(self.options.timing.election);
         }
         self.serve_reads(out);
         let RoleState::Leader(leader) = &self.role else { return };

@@ -110,6 +110,7 @@ impl Raft {
         self.step_down(now, out);
         self.role = RoleState::Follower(Some(Following { leader: from, last_contact: now }));
         self.deadline = now + self.election_timeout;
+        self.lease_granted = now + self.options.timing.election;
     }
 
     /// Whether the log has an entry with this term and index.
@@ -206,15 +207,14 @@ impl Raft {
         leader.transfer_requested = false;
         // Planted bug reads-without-quorum, late-step-down: it does not check its quorum.
         let never_checks = matches!(self.options.bug, Some(Bug::ReadsWithoutQuorum | Bug::LateStepDown));
-        if self.elections.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
+        if self.variant.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
             self.step_down(now, out);
             return;
         }
         leader.held_back = leader.held_back.saturating_sub(1);
         self.begin_round(out);
-        // Planted bug lease-reads: a follower that replies to this round elects no other leader for an
-        // election timeout.
-        if self.has(Bug::LeaseReads)
+        // A follower that replies to this round elects no other leader for an election timeout.
+        if self.uses_leases()
             && let RoleState::Leader(leader) = &mut self.role
         {
             leader.round_starts.push_back((leader.reads.round, now));

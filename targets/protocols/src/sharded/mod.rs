@@ -65,11 +65,12 @@ pub use invariants::Invariants;
 pub use message::{Message, Record};
 
 use crate::catalog::{ProtocolInfo, TOLERATED_BY_QUORUMS};
+use crate::protocol::LockChange;
 use crate::raft::{self, Raft};
 use crate::{Bug, Compaction, Effect, Input, Options, Protocol, RequestId, Role, Status, wire};
 use coordinator::Coordinating;
 use history::{Call, CallId, CallKind, FailReason, Key, Mop, NodeId, Outcome, Rng, Time};
-use shard::{Shard, key_of};
+use shard::{CommandResult, Shard, key_of};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The effects that a node requests.
@@ -107,6 +108,8 @@ pub struct Sharded {
     stopping: bool,
     /// The transactions that ended in the last step, for the invariants.
     ended: Vec<(TxnCallId, bool)>,
+    /// The locks that the last step has taken or released.
+    lock_changes: Vec<LockChange>,
 }
 
 /// A client's request that waits for a log entry.
@@ -176,17 +179,23 @@ impl Protocol for Sharded {
             next_tick: now + options.timing.heartbeat,
             stopping: false,
             ended: Vec::new(),
+            lock_changes: Vec::new(),
         }
     }
 
-    fn set_elections(&mut self, elections: crate::elections::Elections) {
+    fn set_variant(&mut self, variant: crate::variant::Variant) {
         for group in &mut self.groups {
-            group.set_elections(elections);
+            group.set_variant(variant);
         }
+    }
+
+    fn lock_changes(&self) -> Option<&[LockChange]> {
+        Some(&self.lock_changes)
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
         self.ended.clear();
+        self.lock_changes.clear();
         match input {
             Input::Message { from, message } => self.receive(now, from, message, out),
             Input::Request { id, call_id, call } => self.request(now, (id, call_id), call, out),
@@ -276,6 +285,13 @@ impl Sharded {
             // A command that a node of this cluster appended can always be decoded.
             let Ok(command) = wire::decode::<Command>(bytes) else { continue };
             let result = self.shards[at].apply(command, self.options.bug);
+            if let CommandResult::Voted { txn, results: Some(_), .. } | CommandResult::Finished { txn } =
+                &result
+            {
+                let is_locked = matches!(result, CommandResult::Voted { .. });
+                let call_id = CallId { process: txn.process, number: txn.number };
+                self.lock_changes.push(LockChange { holder: (group.into(), call_id), is_locked });
+            }
             self.handle_result(group, (index, term), result, out);
         }
     }

@@ -14,6 +14,8 @@ use serde::Serialize;
 
 /// A time in doubt below this many milliseconds is ended by an ordinary timeout or a repeated message.
 const BLOCKED_MS: f64 = 1000.0;
+/// A time in doubt that covers this share of a fault has ended only with its repair.
+const MOST_OF_FAULT: f64 = 0.95;
 /// A system that serves a smaller share of its operations is degraded.
 const HEALTHY_PERCENT: f64 = 90.0;
 /// From this factor on, a higher latency under the fault is shown.
@@ -91,7 +93,12 @@ impl Summary {
         }
         let slowdown = faulty.median / calm.median;
         if blocked.most >= BLOCKED_MS {
-            details.push(format!("blocked {:.1} s", blocked.most / 1e3));
+            let is_until_repair = cell.timelines.iter().any(|run| match run.faults[..] {
+                [fault] => blocked.most / 1e3 >= MOST_OF_FAULT * fault.seconds(),
+                _ => false,
+            });
+            let until = if is_until_repair { " (until the repair)" } else { "" };
+            details.push(format!("blocked {:.1} s{until}", blocked.most / 1e3));
         } else if slowdown >= SLOWER && slowdown.is_finite() && !is_stuck {
             details.push(format!("{slowdown:.0}× slower"));
         }
@@ -103,6 +110,10 @@ impl Summary {
             _ if served < HEALTHY_PERCENT || details.len() > 1 => "degraded",
             _ => "good",
         };
+        let has_faults = cell.timelines.iter().any(|run| !run.faults.is_empty());
+        if has_faults && blocked.most > 0.0 && blocked.most < BLOCKED_MS {
+            details.push("not blocked".to_owned());
+        }
         // A longer failover shows as the time in which the system was down.
         if down.most == 0.0
             && let Some(failover) = Spread::of(&cell.failovers_ms)
@@ -185,7 +196,8 @@ pub fn row_of_costs(comparison: &Comparison) -> Option<&Row> {
 pub fn costs(comparison: &Comparison) -> Vec<Cost> {
     let Some(Row { cells, .. }) = row_of_costs(comparison) else { return Vec::new() };
     let names = [
-        (Metric::CalmP50Ms, "median latency, ms"),
+        (Metric::WriteP50Ms, "latency of a write, ms"),
+        (Metric::ReadP50Ms, "latency of a read, ms"),
         (Metric::MessagesPerOk, "messages per operation"),
         (Metric::BytesPerOk, "bytes per operation"),
         (Metric::SyncsPerOk, "syncs per operation"),

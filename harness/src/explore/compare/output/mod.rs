@@ -1,6 +1,7 @@
 //! Shows a comparison: as text, as a page, and as CSV.
 
 mod axis;
+mod chart;
 mod matrix;
 mod page;
 mod plots;
@@ -40,7 +41,7 @@ pub fn text(comparison: &Comparison) -> String {
     let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
     let mut notes = vec![comparison.conditions.clone()];
     if comparison.axis.is_some() {
-        parts.extend(comparison.scenarios.iter().map(axis::text));
+        parts.extend(comparison.scenarios.iter().map(|row| axis::text(row, &comparison.differences)));
         notes.push(matrix::legend(comparison));
     } else if !named.is_empty() {
         let cells = named
@@ -61,6 +62,11 @@ pub fn text(comparison: &Comparison) -> String {
         notes.push(matrix::legend(comparison));
     }
 
+    if comparison.axis.is_none() && comparison.differences.iter().any(|words| !words.is_empty()) {
+        let columns = comparison.columns().into_iter().zip(&comparison.differences);
+        let columns: Vec<_> = columns.map(|(column, words)| format!("{} ({words})", column.system)).collect();
+        notes.push(format!("The columns differ: {}.", columns.join(", ").replace(" ()", "")));
+    }
     notes.extend(comparison.notes.iter().cloned().chain(named.into_iter().flat_map(matrix::remarks)));
     let wrapping = textwrap::Options::new(NOTE_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
     parts.push(notes.iter().map(|note| textwrap::fill(note, &wrapping) + "\n").collect());

@@ -1,5 +1,6 @@
 //! The page of a comparison.
 
+use super::chart;
 use super::matrix::{self, Summary};
 use super::{axis, plots, table};
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
@@ -10,14 +11,22 @@ use minijinja::{Value, context};
 
 /// Returns the page, which has the text `csv` for download.
 pub fn html(comparison: &Comparison, csv: &str) -> String {
-    let panels = plots::panels(comparison);
+    let throughput = plots::axis_of_throughput(comparison);
     let columns = comparison.columns().into_iter().enumerate();
-    let columns: Vec<_> = columns.map(|(index, measured)| values_of_column(index, measured)).collect();
-    let rows: Vec<_> = comparison.scenarios.iter().map(|row| values_of_row(row, &panels)).collect();
+    let columns: Vec<_> =
+        columns.map(|(index, measured)| values_of_column(index, measured, comparison)).collect();
+    let mut rows = Vec::new();
+    for row in &comparison.scenarios {
+        // Runs at different rates differ in length, and the plots of the axis count their waiting.
+        let is_by_rate =
+            row.name == NO_FAULT && comparison.axis.as_ref().is_some_and(|axis| axis.name == "rate");
+        let plots = if is_by_rate { Vec::new() } else { plots::of_row(row, &throughput, row.name != RANDOM) };
+        rows.push(values_of_row(row, plots));
+    }
 
     let mut plots_by_axis = Vec::new();
     if let Some(given) = &comparison.axis {
-        let plots = comparison.scenarios.iter().filter_map(|row| axis::plot(row, given));
+        let plots = comparison.scenarios.iter().flat_map(|row| axis::plots(row, given));
         plots_by_axis.extend(plots.map(Value::from_safe_string));
     }
 
@@ -32,12 +41,11 @@ pub fn html(comparison: &Comparison, csv: &str) -> String {
         rows,
         costs => matrix::costs(comparison),
         costs_are_calm => matrix::row_of_costs(comparison).is_some_and(|row| row.name == NO_FAULT),
-        recoveries => plots::recoveries(comparison).map(Value::from_safe_string),
     };
     markup::page("Which system survives which failure", include_str!("page.html"), values)
 }
 
-fn values_of_column(index: usize, measured: &SystemMeasurement) -> Value {
+fn values_of_column(index: usize, measured: &SystemMeasurement, comparison: &Comparison) -> Value {
     let (system, variant) = measured.system.split_once(':').unwrap_or((&measured.system, ""));
     context! {
         system,
@@ -45,11 +53,12 @@ fn values_of_column(index: usize, measured: &SystemMeasurement) -> Value {
         variant => variant.replace(',', ", ").replace('=', "=\u{200b}"),
         name => measured.system,
         level => measured.level,
-        colour => plots::colour(index),
+        differences => comparison.differences.get(index),
+        colour => chart::colour(index),
     }
 }
 
-fn values_of_row(row: &Row, panels: &[plots::Panel]) -> Value {
+fn values_of_row(row: &Row, plots: Vec<String>) -> Value {
     let first_run = row.cells.iter().find_map(|cell| cell.timelines.first());
     let lasting = match first_run.map(|run| run.faults.as_slice()) {
         Some([only_fault]) => Some(format!("{:.0} s", only_fault.seconds())),
@@ -61,7 +70,7 @@ fn values_of_row(row: &Row, panels: &[plots::Panel]) -> Value {
         about => row.about,
         lasting,
         cells => row.cells.iter().map(values_of_cell).collect::<Vec<_>>(),
-        plot => plots::over_time(row, panels, row.name != RANDOM).map(Value::from_safe_string),
+        plots => plots.into_iter().map(Value::from_safe_string).collect::<Vec<_>>(),
         remarks => matrix::remarks(row),
         table => table::rows(row),
     }

@@ -111,6 +111,12 @@ impl<'r> ScenarioSteps<'r> {
         }
     }
 
+    /// Lets the steps name zones, each of which stands for its nodes.
+    pub fn with_zones(mut self, zones: std::collections::BTreeMap<String, Vec<history::NodeId>>) -> Self {
+        self.names.add_zones(zones);
+        self
+    }
+
     /// Returns whether no further step is taken. The expectations of calls in the background belong to the
     /// last step.
     fn is_over(&self) -> bool {

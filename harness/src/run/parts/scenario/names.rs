@@ -21,6 +21,11 @@ impl<'r> Names<'r> {
         Names { roles, given: BTreeMap::new(), fresh_at: None, has_waited: false }
     }
 
+    /// Gives nodes the names of their zones.
+    pub fn add_zones(&mut self, zones: BTreeMap<String, Vec<NodeId>>) {
+        self.given.extend(zones);
+    }
+
     /// Returns the nodes that the scenario has given this name.
     pub fn get(&self, name: &str) -> Option<Vec<NodeId>> {
         self.given.get(name).cloned()
