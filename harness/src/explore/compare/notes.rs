@@ -70,9 +70,9 @@ impl PreparedColumn {
     }
 }
 
-/// Returns for each column its guarantee, its timeouts and its quorums, each if the columns differ in it.
+/// Returns for each column its guarantee, timeouts, lease and quorums, each if the columns differ in it.
 pub fn differences(columns: &[PreparedColumn]) -> Vec<String> {
-    let properties: [fn(&PreparedColumn) -> String; 3] = [
+    let properties: [fn(&PreparedColumn) -> String; 4] = [
         |prepared| prepared.file.expect.clone().unwrap_or_default(),
         // A variant has its timeout in its name.
         |prepared| {
@@ -81,6 +81,12 @@ pub fn differences(columns: &[PreparedColumn]) -> Vec<String> {
             } else {
                 prepared.timeouts()
             }
+        },
+        |prepared| match prepared.settings().variant {
+            variant if variant.lease_reads => {
+                format!("assumes a drift of {} %", f64::from(variant.lease_drift) / 10.0)
+            }
+            _ => String::new(),
         },
         |prepared| match prepared.settings().variant.quorums(prepared.file.nodes.into()) {
             Some((election, write)) => format!("quorums: {election} to elect, {write} to write"),
