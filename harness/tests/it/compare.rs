@@ -423,3 +423,11 @@ fn the_plots_of_an_axis_mark_unsafe_results() {
     assert!(row[0]["values"]["ok_per_second"][0].as_f64() < row[1]["values"]["ok_per_second"][0].as_f64());
     assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("class=\"ring\""));
 }
+
+#[test]
+fn the_plots_of_an_axis_show_no_latency_of_a_system_that_stays_down() {
+    let store = TempDir::new().unwrap();
+    let row = &compare("raft --scenarios two-crashes --runs 1 --rate 20 --axis nodes=3,5", store.path())[0];
+    assert_eq!(lasts(row, "unavailable_ms"), [true, false]);
+    assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("class=\"down\""));
+}

@@ -89,6 +89,7 @@ fn a_scenario_cuts_off_a_zone() {
 #[ignore = "real: needs network namespaces"]
 fn a_repair_keeps_the_delays_between_the_zones_of_real_nodes() {
     cut_off_a_zone("raft --on netns --nodes 3");
+    cut_off_a_zone("raft --on local --nodes 3");
 }
 
 #[test]
@@ -133,6 +134,7 @@ fn a_lease_is_safe_within_its_assumed_drift_and_unsafe_well_beyond_it() {
             [false, true, false, false],
             "{protocol}"
         );
+        assert!(row[0].iter().all(|cell| cell["outside_guarantees"] == is_unsafe(cell)), "{:?}", row[0]);
     }
 }
 

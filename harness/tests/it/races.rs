@@ -345,7 +345,7 @@ fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
 fn mistakes_are_refused_with_a_remedy() {
     let store = TempDir::new().unwrap();
     for (options, remedy) in [
-        ("--on sim --set election=1s", "election_timeout, pre_vote, check_quorum, stragglers"),
+        ("--on sim --set election=1s", "election_timeout, pre_vote, check_quorum, lease_reads"),
         ("--on sim --set election_timeout=1ms", "6ms to 10s"),
         ("--on sim --set stragglers=0.1", "thousandths"),
         ("--on local --set stragglers=1", "--on sim"),

@@ -306,7 +306,6 @@ fn unsupported_faults_and_options_are_refused() {
         (&["--client-option", "isolation=serializable"], "unknown field \"isolation\""),
         (&["--workload", "append"], "append"),
         (&["--bug", "lost-write"], "bug"),
-        (&["--retry"], "does not detect retried operations"),
     ] {
         let ended = example.test(args);
         assert_eq!(ended.code, Some(254), "{args:?}: {}", ended.transcript());

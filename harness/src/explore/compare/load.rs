@@ -27,17 +27,13 @@ pub fn fix_conditions(spec: &mut TestSpec, column: &Column) {
     if spec.environment.is_none() && environment::has_simulated_hardware(spec, &column.system) {
         spec.environment = Some(ONE_ZONE.to_owned());
     }
-    spec.retry |= can_retry(column);
+    choose_clients(spec, column);
 }
 
-fn can_retry(column: &Column) -> bool {
-    programs::definition(&column.system).is_none()
-}
-
-/// Makes the clients of a scenario behave as those of a service do. They retry, and a built-in protocol gets
+/// Makes the clients of a run behave as those of a service do. They retry, and a built-in protocol gets
 /// so many that new operations begin while earlier ones hang.
 pub fn choose_clients(spec: &mut TestSpec, column: &Column) {
-    spec.retry |= can_retry(column);
+    spec.retry |= programs::definition(&column.system).is_none();
     if column.is_protocol() && spec.concurrency.is_none() && spec.rate > 0.0 {
         // If each call takes some time, rate × time calls are open (Little's law). A fifth is added as a
         // reserve.

@@ -151,7 +151,17 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
         has_no_single_leader && layout.is_some_and(|layout| layout.leader.is_some())
     });
 
+    let has_leases = columns.iter().any(|prepared| prepared.settings().variant.lease_reads);
     let notes = [
+        (
+            has_leases,
+            "A lease is the election timeout less the assumed drift. It guarantees nothing if the leader's clock is \
+             slower than that, although a short run may show no stale read.",
+        ),
+        (
+            has_system(&["sharded"]),
+            "sharded is 2PC across three Raft groups, each with a replica on every node.",
+        ),
         (
             has_several_rates && columns.iter().any(PreparedColumn::has_simulated_hardware),
             "Each simulated node has one CPU, and a message costs the same whatever its size. The model leaves out \
@@ -216,7 +226,7 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
     if columns.iter().any(|PreparedColumn { column, file, .. }| {
         workload::needs_transactions(column) && protocols::internal::is_leaderless(&file.system)
     }) {
-        notes.push("The commit protocols keep each key on one node, without a replica. Every node coordinates some transactions.".to_owned());
+        notes.push("2PC, 3PC and Paxos Commit keep each key on one node, without a replica, so its operations fail with that node. Every node coordinates some transactions.".to_owned());
     }
     if columns.iter().any(|prepared| prepared.file.system == "paxos-commit") {
         notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());

@@ -174,7 +174,12 @@ impl Scenario {
         let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
         let mut faults =
             faults.filter(|action| self.name != CRASH_AFTER_VOTES || action.kind() != FaultKind::Partition);
-        let trusts_clocks = ProtocolSettings::of(spec, system)?.variant.lease_reads;
+        let variant = ProtocolSettings::of(spec, system)?.variant;
+        let trusts_clocks = variant.lease_reads;
+        let drift = environment::Environment::of(spec)?.unwrap_or_default().drift();
+        if trusts_clocks && drift > variant.lease_drift {
+            return Ok((applied, true));
+        }
         let is_outside = faults.any(|action| {
             !is_tolerated(action, system, nodes) || (trusts_clocks && action.kind() == FaultKind::Clock)
         });

@@ -21,7 +21,7 @@ const SHORTEST_INTERVAL: f64 = 0.25;
 const MEDIAN_OF_ARRIVALS: f64 = 0.69;
 
 /// A run that sends a smaller share of the planned operations without faults has not reached its rate.
-const REACHED_SHARE: f64 = 0.9;
+const REACHED_SHARE: f64 = 0.95;
 
 /// The rate of a run that sent fewer operations than planned, in operations per second.
 #[derive(Debug, Clone, Copy, PartialEq)]

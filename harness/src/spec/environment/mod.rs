@@ -65,9 +65,14 @@ impl Environment {
             round_trip: self.round_trip.unwrap_or(DEFAULT_ROUND_TRIP),
             sync: self.sync.unwrap_or(DEFAULT_SYNC),
             cpu: self.cpu.unwrap_or(DEFAULT_CPU),
-            drift: self.drift.unwrap_or_default(),
+            drift: self.drift(),
             zones,
         }
+    }
+
+    /// Returns by how many thousandths the clock of the first leader is slow.
+    pub fn drift(&self) -> u16 {
+        self.drift.unwrap_or_default()
     }
 
     pub fn longest_round_trip(&self) -> Duration {

@@ -5,6 +5,7 @@ use super::matrix::Summary;
 use super::table;
 use crate::explore::compare::axis::Axis;
 use crate::explore::compare::measure::{Metric, Spread};
+use crate::explore::compare::timeline::Timeline;
 use crate::explore::compare::{Cell, Row};
 use checkers::Verdict;
 
@@ -18,15 +19,29 @@ struct Panel {
     dashed: Quantity,
     /// Whether it is plotted against the throughput that was reached, if the axis is the rate.
     is_latency: bool,
+    /// Whether it is meaningless for a system that is down.
+    needs_service: bool,
     /// Whether it is left out if all its values are zero.
     is_of_failures: bool,
 }
 
-const USUAL: Panel =
-    Panel { name: "", solid: |_| None, dashed: |_| None, is_latency: false, is_of_failures: false };
+const USUAL: Panel = Panel {
+    name: "",
+    solid: |_| None,
+    dashed: |_| None,
+    is_latency: false,
+    needs_service: true,
+    is_of_failures: false,
+};
 
 const PANELS: [Panel; 7] = [
-    Panel { name: "runs that were unsafe, %", solid: unsafe_percent, is_of_failures: true, ..USUAL },
+    Panel {
+        name: "runs that were unsafe, %",
+        solid: unsafe_percent,
+        needs_service: false,
+        is_of_failures: true,
+        ..USUAL
+    },
     Panel {
         name: "time from the fault to a new leader, ms (solid: median, dashed: worst run)",
         solid: |cell| Some(Spread::of(&cell.failovers_ms)?.median),
@@ -48,7 +63,12 @@ const PANELS: [Panel; 7] = [
         is_latency: true,
         ..USUAL
     },
-    Panel { name: THROUGHPUT, solid: |cell| median(cell, Metric::OkPerSecond), ..USUAL },
+    Panel {
+        name: THROUGHPUT,
+        solid: |cell| median(cell, Metric::OkPerSecond),
+        needs_service: false,
+        ..USUAL
+    },
     Panel {
         name: "aborted operations, %",
         solid: |cell| median(cell, Metric::AbortedPercent),
@@ -133,6 +153,16 @@ impl Panel {
                 let mut points = Vec::new();
                 for (index, cell) in cells.iter().enumerate() {
                     let x = if is_by_throughput { reached(cell) } else { Some(index as f64) };
+                    // The few operations and leaders of a system that stays down would make it look fast.
+                    let is_down = cell.timelines.iter().any(Timeline::is_down_until_repair);
+                    if is_down
+                        && self.needs_service
+                        && let Some(x) = x
+                    {
+                        chart.cross(x, colour(system));
+                        points.push(None);
+                        continue;
+                    }
                     let point = x.zip(quantity(cell)).map(|(x, y)| Point { x, y });
                     if let Some(point) = point {
                         chart.dot(point, radius, colour(system), cell.verdicts.contains(&Verdict::Invalid));

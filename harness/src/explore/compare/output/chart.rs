@@ -138,8 +138,18 @@ impl Chart {
         if is_unsafe {
             self.body +=
                 &format!(r#"<circle class="ring" cx="{x:.1}" cy="{y:.1}" r="9" fill="none" stroke="red"/>"#);
-            self.name("red", "ring: UNSAFE");
+            self.name("none", "red ring: UNSAFE");
         }
+    }
+
+    /// Marks a value of the horizontal scale at which a system stayed down.
+    pub fn cross(&mut self, x: f64, colour: &str) {
+        let x = self.x.coordinate(x, LEFT, RIGHT);
+        self.body += &format!(
+            r#"<path class="down" d="M{:.1} {TOP}l10 10m0-10l-10 10" stroke="{colour}" stroke-width="2"/>"#,
+            x - 5.0
+        );
+        self.name("none", "×: down until the repair or longer");
     }
 
     /// Adds a colour to the legend.
@@ -164,11 +174,11 @@ impl Chart {
         svg += &label(10.0, TOP - 12.0, "start", y_name);
         svg += &label(LEFT.midpoint(RIGHT), BOTTOM + 32.0, "middle", x_name);
 
-        // The legend has rows below the chart. A character is estimated to be 6.5 units wide.
+        // The legend has rows below the chart. A character is estimated to be 7 units wide.
         let mut x = 10.0;
         let mut y = BOTTOM + 52.0;
         for (colour, name) in &self.legend {
-            let width = 34.0 + 6.5 * name.chars().count() as f64;
+            let width = 34.0 + 7.0 * name.chars().count() as f64;
             if x > 10.0 && x + width > WIDTH {
                 x = 10.0;
                 y += 18.0;

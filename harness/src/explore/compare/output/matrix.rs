@@ -112,7 +112,7 @@ impl Summary {
         };
         let has_faults = cell.timelines.iter().any(|run| !run.faults.is_empty());
         if has_faults && blocked.most > 0.0 && blocked.most < BLOCKED_MS {
-            details.push("not blocked".to_owned());
+            details.push("no run blocked".to_owned());
         }
         // A longer failover shows as the time in which the system was down.
         if down.most == 0.0
@@ -152,8 +152,11 @@ pub fn legend(comparison: &Comparison) -> String {
     if comparison.cells().any(|cell| cell.measured.spread(Metric::BlockedMs).is_some()) {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
+    if comparison.cells().any(|cell| cell.verdicts.contains(&Verdict::Unknown)) {
+        text += " Undecided: a run had no anomaly, but too little evidence.";
+    }
     if comparison.cells().any(|cell| cell.outside_guarantees) {
-        text += " †: the system does not promise to survive this fault.";
+        text += " †: the system does not promise to survive this fault, so other runs may be unsafe.";
     }
     text
 }

@@ -3,6 +3,7 @@
 use super::chart;
 use super::matrix::{self, Summary};
 use super::{axis, plots, table};
+use crate::explore::compare::recorded_options::without_option;
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
 use crate::explore::compare::{Cell, Comparison, Row, SystemMeasurement};
 use crate::report::{markup, results};
@@ -30,19 +31,28 @@ pub fn html(comparison: &Comparison, csv: &str) -> String {
         plots_by_axis.extend(plots.map(Value::from_safe_string));
     }
 
+    // The faults of the options are only those of the random mix.
+    let options = match comparison.row(RANDOM) {
+        Some(_) => comparison.options.clone(),
+        None => without_option(&comparison.options, "--nemesis"),
+    };
+    let title = match &comparison.axis {
+        Some(axis) => format!("Results by {}", axis.name),
+        None => "Which system survives which failure".to_owned(),
+    };
     let values = context! {
         csv,
         plots_by_axis,
         conditions => comparison.conditions,
         notes => comparison.notes,
-        options => quote_for_shell(&comparison.options),
+        options => quote_for_shell(&options),
         legend => matrix::legend(comparison),
         columns,
         rows,
         costs => matrix::costs(comparison),
         costs_are_calm => matrix::row_of_costs(comparison).is_some_and(|row| row.name == NO_FAULT),
     };
-    markup::page("Which system survives which failure", include_str!("page.html"), values)
+    markup::page(&title, include_str!("page.html"), values)
 }
 
 fn values_of_column(index: usize, measured: &SystemMeasurement, comparison: &Comparison) -> Value {
