@@ -5,7 +5,7 @@ use crate::Anomaly;
 /// Prefixes of anomaly names, each with its rule. The first prefix that matches is used.
 const RULES: &[(&str, &str)] = &[
     // Checks that compare a system with its own behaviour, instead of with a given model.
-    ("race of", "Two concurrent requests must leave the state of one of their serial orders."),
+    ("race of", "Two concurrent requests must have the outcome of one of their serial orders."),
     (
         "not all or nothing:",
         "A request that meets an error of the database must have its whole effect or, if it fails, none.",

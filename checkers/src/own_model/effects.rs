@@ -19,6 +19,8 @@ pub(super) struct Effects {
     /// The fields whose change shows despite a mask, such as the length of a list, or a value that the write
     /// has supplied.
     unmaskable: BTreeSet<String>,
+    /// Whether it has created an object: a list has grown, or a read has become possible.
+    pub creates: bool,
 }
 
 impl Effects {
@@ -28,6 +30,7 @@ impl Effects {
         let (Some(before), Some(after)) = (&space.before, space.looks.last()) else { return effects };
 
         for difference in evidence.last_differences(space) {
+            effects.creates |= difference.is_creation();
             if !difference.is_of_times() {
                 effects.maskable.insert(difference.path);
             }
@@ -50,6 +53,7 @@ impl Effects {
         for read in &after.reads {
             if before.reads.iter().all(|earlier| earlier.step.text != read.step.text) {
                 effects.unmaskable.insert(format!("{} ", read.step.operation));
+                effects.creates |= read.answer.is_success();
             }
         }
         effects
@@ -58,6 +62,7 @@ impl Effects {
     pub fn add(&mut self, other: Effects) {
         self.maskable.extend(other.maskable);
         self.unmaskable.extend(other.unmaskable);
+        self.creates |= other.creates;
     }
 
     /// Returns whether a write has changed this field.

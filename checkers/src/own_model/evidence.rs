@@ -44,6 +44,8 @@ pub struct Evidence {
     interrupted: Option<String>,
     /// The outcome of the last request, if it got no answer or only a status of overload, such as 503.
     pub(super) last_silence: Option<String>,
+    /// The number of requests that a rate limit has refused.
+    pub(super) limited: usize,
     pub(super) noise: Noise,
     /// For each write operation, the fields that it has changed, each as the read operation and the path.
     changes: BTreeMap<String, BTreeSet<(String, String)>>,
@@ -195,8 +197,20 @@ impl Evidence {
 
     /// Handles the completion of a request that was invoked at `event`: counts it, and adds it to its space.
     fn complete(&mut self, request: Request, node: NodeId, event: usize, outcome: &Outcome) {
+        // A rate limit refuses a request before it has any effect, and the workload sends it again.
+        let limit = Answer::of_any_status(outcome).filter(Answer::is_limited);
+        if let Some(Answer { status, body, .. }) = &limit {
+            self.limited += 1;
+            if request.role != Role::Subject {
+                let refusal = format!("status {status} {body}");
+                self.last_silence = Some(refusal.clone());
+                self.counts.entry(request.step.operation).or_default().last_refusal = refusal;
+                return;
+            }
+        }
+
         // A service may refuse one request of a pair with 503, because the other has its lock.
-        let answer = Answer::of(outcome).or_else(|| {
+        let answer = Answer::of(outcome).or(limit).or_else(|| {
             Answer::of_any_status(outcome).filter(|answer| {
                 request.is_interrupted
                     || (request.role == Role::Subject && answer.status == SERVICE_UNAVAILABLE)
@@ -225,8 +239,9 @@ impl Evidence {
         };
 
         // Add the request to its space. A login without a space serves all spaces.
-        let Request { step, role, space: name, .. } = request;
-        let write = answer.map(|answer| Write { step, node, answer, event });
+        let Request { step, role, space: name, sent, .. } = request;
+        let sent = if role == Role::Subject { Some(Box::new(sent)) } else { None };
+        let write = answer.map(|answer| Write { step, sent, node, answer, event });
         let Some(space) = self.spaces.get_mut(&name) else {
             if role == Role::Login
                 && let Some(login) = write
@@ -241,8 +256,8 @@ impl Evidence {
             (Role::Login, Some(login)) => space.logins.push(login),
             (Role::Login, None) => {}
             (Role::Read { of, wait, is_at_rest }, Some(mut read)) => {
-                read.answer =
-                    Answer { body: space.with_symbols(&read.answer.body), cookie: None, ..read.answer };
+                let body = space.with_symbols(&read.answer.body);
+                read.answer = Answer { status: read.answer.status, body, ..Answer::default() };
                 space.is_at_rest |= is_at_rest;
                 // The reads of a look are numbered from 0, so a new look drops the reads of an incomplete
                 // one.
@@ -259,18 +274,20 @@ impl Evidence {
                 }
             }
             (Role::Read { .. }, None) => space.reading.clear(),
+            // A setup may read a tag or an id. That changes nothing, so the looks stay current.
+            (Role::Setup, Some(read)) if space.epoch == self.epoch && read.step.is_read() => {
+                space.note_ids_of(&read);
+                space.setup.push(read);
+            }
             (_, Some(write)) if space.epoch == self.epoch => {
                 let last_look = std::mem::take(&mut space.looks).pop();
-                let was_refused = space.setup.last().is_some_and(|last| !last.answer.is_success());
+                let was_refused = space.last_setup_write().is_some_and(|last| !last.answer.is_success());
                 // A refused write has changed nothing, so the look before it is still current.
                 if last_look.is_some() || !was_refused {
                     space.before = last_look;
                 }
                 if role == Role::Setup {
-                    space.note_ids(
-                        &write.step.id.to_string(),
-                        &serde_json::from_str(&write.answer.body).unwrap_or_default(),
-                    );
+                    space.note_ids_of(&write);
                     space.setup.push(write);
                 } else {
                     space.pair.push(write);
@@ -286,7 +303,7 @@ impl Evidence {
         let space = &self.spaces[name];
         if wait >= Wait::Settled {
             self.learn(name);
-        } else if let Some(write) = space.setup.last()
+        } else if let Some(write) = space.last_setup_write()
             && write.answer.is_success()
             && space.before.is_some()
         {

@@ -1,22 +1,19 @@
-//! Names an anomaly by its operations and its field, and explains it with a shell script.
+//! Names an anomaly by its operations and its field, and explains it.
 //!
-//! The script repeats the requests of one experiment in a new name space, with `curl` or `redis-cli`. The two
-//! requests under test are called A and B. Below the script, the explanation lists the fields that differ,
-//! with the observed value and the value of each serial order or of the earlier read. A *symbol* such as
-//! `${3/user/id}` in a request becomes a `jq` query on the answer to step 3, which the script keeps in `$r3`.
+//! The explanation begins with the two requests under test, A and B, and their answers. A script that repeats
+//! the experiment follows. It ends with the fields that differ, with the observed value and the value of each
+//! serial order or of the earlier read.
 
 use super::fields::Difference;
 use super::pairs::Order;
 use super::space::Look;
-use super::{Evidence, Sent, Space, Write, replace_symbols};
+use super::{Evidence, Sent, Space, Write, answers, script};
 use crate::Anomaly;
 use std::fmt::Write as _;
 
 /// How many fields are shown, and how many characters of their values.
 const SHOWN_FIELDS: usize = 3;
 const LONGEST_VALUE: usize = 160;
-
-const CONTENT_TYPE: &str = "Content-Type";
 
 /// Returns the beginning of a text, on one line.
 pub fn excerpt(text: &str) -> String {
@@ -31,15 +28,50 @@ fn shown(values: &[String]) -> String {
     if values.is_empty() { "absent".to_owned() } else { excerpt(&values.join(", ")) }
 }
 
-pub fn name_of_pair(subject: &Space, Difference { path, .. }: &Difference) -> String {
+/// Names the operations of a pair, as in `PUT /a with itself`.
+pub fn operations_of(subject: &Space) -> String {
     let mut operations: Vec<_> = subject.pair.iter().map(|write| &*write.step.operation).collect();
     operations.sort_unstable();
-    match (&operations[..], path.trim_end()) {
-        ([one], field) if subject.is_interrupted => format!("not all or nothing: {one} in {field}"),
-        ([one], field) => format!("half-applied {one} in {field}"),
-        ([one, other], field) if one == other => format!("race of {one} with itself in {field}"),
-        (both, field) => format!("race of {} in {field}", both.join(" with ")),
+    match operations[..] {
+        [one, other] if one == other => format!("{one} with itself"),
+        _ => operations.join(" with "),
     }
+}
+
+/// Names the anomaly of a subject, which shows in `field`.
+pub fn name_of_pair(subject: &Space, field: &str) -> String {
+    let kind = match subject.pair.len() {
+        1 if subject.is_interrupted => "not all or nothing:",
+        1 => "half-applied",
+        _ => "race of",
+    };
+    format!("{kind} {} in {field}", operations_of(subject))
+}
+
+/// Explains that both requests of a pair have succeeded, although each of these orders refuses its second.
+pub fn of_answers(
+    evidence: &Evidence,
+    name: &str,
+    subject: &Space,
+    orders: &[answers::Order<'_>],
+) -> Anomaly {
+    let look = subject.calm_looks().next_back();
+    let reads: Vec<&Write> = look.and_then(|look| look.reads.first()).into_iter().collect();
+
+    let mut story = as_http(subject) + &script::of(evidence, subject, &[], false);
+    story += "\nBoth requests have succeeded, but each serial order refuses the second:";
+    for order in orders {
+        let Some([first, second]) = order.twins.first().map(|twin| &twin.pair[..]) else { continue };
+        let label = if order.places[0] == 0 { "A, then B" } else { "B, then A" };
+        let refusal = excerpt(&second.answer.body);
+        let _ = write!(
+            story,
+            "\n    {label:12} {}, then {} {refusal}",
+            first.answer.status, second.answer.status
+        );
+    }
+    // A repetition of the experiment needs a read.
+    Anomaly::new(name, None, story, subject.writes().chain(reads).map(|request| request.event))
 }
 
 /// Returns whether two differences are in the same field of the same read.
@@ -65,7 +97,7 @@ pub fn of_pair(
         }
     }
 
-    let mut story = script(evidence, subject, look, &fields);
+    let mut story = requests(evidence, subject, look, &fields);
     if let Some(failure) = &subject.failure {
         let _ = write!(story, "\nDuring A, this write to the database has failed:\n    {}", excerpt(failure));
     }
@@ -105,7 +137,7 @@ pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[D
     };
 
     let fields: Vec<_> = differences.iter().take(SHOWN_FIELDS).collect();
-    let mut story = script(evidence, space, look, &fields);
+    let mut story = requests(evidence, space, look, &fields);
     for field in &fields {
         let [later, first] = field.values.each_ref().map(|values| shown(values));
         let home = space.looks[0].node;
@@ -134,162 +166,32 @@ fn events(space: &Space, look: &Look, fields: &[&Difference]) -> Vec<usize> {
     space.writes().chain(reads).map(|request| request.event).collect()
 }
 
-/// Returns the commands that repeat a space, and read these fields.
-fn script(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference]) -> String {
+/// Returns the pair of a space, if it has one, and the commands that repeat it and read these fields.
+fn requests(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference]) -> String {
     let mut reads: Vec<_> = fields.iter().map(|field| &look.reads[field.read]).collect();
     reads.dedup_by_key(|read| read.event);
-    let texts = space.writes().chain(reads.iter().copied()).map(|request| &*request.step.text);
-    let texts: String = texts.chain(evidence.outline.headers.values().map(String::as_str)).collect();
-
-    let mut lines = vec![
-        "space=a$(od -An -N5 -tx1 /dev/urandom | tr -d ' ')".to_owned(),
-        function(evidence, space, look),
-    ];
-    for write in evidence.logins.values().chain(&space.setup) {
-        lines.push(match write.step.id {
-            id if texts.contains(&format!("${{{id}/")) => format!("r{id}=$({})", command(write)),
-            _ if write.answer.is_success() => command(write),
-            _ => format!("{}  # refused", command(write)),
-        });
-    }
-    for (write, label) in space.pair.iter().zip(["A", "B"]) {
-        lines.push(format!(
-            "{} &  # {label} on {}: status {}",
-            command(write),
-            write.node,
-            write.answer.status
-        ));
-    }
-    if !space.pair.is_empty() {
-        lines.push("wait".to_owned());
-    }
-    if look.epoch != space.epoch {
-        lines.push(
-            "read -rp 'Inject the fault that is named below, wait for the server, and press Enter.'"
-                .to_owned(),
-        );
-    }
-    lines.extend(reads.into_iter().map(command));
-    format!(
-        "In Bash, these commands repeat the requests, if $node is the HOST:PORT of a server:\n    {}",
-        lines.join("\n    ")
-    )
+    as_http(space) + &script::of(evidence, space, &reads, look.epoch != space.epoch)
 }
 
-/// Returns the shell function `call`, which adds what all requests have in common.
-fn function(evidence: &Evidence, space: &Space, look: &Look) -> String {
-    if look.reads.iter().all(|read| Sent::of(&read.step.text).target().is_none()) {
-        return r#"call() { redis-cli -u "redis://$node" "$@"; }"#.to_owned();
-    }
-
-    let has_cookies = evidence.logins.values().chain(&space.setup).any(|write| write.answer.cookie.is_some());
-    let mut options = if has_cookies { " -b cookies -c cookies" } else { "" }.to_owned();
-    let mut kind = "application/json";
-    for (name, value) in &evidence.outline.headers {
-        if name.eq_ignore_ascii_case(CONTENT_TYPE) {
-            kind = value;
-        } else {
-            options.push_str(" -H ");
-            options.push_str(&quoted(&format!("{name}: {value}")));
+/// Shows each request of a pair with its answer. The headers that all requests have are left out, since they
+/// may be credentials.
+fn as_http(subject: &Space) -> String {
+    let mut text = String::new();
+    for (Write { step, sent, node, answer, .. }, label) in subject.pair.iter().zip(["A", "B"]) {
+        let Some(sent) = sent else { continue };
+        let _ = writeln!(text, "Request {label}, to {node}:\n    > {}", sent.line);
+        for name in Sent::of(&step.text).headers.keys() {
+            if let Some(value) = sent.headers.get(&name.to_lowercase()) {
+                let _ = writeln!(text, "    > {name}: {}", excerpt(value));
+            }
+        }
+        if !sent.body.is_empty() {
+            let _ = writeln!(text, "    > {}", excerpt(&sent.body));
+        }
+        let _ = writeln!(text, "    < HTTP {}", answer.status);
+        if !answer.body.is_empty() {
+            let _ = writeln!(text, "    < {}", excerpt(&answer.body));
         }
     }
-    format!(
-        r#"type={}; call() {{ curl -sg{options} -H "{CONTENT_TYPE}: $type" -X "$1" "$node$2" "${{@:3}}"; }}"#,
-        quoted(kind)
-    )
-}
-
-/// Returns the line of the script that sends a request with the shell function `call`.
-fn command(write: &Write) -> String {
-    let sent = Sent::of(&write.step.text);
-    let words: Vec<String> = sent.line.split(' ').map(quoted).collect();
-    let mut line = format!("call {}", words.join(" "));
-    for (name, value) in sent.headers {
-        line = if name.eq_ignore_ascii_case(CONTENT_TYPE) {
-            format!("type={} {line}", quoted(&value))
-        } else {
-            format!("{line} -H {}", quoted(&format!("{name}: {value}")))
-        };
-    }
-    if !sent.body.is_empty() {
-        let _ = write!(line, " --data-raw {}", quoted(&sent.body));
-    }
-    line
-}
-
-/// Returns a text as one word of a shell, in which only its symbols are expanded.
-fn quoted(text: &str) -> String {
-    if !text.is_empty() && is_plain(text, "-+_./") {
-        return text.to_owned();
-    }
-
-    let without_symbols = replace_symbols(text, |name| expansion(name).map(|_| String::new()));
-    if without_symbols.is_some_and(|rest| is_plain(&rest, " -+_.,:;/?&=%@{}")) {
-        return format!("\"{}\"", replace_symbols(text, expansion).unwrap_or_default());
-    }
-
-    // Single quotes expand nothing, so they are closed around each symbol.
-    let escaped = text.replace('\'', r"'\''").replace('\n', r"'$'\n''").replace('\r', r"'$'\r''");
-    let expanded = replace_symbols(&escaped, |name| match expansion(name) {
-        Some(expansion) => Some(format!("'\"{expansion}\"'")),
-        None => Some(format!("${{{name}}}")),
-    });
-    format!("'{}'", expanded.unwrap_or_default())
-}
-
-/// Returns whether a text has only ASCII letters, digits and the `allowed` characters.
-fn is_plain(text: &str, allowed: &str) -> bool {
-    text.chars().all(|character| character.is_ascii_alphanumeric() || allowed.contains(character))
-}
-
-/// Returns the shell expression for a symbol: a variable, or a field in the answer to an earlier step.
-fn expansion(symbol: &str) -> Option<String> {
-    match symbol.split_once('/') {
-        None if is_plain(symbol, "") => Some(format!("${{{symbol}}}")),
-        Some((step, pointer)) if is_plain(step, "") && is_plain(pointer, "_-/") => {
-            let filters: Vec<String> = pointer.split('/').map(jq_filter).collect();
-            Some(format!("$(jq -r '{}' <<<\"$r{step}\")", filters.join("|")))
-        }
-        _ => None,
-    }
-}
-
-/// Returns the jq filter that selects one segment of a JSON pointer.
-fn jq_filter(segment: &str) -> String {
-    match segment.parse::<usize>() {
-        Ok(index) => format!(".[{index}]"),
-        Err(_) if segment.contains('-') => format!(".\"{segment}\""),
-        Err(_) => format!(".{segment}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_shell_expands_only_the_symbols_of_a_text() {
-        let parts = [
-            "${space}",
-            "$(id)",
-            "`id`",
-            "'",
-            "\"",
-            "\\",
-            "\n",
-            " ",
-            "${a;id}",
-            "${1/';id'}",
-            "*",
-            "!",
-            "a",
-            "&",
-        ];
-        let mut rng = history::Rng::new(1);
-        let texts = [(); 300].map(|()| [(); 4].map(|()| *rng.pick(&parts).unwrap()).concat());
-
-        let script = format!("space=S; printf %s/ {}", texts.each_ref().map(|it| quoted(it)).join(" "));
-        let printed = std::process::Command::new("bash").args(["-c", &script]).output().unwrap().stdout;
-        assert_eq!(String::from_utf8(printed).unwrap(), texts.join("/").replace("${space}", "S") + "/");
-    }
+    text
 }

@@ -35,6 +35,26 @@ impl Difference {
         self.values.iter().flatten().all(|value| value == "null" || is_time(value))
     }
 
+    /// Returns whether the first look has an object that the second lacks.
+    pub fn is_creation(&self) -> bool {
+        let lengths = self.values.each_ref().map(|values| {
+            values
+                .iter()
+                .filter_map(|value| value.strip_prefix("a list of ")?.parse::<usize>().ok())
+                .sum::<usize>()
+        });
+        lengths[0] > lengths[1] || self.values[1] == ["status 404"]
+    }
+
+    /// Returns whether the field is one number, or one list, that is larger in the first look.
+    pub fn is_growth(&self) -> bool {
+        let [later, earlier] = self.values.each_ref().map(|values| match &values[..] {
+            [value] => value.trim_start_matches("a list of ").parse::<f64>().ok(),
+            _ => None,
+        });
+        earlier.is_some() && later > earlier
+    }
+
     /// Returns whether a number has grown or shrunk by one.
     pub fn is_step(&self) -> bool {
         let [one, other] = self

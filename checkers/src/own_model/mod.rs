@@ -2,8 +2,8 @@
 //!
 //! Each experiment runs in a new name space of the running system, a [`Space`]. The *subject* gets two
 //! requests at once. Its *twins* get the same requests one after the other, and one of them must end with the
-//! same reads ([`pairs`]). A space that gets no more writes must also keep its reads across faults, and on
-//! other nodes ([`rest`]).
+//! same reads ([`pairs`]) and allow its answers (`answers`). A space that gets no more writes must also keep
+//! its reads across faults, and on other nodes ([`rest`]).
 //!
 //! The workload and the checker build the same [`Evidence`] from the history. A difference is only a
 //! suspicion as long as its [`Assessment`] names further requests, which the workload then makes.
@@ -21,6 +21,8 @@
 //! * *Noise* is the set of fields that differ even between equal executions, such as generated ids. A *mask*
 //!   hides the values of such a field in comparisons.
 
+mod answers;
+mod coverage;
 mod effects;
 mod evidence;
 mod explanation;
@@ -31,11 +33,17 @@ mod record;
 pub mod recovery;
 mod report;
 pub mod rest;
+mod script;
+mod shared;
 mod space;
+pub mod values;
 
 pub use effects::compared_fields;
 pub use evidence::Evidence;
-pub use record::{Answer, Interruption, Outline, Request, Role, SPACE, Sent, Step, Wait, replace_symbols};
+pub use record::{
+    Answer, BLANK, BODY, Interruption, Outline, Progress, Request, Role, SPACE, Sent, Step, Wait,
+    is_header_name, replace_symbols,
+};
 pub use report::{COMPARED_ACROSS, NAME, NOT_COMPARED, NOT_RECOVERED, OwnModel, RECOVERED, REMARKS};
 pub use space::{Space, Write};
 

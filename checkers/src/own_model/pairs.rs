@@ -1,7 +1,7 @@
 //! Decides whether a serial order of its requests explains the reads of a subject.
 //!
-//! Only the state counts. A service may refuse a request because of the other one, or acknowledge two
-//! deletions. A refused request may have had no effect, or the effect that it has in a serial order. A
+//! `answers` then checks the statuses. Here, a service may refuse a request because of the other one. A
+//! refused request may have had no effect, or the effect that it has in a serial order. A
 //! subject with a single refused request must show no effect, or its whole effect if the database has failed
 //! meanwhile.
 //!
@@ -11,14 +11,14 @@
 //! subject were read again after their background work had settled.
 
 use super::fields::Difference;
-use super::{Assessment, Evidence, Need, Space, Wait, explanation};
+use super::{Assessment, Evidence, Need, Space, Wait, answers, explanation};
 use std::collections::BTreeSet;
 
 /// The number of settled twins of each order before an alarm. Two executions do not reveal all noise.
-const TWINS: usize = 4;
+pub(super) const TWINS: usize = 4;
 
 /// The number of serial spaces after which a trial is given up, because they fail or differ in their setups.
-const MAX_SPACES: usize = 30;
+pub(super) const MAX_SPACES: usize = 30;
 
 /// A serial order of the pair, and what its twins show.
 pub(super) struct Order<'e> {
@@ -55,7 +55,7 @@ fn orders(subject: &Space) -> Vec<Vec<usize>> {
 }
 
 /// Returns whether a twin has sent the requests of a subject in the order `places`.
-fn has_order(twin: &Space, subject: &Space, places: &[usize]) -> bool {
+pub(super) fn has_order(twin: &Space, subject: &Space, places: &[usize]) -> bool {
     let sent = twin.pair.iter().map(|write| &write.step.text);
     sent.eq(places.iter().map(|place| &subject.pair[*place].step.text))
 }
@@ -73,7 +73,7 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
             for twin_look in twin.calm_looks().rev() {
                 let mut differences = evidence.compare((subject, look), (twin, twin_look));
                 if differences.is_empty() {
-                    return Assessment::Agrees;
+                    return answers::assess(evidence, subject);
                 }
                 differences.retain(|difference| !evidence.noise.may_explain(difference));
                 nearest.push(differences);
@@ -101,7 +101,7 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some(first) = tried.first().and_then(|order| order.differences.first()) else {
         return Assessment::Undecided;
     };
-    let name = explanation::name_of_pair(subject, first);
+    let name = explanation::name_of_pair(subject, first.path.trim_end());
     let needs = confirmation(subject, &tried, look.node);
     if needs.is_empty() {
         Assessment::Differs(explanation::of_pair(evidence, name, subject, look, &tried))

@@ -2,13 +2,21 @@
 //!
 //! The text of a step is the same in each space. In it, `${space}` stands for the name of the space, and
 //! `${3/user/id}` for a field of the answer to step 3. The driver fills in `${node}`, `${ip}` and
-//! `${password}`.
+//! `${password}`. `values.rs` lists what else a symbol can select in an answer.
 
 use history::{Call, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub const SPACE: &str = "${space}";
+
+/// Begins the body in the text of a step, if that could be taken for a header.
+pub const BODY: &str = "${body}";
+/// Stands for a space in the value of a header.
+pub const BLANK: &str = "${blank}";
+
+const TOO_MANY_REQUESTS: u16 = 429;
 
 /// The name of the call with the [`Outline`].
 const OUTLINE: &str = "outline";
@@ -29,6 +37,25 @@ pub struct Outline {
     pub headers: BTreeMap<String, String>,
     /// Why the workload cannot go on.
     pub error: Option<String>,
+    /// How far the experiments have come. It is recorded in a second outline, after them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// What the experiments of a run have not covered.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Progress {
+    /// The number of pairs of a write with itself or with another write of the same object.
+    pub pairs: usize,
+    /// How many of these pairs were tried.
+    pub tried: usize,
+    /// The estimated length of a run that tries all of them, in seconds.
+    pub seconds_for_all: u64,
+    /// The writes that could not be generated, because no answer had an id for them.
+    pub without_id: Vec<String>,
+    /// Whether waiting for a rate limit has taken much of the run.
+    pub was_held_back: bool,
 }
 
 /// A request as it is in every space.
@@ -132,6 +159,8 @@ pub struct Answer {
     pub status: u16,
     pub body: String,
     pub cookie: Option<String>,
+    /// The headers `etag`, `location` and `retry-after`, as far as it has them.
+    pub headers: BTreeMap<String, String>,
 }
 
 impl Outline {
@@ -159,7 +188,12 @@ impl Request {
 impl Answer {
     /// Returns `None` if the system has not answered, or only that it is overloaded or unreachable.
     pub fn of(outcome: &Outcome) -> Option<Answer> {
-        Answer::of_any_status(outcome).filter(|answer| !matches!(answer.status, 429 | 502..=504))
+        Answer::of_any_status(outcome).filter(Answer::is_of_system)
+    }
+
+    /// Returns whether the status says more than that the system is overloaded or unreachable.
+    pub fn is_of_system(&self) -> bool {
+        !matches!(self.status, TOO_MANY_REQUESTS | 502..=504)
     }
 
     pub fn of_any_status(outcome: &Outcome) -> Option<Answer> {
@@ -171,9 +205,28 @@ impl Answer {
         matches!(self.status, 200..=299 | 302..=304)
     }
 
+    /// Returns whether a rate limit has refused the request.
+    pub fn is_limited(&self) -> bool {
+        self.status == TOO_MANY_REQUESTS
+    }
+
+    /// Returns how long the server wants no further request.
+    pub fn retry_after(&self) -> Option<Duration> {
+        // A date in the header would need the server's clock.
+        let seconds = self.headers.get("retry-after").map(|value| value.trim().parse::<u32>().unwrap_or(1));
+        let seconds = seconds.or(self.is_limited().then_some(1))?;
+        (!self.is_success()).then(|| Duration::from_secs(seconds.into()))
+    }
+
     /// Returns whether the server may want a login. A web page does that by a redirect.
     pub fn may_want_login(&self) -> bool {
         matches!(self.status, 401 | 302 | 303 | 307)
+    }
+}
+
+impl Step {
+    pub fn is_read(&self) -> bool {
+        self.text.starts_with("GET /")
     }
 }
 
@@ -191,10 +244,12 @@ impl Sent {
         while let (word, rest) = body.split_once(' ').unwrap_or((body, ""))
             && let Some((name, value)) = word.split_once(':')
             && is_header_name(name)
+            && !value.contains(['\r', '\n'])
         {
-            headers.insert(name.to_owned(), value.to_owned());
+            headers.insert(name.to_owned(), value.replace(BLANK, " "));
             body = rest;
         }
+        let body = body.strip_prefix(BODY).unwrap_or(body);
         Sent { line: format!("{method} {path}"), headers, body: body.to_owned() }
     }
 
@@ -204,9 +259,10 @@ impl Sent {
     }
 }
 
-fn is_header_name(name: &str) -> bool {
+/// Returns whether a word before a colon can name a header in the text of a step.
+pub fn is_header_name(name: &str) -> bool {
     name.starts_with(char::is_uppercase)
-        && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '-')
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || "-_".contains(character))
 }
 
 /// Replaces each `${NAME}` by what `value` returns for the name. Returns `None` if `value` does for some

@@ -6,13 +6,14 @@
 //! fails.
 
 use super::explanation::excerpt;
+use super::fields::is_within;
 use super::space::are_alike;
 use super::{Evidence, Space, Wait};
 use std::collections::BTreeSet;
 
 /// A space that repeats the setup of the `earlier` spaces after the last fault.
-struct Repetition<'e> {
-    space: &'e Space,
+pub(super) struct Repetition<'e> {
+    pub space: &'e Space,
     earlier: Vec<&'e Space>,
 }
 
@@ -27,18 +28,22 @@ impl<'e> Repetition<'e> {
         if earlier.is_empty() { None } else { Some(Repetition { space, earlier }) }
     }
 
+    /// Returns the earlier spaces whose writes got the same statuses.
+    pub fn alike(&self) -> impl Iterator<Item = &'e Space> {
+        self.earlier.iter().copied().filter(|earlier| are_alike(&earlier.setup, &self.space.setup))
+    }
+
     /// Returns whether its writes got the same statuses as before, and have left the same data.
     fn agrees(&self, evidence: &Evidence, of_process: &BTreeSet<String>) -> bool {
         let Some(look) = self.space.look_after(Wait::None) else { return false };
         let has_write = self.space.setup.iter().any(|write| write.answer.is_success());
-        let mut alike = self.earlier.iter().filter(|earlier| are_alike(&earlier.setup, &self.space.setup));
         has_write
-            && alike.any(|earlier| {
+            && self.alike().any(|earlier| {
                 let Some(earlier_look) = earlier.look_after(Wait::None) else { return false };
                 let differences = evidence.compare((self.space, look), (earlier, earlier_look));
                 differences
                     .iter()
-                    .all(|field| evidence.noise.may_explain(field) || of_process.contains(&field.path))
+                    .all(|field| evidence.noise.may_explain(field) || is_within(of_process, &field.path))
             })
     }
 
@@ -54,20 +59,23 @@ impl<'e> Repetition<'e> {
     }
 }
 
+/// Returns the spaces that repeat an experiment from before the last fault.
+pub(super) fn repetitions(evidence: &Evidence) -> Vec<Repetition<'_>> {
+    evidence.spaces.values().filter_map(|space| Repetition::of(evidence, space)).collect()
+}
+
 /// Returns whether a space repeats an experiment from before the last fault, with the same result.
 pub fn agrees(evidence: &Evidence, space: &Space) -> bool {
     Repetition::of(evidence, space).is_some_and(|repetition| repetition.agrees(evidence, &BTreeSet::new()))
 }
 
 /// Returns the evidence that the system works after the last fault. `of_process` are the fields that any
-/// restart changes.
+/// restart changes, or that all spaces share.
 ///
 /// # Errors
 /// What is missing, if there is no such evidence.
 pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Result<String, String> {
-    let spaces = evidence.spaces.values();
-    let repetitions: Vec<Repetition<'_>> =
-        spaces.filter_map(|space| Repetition::of(evidence, space)).collect();
+    let repetitions = repetitions(evidence);
 
     let mut succeeded = BTreeSet::new();
     let mut failed = Vec::new();

@@ -6,9 +6,9 @@
 //! overlap cannot show a race, so its anomaly is a false alarm and makes the verdict unknown. The verdict is
 //! also unknown if too few writes or comparisons had a result.
 
-use super::explanation::excerpt;
+use super::coverage::{failing, left_out, unobserved, untried_pairs, why_too_little};
 use super::rest::AtRest;
-use super::{Assessment, Evidence, Outline, pairs, recovery, rest};
+use super::{Assessment, Evidence, answers, explanation, pairs, recovery, rest};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +16,18 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAME: &str = "own-model";
 
 /// The names of the measures that limit what the verdict means.
-pub const REMARKS: [&str; 8] =
-    ["tested", "failing", "left out", "unobserved", "masked", "unsteady", "ignored", "suspected"];
+pub const REMARKS: [&str; 10] = [
+    "tested",
+    "untried",
+    "noted",
+    "failing",
+    "left out",
+    "unobserved",
+    "masked",
+    "unsteady",
+    "ignored",
+    "suspected",
+];
 
 /// The names of the measures from which the claims about faults are decided. `COMPARED_ACROSS` has a value
 /// `KIND: COUNT` for each kind of fault that can affect data. The other three contain the evidence, or say
@@ -26,9 +36,6 @@ pub const COMPARED_ACROSS: &str = "spaces compared across";
 pub const NOT_COMPARED: &str = "not compared across faults";
 pub const RECOVERED: &str = "recovered";
 pub const NOT_RECOVERED: &str = "not recovered";
-
-/// The smallest number of comparisons for a valid verdict.
-const MIN_COMPARISONS: usize = 10;
 
 /// Checks the history of a workload that tests a system against itself.
 pub struct OwnModel;
@@ -201,6 +208,8 @@ fn remarks(
 
     let remarks = [
         vec![format!("{tested}{writes}").trim_start_matches("; ").to_owned()],
+        untried_pairs(evidence).into_iter().collect(),
+        notes(evidence),
         failing(evidence),
         left_out(&evidence.outline.skipped),
         unobserved(evidence),
@@ -213,99 +222,19 @@ fn remarks(
     named.flat_map(|(name, lines)| lines.into_iter().map(move |line| (name.to_owned(), line))).collect()
 }
 
-/// Returns why the run has tested too little for a valid verdict, or `None` if it has tested enough.
-fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Option<String> {
-    let Outline { reads, error, .. } = &evidence.outline;
-    if error.is_some() {
-        return error.clone();
-    }
-    if !reads.is_empty() && !reads.iter().any(|read| has_succeeded(evidence, read)) {
-        return Some("no read has succeeded".to_owned());
-    }
-    if let Some(why) = why_too_few_writes(evidence) {
-        return Some(format!("{why}; add `values` or reads, or exclude the others"));
-    }
-    if decided < MIN_COMPARISONS {
-        return Some(format!(
-            "only {decided} comparisons have a result; raise --time-limit, or use fewer faults"
-        ));
-    }
-    if decided < undecided {
-        return Some(format!(
-            "{undecided} comparisons have no result; exclude the unsteady reads, or use fewer faults"
-        ));
-    }
-    None
-}
-
-fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
-    let Outline { writes, skipped, .. } = &evidence.outline;
-    let tested = writes.iter().filter(|write| is_tested(evidence, write)).count();
-
-    // Redis has hundreds of commands, some of which Tribunal must not send, and a run draws only some of the
-    // others.
-    let is_redis = writes.iter().all(|write| !write.contains('/'));
-    let left_out = skipped.keys().filter(|name| !is_redis && !name.starts_with("GET ")).count();
-    let all = writes.len() + left_out;
-    // Half of the commands of Redis must be tested, and three quarters of the writes of other interfaces.
-    let is_enough = if is_redis { 2 * tested >= all } else { 4 * tested >= 3 * all };
-    if !is_enough {
-        return Some(format!("only {tested} of {all} writes have succeeded and changed a read"));
-    }
-
-    // Two creations do not meet in one object, so they leave most races untested.
-    let mut updates = writes.iter().filter(|write| write.replace("{space}", "").contains('{')).peekable();
-    let first = updates.peek().copied()?;
-    if updates.any(|write| is_tested(evidence, write)) {
-        return None;
-    }
-    Some(format!("no write to an existing object, such as {first}, has succeeded and changed a read"))
-}
-
-/// Returns whether a write has succeeded and changed a read.
-fn is_tested(evidence: &Evidence, write: &str) -> bool {
-    has_succeeded(evidence, write) && why_unobserved(evidence, write).is_none()
-}
-
-fn has_succeeded(evidence: &Evidence, operation: &str) -> bool {
-    evidence.counts.get(operation).is_some_and(|count| count.has_succeeded)
-}
-
-/// Describes the operations that have never succeeded.
-fn failing(Evidence { outline, counts, .. }: &Evidence) -> Vec<String> {
-    let failed = outline.writes.iter().chain(&outline.reads).filter_map(|name| match counts.get(name) {
-        Some(count) if count.has_succeeded => None,
-        Some(count) => Some(format!("{name}: {}", excerpt(&count.last_refusal))),
-        None => {
-            Some(format!("{name}: never sent; the time was too short, or no answer had an id that it needs"))
+/// Returns the statuses that only concurrent pairs have had, without being anomalies.
+fn notes(evidence: &Evidence) -> Vec<String> {
+    let subjects = evidence.spaces.values().filter(|space| space.is_subject && space.has_overlapped);
+    let mut pairs_by_note = BTreeMap::<String, BTreeSet<String>>::new();
+    for subject in subjects {
+        if let Some(note) = answers::note(evidence, subject) {
+            pairs_by_note.entry(note).or_default().insert(explanation::operations_of(subject));
         }
-    });
-    failed.collect()
-}
-
-/// Returns a line for each reason to skip operations, with the names of these operations.
-fn left_out(skipped: &BTreeMap<String, String>) -> Vec<String> {
-    let mut by_reason = BTreeMap::<&str, Vec<&str>>::new();
-    for (name, why) in skipped {
-        by_reason.entry(why).or_default().push(name);
     }
-    by_reason.into_iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect()
-}
-
-/// Describes the writes whose effects are not compared.
-fn unobserved(evidence: &Evidence) -> Vec<String> {
-    let writes = evidence.outline.writes.iter();
-    writes.filter_map(|write| Some(format!("{write} {}", why_unobserved(evidence, write)?))).collect()
-}
-
-fn why_unobserved(evidence: &Evidence, write: &str) -> Option<&'static str> {
-    if evidence.footprint(write)?.is_empty() {
-        Some("has changed none of the reads")
-    } else if evidence.effects.get(write)?.are_compared(&evidence.noise) {
-        None
-    } else {
-        Some("has changed only fields that are masked or unsteady")
-    }
+    pairs_by_note
+        .iter()
+        .map(|(note, pairs)| format!("{note}: {}", Vec::from_iter(pairs.clone()).join("; ")))
+        .collect()
 }
 
 /// Returns a line for each read, with its fields among these paths.

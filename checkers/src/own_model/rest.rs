@@ -7,6 +7,7 @@
 //! Fields that change by themselves, or that describe the server process instead of the data, do not count.
 
 use super::fields::Difference;
+use super::shared::Shared;
 use super::space::Look;
 use super::{Assessment, Evidence, Need, Space, Wait, explanation};
 use history::NodeId;
@@ -42,9 +43,20 @@ pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> 
 
     // Each node needs a look in the current epoch, and another after a long wait if that look differs.
     let later = later_looks(evidence, space);
+    let has_later_difference = later.iter().any(|(look, differences)| {
+        let is_last = space
+            .looks
+            .iter()
+            .rev()
+            .take_while(|later| Some(later.node) != home)
+            .any(|later| std::ptr::eq(later, *look));
+        is_last && look.wait == Wait::Long && !differences.is_empty()
+    });
     let mut needs = Vec::new();
     for &node in nodes {
         let wait = match later.iter().find(|(look, _)| look.epoch == evidence.epoch && look.node == node) {
+            // Writes in other spaces may have changed a field on all nodes since the baseline was read.
+            None if is_before_faults && Some(node) == home && has_later_difference => Wait::Again,
             None if is_before_faults && Some(node) == home => continue,
             None => Wait::Settled,
             Some((look, differences)) if differences.is_empty() || look.wait == Wait::Long => continue,
@@ -71,7 +83,7 @@ struct LaterLook<'e> {
 #[derive(Default)]
 pub(super) struct AtRest {
     pub assessments: Vec<Assessment>,
-    /// The fields that describe a process and not its data, such as the time of its start.
+    /// The fields that describe a process, such as the time of its start, or the data of all spaces.
     pub of_process: BTreeSet<String>,
     /// For each kind of fault, the number of spaces whose data was compared across one.
     pub across: BTreeMap<String, usize>,
@@ -88,10 +100,12 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
     }
 
     let mut at_rest = AtRest { of_process: fields_of_process(evidence, &all), ..AtRest::default() };
+    let shared = Shared::of(evidence);
     let mut read_again = BTreeSet::new();
     let mut unexplained = None;
     for LaterLook { space, look, mut differences } in all {
         differences.retain(|difference| !at_rest.of_process.contains(&difference.path));
+        shared.excuse(&mut differences);
         let logged_out = look.reads.iter().find(|read| space.is_logged_out(&read.step, &read.answer));
 
         let assessment = match (differences.first(), logged_out) {
@@ -123,6 +137,8 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
         }
         at_rest.assessments.push(assessment);
     }
+
+    at_rest.of_process.extend(shared.0);
 
     // The comparisons count only if at least half of the spaces with a baseline from before the last fault
     // were read again, and no difference is unexplained.

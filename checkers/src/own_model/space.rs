@@ -5,7 +5,8 @@
 //! with the same epoch had no such change between them. To make spaces comparable, the name of the space and
 //! the ids that its setup returned are replaced by *symbols* such as `${space}` in the answers to reads.
 
-use super::{Answer, Need, SPACE, Step, Wait};
+use super::values::LOCATION;
+use super::{Answer, Need, SPACE, Sent, Step, Wait};
 use history::NodeId;
 use serde_json::Value as Json;
 
@@ -52,6 +53,8 @@ pub struct Space {
 #[derive(Debug, Clone)]
 pub struct Write {
     pub step: Step,
+    /// The request as it was sent, if it belongs to the pair of a subject.
+    pub sent: Option<Box<Sent>>,
     pub node: NodeId,
     pub answer: Answer,
     /// The index of the invocation in the history.
@@ -77,6 +80,11 @@ impl Space {
 
     pub fn writes(&self) -> impl DoubleEndedIterator<Item = &Write> {
         self.setup.iter().chain(&self.pair)
+    }
+
+    /// Returns the last request of the setup that is no read.
+    pub fn last_setup_write(&self) -> Option<&Write> {
+        self.setup.iter().rfind(|request| !request.step.is_read())
     }
 
     /// Returns whether the space is compared at rest, and was read for that before any fault came.
@@ -112,23 +120,30 @@ impl Space {
         Some(Need::Look { space: self.name.clone(), node, wait })
     }
 
-    /// Records the ids in an answer of the setup: long strings in fields with a name that ends in `id`.
-    /// `pointer` is the path to `value`, and becomes the symbol. Lists are skipped, since they may have any
-    /// order.
-    pub(super) fn note_ids(&mut self, pointer: &str, value: &Json) {
+    /// Records the long ids in an answer of the setup.
+    pub(super) fn note_ids_of(&mut self, Write { step, answer, .. }: &Write) {
+        self.note_ids(&step.id.to_string(), &answer.json(&self.name));
+        if let Some(id) = answer.id_in_location() {
+            self.note_id(id, &format!("{}/{LOCATION}", step.id));
+        }
+    }
+
+    fn note_id(&mut self, id: &str, pointer: &str) {
+        if id.len() >= SHORTEST_ID && !id.contains(&self.name) {
+            self.ids.push((id.to_owned(), format!("${{{pointer}}}")));
+        }
+    }
+
+    /// Records the strings in fields with a name that ends in `id`. `pointer` is the path to `value`, and
+    /// becomes the symbol. Indexes of lists are skipped, since lists may have any order.
+    fn note_ids(&mut self, pointer: &str, value: &Json) {
         match value {
             Json::Object(fields) => {
                 for (name, field) in fields.iter().filter(|(name, _)| !super::fields::is_generated(name)) {
                     self.note_ids(&format!("{pointer}/{name}"), field);
                 }
             }
-            Json::String(id)
-                if id.len() >= SHORTEST_ID
-                    && !id.contains(&self.name)
-                    && pointer.to_lowercase().ends_with("id") =>
-            {
-                self.ids.push((id.clone(), format!("${{{pointer}}}")));
-            }
+            Json::String(id) if pointer.to_lowercase().ends_with("id") => self.note_id(id, pointer),
             _ => {}
         }
     }

@@ -7,6 +7,7 @@
 
 use super::rules::{self, Rules};
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, TestSpec, setup};
+use checkers::own_model::{BLANK, BODY};
 use history::{Fault, NodeId, Rng, Time};
 use nemesis::internal::Step;
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 use systems::internal::{Description, SystemSpec};
 use workloads::Workload;
-use workloads::api::{ApiWorkload, Conditions, MAX_DOCUMENT};
+use workloads::api::{ApiWorkload, Conditions, MAX_DOCUMENT, bundled};
 
 /// The default of `settle`.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -50,9 +51,15 @@ fn request_line(section: &toml::Value) -> String {
     let body = section.get("body").and_then(toml::Value::as_str).unwrap_or_default();
     let headers: String = headers(section.get("headers"))
         .iter()
-        .map(|(name, value)| format!(" {}:{value}", name.to_uppercase()))
+        .map(|(name, value)| format!(" {}:{}", name.to_uppercase(), with_marked_blanks(value)))
         .collect();
-    format!("{request}{headers} {body}")
+    let marker = if body.is_empty() || body.starts_with('[') { "" } else { BODY };
+    format!("{request}{headers} {marker}{body}")
+}
+
+/// Marks the blanks in the value of a header, except for those within a hole.
+fn with_marked_blanks(value: &str) -> String {
+    value.replace("{{ ", "{{").replace(" }}", "}}").replace(' ', BLANK)
 }
 
 /// Reads a table of headers. A missing or malformed table has none.
@@ -71,11 +78,27 @@ pub fn settle(api: &ApiWorkload) -> Result<Duration, String> {
     if settle > 4 * SETTLE { Err("`settle` can be at most 8s".to_owned()) } else { Ok(settle) }
 }
 
-/// Reads the file of an OpenAPI document.
+/// Reads the file of an OpenAPI document, with the files below its folder that it refers to.
 ///
 /// # Errors
 /// If it cannot be read, or is too large.
 pub fn read_document(file: &Path) -> Result<String, String> {
+    let text = read_file(file)?;
+    let folder = std::path::absolute(file)
+        .ok()
+        .and_then(|file| file.parent()?.canonicalize().ok())
+        .unwrap_or_default();
+    bundled(text, &|name| {
+        // A link may lead out of the folder.
+        match folder.join(name).canonicalize() {
+            Ok(path) if path.starts_with(&folder) && path.is_file() => read_file(&path),
+            Ok(_) => Err("it is no file below the folder of the document".to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
+    })
+}
+
+fn read_file(file: &Path) -> Result<String, String> {
     match file.metadata() {
         Ok(found) if found.len() > MAX_DOCUMENT as u64 => {
             Err(format!("it has more than {} MiB", MAX_DOCUMENT >> 20))
@@ -139,12 +162,9 @@ fn local_document(api: &ApiWorkload, definition: &Description) -> Result<Option<
     if is_on_nodes {
         return Ok(None);
     }
-    match read_document(&definition.home.clone().unwrap_or_default().join(name)) {
-        Ok(text) => Ok(Some(text)),
-        Err(why) => {
-            Err(format!("cannot read the document {name}: {why}; a path on the nodes begins with a slash"))
-        }
-    }
+    let file = definition.home.clone().unwrap_or_default().join(name);
+    let hint = if file.exists() { "" } else { "; a path on the nodes begins with a slash" };
+    read_document(&file).map(Some).map_err(|why| format!("cannot read the document {name}: {why}{hint}"))
 }
 
 /// Returns the workload of a test, if it is a workload for any API.

@@ -10,6 +10,12 @@ fn board() -> Project {
     project
 }
 
+/// Returns the number of pairs that the latest run, which is valid, has decided.
+fn concurrent_pairs(project: &Project) -> u32 {
+    let summary = project.reports()["own-model"]["summary"].as_str().unwrap().to_owned();
+    summary.split_once(" concurrent pairs").unwrap().0.parse().unwrap()
+}
+
 #[test]
 fn mistakes_in_the_workload_are_refused_before_anything_starts() {
     let project = board();
@@ -94,8 +100,7 @@ fn soak_a_sound_service_has_no_alarm() {
     while pairs < 10_000 {
         seed += 1;
         project.expect(0, &format!("test board.toml --on local --seed {seed}"));
-        let summary = project.reports()["own-model"]["summary"].as_str().unwrap().to_owned();
-        pairs += summary.split_once(" concurrent pairs").unwrap().0.parse::<u32>().unwrap();
+        pairs += concurrent_pairs(&project);
     }
 }
 
@@ -127,6 +132,42 @@ fn soak_each_planted_bug_is_found() {
             .out;
         assert!(found.contains(name), "{bug}: {found}");
         assert_eq!(found.contains("Inject the fault"), found.contains("changed at rest"), "{bug}: {found}");
+    }
+}
+
+fn tickets() -> Project {
+    let project = Project::votes("");
+    project.shell(&format!("cp '{BOARD}'/../tickets/tickets.* ."));
+    project
+}
+
+#[test]
+#[ignore = "soak: needs FastAPI and PostgreSQL, and runs a test for each bug"]
+fn soak_default_options_find_each_race_of_an_ordinary_application() {
+    let project = tickets();
+    for (bug, name) in [
+        ("lost-update", "race of PATCH /events/{event_id} with itself"),
+        ("double-redemption", "race of POST /coupons/{coupon_id}/redeem with itself in the answers"),
+        ("last-seat", "race of POST /events/{event_id}/orders with itself"),
+        ("duplicate-row", "race of POST /organisers/{organiser_id}/events with itself"),
+        ("orphan", "race of DELETE /events/{event_id} with POST /events/{event_id}/announcements"),
+        ("idempotency", "race of POST /events/{event_id}/orders with itself"),
+    ] {
+        let found = project.expect(1, &format!("test tickets.toml --seed 1 --set bug={bug}")).out;
+        assert!(found.contains(name), "{bug}: {found}");
+    }
+}
+
+#[test]
+#[ignore = "soak: needs FastAPI and PostgreSQL, and makes 5,000 pairs"]
+fn soak_the_sound_version_of_an_ordinary_application_has_no_alarm() {
+    let project = tickets();
+    let mut pairs = 0;
+    let mut seed = 0;
+    while pairs < 5_000 {
+        seed += 1;
+        project.expect(0, &format!("test tickets.toml --seed {seed}"));
+        pairs += concurrent_pairs(&project);
     }
 }
 

@@ -413,6 +413,9 @@ impl fmt::Display for Mop {
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((name, arguments)) = self.own_text() {
+            if let Some(request) = super::compat::exchange::request_text(&arguments) {
+                return f.write_str(&request);
+            }
             return if arguments == "{}" { f.write_str(&name) } else { write!(f, "{name} {arguments}") };
         }
         let kind = self.kind();

@@ -189,7 +189,7 @@ fn listed<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(text) = self.own_text() {
-            return f.write_str(&text);
+            return f.write_str(&super::compat::exchange::answer_text(&text).unwrap_or(text));
         }
         let text = match self {
             Reply::Done => "done".to_owned(),

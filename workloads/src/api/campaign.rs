@@ -3,8 +3,9 @@
 //! 1. A *survey* makes serial writes in one space and reads it after each. That shows the *footprint* of a
 //!    write, which is the reads and fields that it changes, and its *recipe*, the writes that it needs first.
 //! 2. If a database is configured, each write is repeated while its writes to the database fail one by one.
-//! 3. For the rest of the run, *pairs* are raced: each write against itself, and against the writes whose
-//!    footprints overlap with its own. A first twin finds two concrete requests, which subjects then get
+//! 3. For the rest of the run, *pairs* are raced: first each write against itself and against the other
+//!    writes of its object, then also against the writes whose footprints overlap with its own. A first twin
+//!    finds two concrete requests, which subjects then get
 //!    concurrently. Further surveys are mixed in.
 //!
 //! Redis executes one command at a time, so there the run only fills spaces and compares them at rest.
@@ -12,11 +13,12 @@
 
 use super::draw::{Drawer, Drawn, Scene, Variation};
 use super::ids::Made;
-use super::operation::{Described, Operation};
-use super::session::{Session, Trial};
+use super::operation::{CURRENT_TAG, Described, Operation};
+use super::session::{ACCEPTED, Session, Trial};
 use super::templates::Templates;
-use super::{ApiWorkload, openapi, redis_commands};
-use checkers::own_model::{Outline, Role, Step};
+use super::{ApiWorkload, objects, openapi, redis_commands};
+use checkers::own_model::values::ETAG;
+use checkers::own_model::{Answer, Outline, Progress, Role, Step};
 use history::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,6 +45,15 @@ const MAX_RECIPE_DEPTH: usize = 3;
 /// The share of a run that the first surveys may take.
 const END_OF_FIRST_SURVEYS: f64 = 0.3;
 
+/// The share of a run that they may take while some write was never tried.
+const END_OF_SURVEYS_FOR_ALL: f64 = 0.6;
+
+/// The number of refusals of a write after which a survey no longer reads whether a refusal has an effect.
+const OBSERVED_REFUSALS: u32 = 2;
+
+/// The number of tries after which a write that has never succeeded gets no additional surveys.
+const PATIENCE: u32 = 12;
+
 /// The most times that a refused write is repeated because it seemed to change a read.
 const MAX_SUSPICIONS: u32 = 3;
 
@@ -55,6 +66,10 @@ struct Campaign<'s> {
     scene: Scene,
     /// What is known of each write.
     knowledge: Vec<Knowledge>,
+    /// The different writes that can meet in one object.
+    of_one_object: Vec<[usize; 2]>,
+    /// How long the first round of each pair has taken so far, in all.
+    time_of_first_rounds: Duration,
     /// How often each pair of writes was tried.
     tried: BTreeMap<[usize; 2], u32>,
     /// The number of trials so far, which is also the number of the latest one.
@@ -69,6 +84,8 @@ struct Campaign<'s> {
 struct Knowledge {
     tries: u32,
     successes: u32,
+    /// How often no request could be generated, for lack of an id.
+    without_id: u32,
     /// The fewest earlier writes after which this write has changed a read.
     recipe: Option<Vec<usize>>,
     /// How often this write was refused, but seemed to change a read.
@@ -79,7 +96,12 @@ impl Knowledge {
     /// Returns how much the write has been used. A success counts more once its effect has been seen.
     fn uses(&self) -> f64 {
         let weight_of_success = if self.recipe.is_some() { 1.0 } else { 0.5 };
-        1.0 + f64::from(self.successes) * weight_of_success + f64::from(self.tries) / 3.0
+        1.0 + f64::from(self.successes) * weight_of_success + f64::from(self.tries + self.without_id) / 3.0
+    }
+
+    /// Returns whether further surveys may yet make the write succeed.
+    fn is_pending(&self) -> bool {
+        self.successes == 0 && self.tries + 3 * self.without_id < PATIENCE
     }
 }
 
@@ -140,6 +162,11 @@ pub async fn run(
         ));
     }
 
+    let creators = [names(&templates.setup), writes.clone()].concat();
+    for operations in [&mut templates.writes, &mut templates.reads] {
+        objects::find_sources(operations, &creators);
+    }
+
     let outline = Outline {
         ignore: ignored(session, &options),
         skipped: described.skipped,
@@ -152,6 +179,8 @@ pub async fn run(
         Drawer::new(options, &described.base, &[&templates.setup[..], &templates.writes].concat(), rng);
     let mut campaign = Campaign {
         session,
+        of_one_object: objects::pairs(&templates.writes),
+        time_of_first_rounds: Duration::ZERO,
         templates,
         drawer,
         scene: Scene::default(),
@@ -163,6 +192,11 @@ pub async fn run(
     };
     campaign.log_in(outline).await?;
     campaign.explore(has_database).await;
+    if !campaign.session.conditions.speaks_redis {
+        let outline =
+            Outline { progress: Some(campaign.progress()), ..campaign.session.evidence.outline.clone() };
+        campaign.session.announce(outline).await;
+    }
     Ok(())
 }
 
@@ -232,6 +266,11 @@ fn complexity(operation: &Operation) -> f64 {
     (operation.decisions() as f64 + 1.0).powi(2)
 }
 
+/// Returns the body of an answer that is no success.
+fn refusal(answer: &Answer) -> Option<&str> {
+    if answer.is_success() { None } else { Some(&answer.body) }
+}
+
 fn lacks_value(operation: &Operation) -> String {
     format!("no earlier answer has an id or a token that {} needs; name it in `values`", operation.name)
 }
@@ -244,8 +283,7 @@ impl Campaign<'_> {
                 self.drawer.draw(operation, &self.scene, None).ok_or_else(|| lacks_value(operation))?;
             let step = Step { id, operation: operation.name.clone(), text: drawn.text };
             let answer = self.session.ask(&step, Role::Login).await?;
-            let answer = serde_json::from_str(&answer.body).unwrap_or_default();
-            self.scene.made.push(Made { step: id, operation: step.operation.clone(), answer });
+            self.scene.made.push(Made::new(id, &step.operation, &answer, &self.session.common_space()));
             self.session.login.push(step);
         }
 
@@ -285,6 +323,12 @@ impl Campaign<'_> {
                 self.session.catch_up().await;
             }
         }
+        while self.knowledge.iter().any(Knowledge::is_pending)
+            && self.session.progress() < END_OF_SURVEYS_FOR_ALL
+        {
+            self.survey().await;
+            self.session.catch_up().await;
+        }
         self.session.settle().await;
 
         // An injected database failure could also hit the background work of a pair, so these experiments
@@ -313,6 +357,31 @@ impl Campaign<'_> {
         }
     }
 
+    /// Returns the pairs that a run must try, as far as both writes satisfy `is_usable`. Most races are those
+    /// of a write with itself, so these pairs come first.
+    fn required_pairs(&self, is_usable: fn(&Knowledge) -> bool) -> Vec<[usize; 2]> {
+        let with_themselves = (0..self.knowledge.len()).map(|write| [write; 2]);
+        let all = with_themselves.chain(self.of_one_object.iter().copied());
+        all.filter(|pair| pair.iter().all(|write| is_usable(&self.knowledge[*write]))).collect()
+    }
+
+    /// Returns what the experiments have covered, and estimates the time for the rest.
+    fn progress(&self) -> Progress {
+        let pairs = self.required_pairs(|known| known.successes > 0 || known.is_pending());
+        let tried = pairs.iter().filter(|pair| self.tries(**pair) > 0).count();
+        let time_limit = self.session.conditions.time_limit;
+        let for_pair =
+            self.time_of_first_rounds.checked_div(self.tried.len() as u32).unwrap_or(time_limit / 10);
+        // Surveys and confirmations take about as long again as the pairs.
+        let time = time_limit + 2 * for_pair * (pairs.len() - tried) as u32;
+
+        let writes = self.templates.writes.iter().zip(&self.knowledge);
+        let without_id = writes.filter(|(_, known)| known.tries == 0 && known.without_id > 0);
+        let without_id = without_id.map(|(write, _)| write.name.clone()).collect();
+        let was_held_back = self.session.held > time_limit / 5;
+        Progress { pairs: pairs.len(), tried, seconds_for_all: time.as_secs(), without_id, was_held_back }
+    }
+
     /// Returns the writes that have ever succeeded, in random order.
     fn shuffled_successful_writes(&mut self) -> Vec<usize> {
         let mut writes: Vec<_> =
@@ -331,7 +400,7 @@ impl Campaign<'_> {
             self.complete_headers(&episode.scene);
             let why = match self.drawer.draw(&operation, &episode.scene, None) {
                 Some(drawn) => {
-                    if self.send(&mut episode, &operation.name, &drawn, Role::Other).await {
+                    if self.send(&mut episode, &drawn, Role::Other).await {
                         continue;
                     }
                     self.session.why_refused(&Step { operation: operation.name, ..Step::default() })
@@ -359,10 +428,12 @@ impl Campaign<'_> {
 
     /// Makes a drawn write as a part of the setup, of the pair, or of the user's `setup`. Returns whether it
     /// has succeeded.
-    async fn send(&mut self, episode: &mut Episode, operation: &str, drawn: &Drawn, role: Role) -> bool {
+    async fn send(&mut self, episode: &mut Episode, drawn: &Drawn, role: Role) -> bool {
+        let drawn = &self.with_current_tag(episode, drawn.clone()).await;
+        let operation = drawn.operation.as_str();
+        let step = self.next_step(episode, operation, drawn.text.clone());
+        let id = step.id;
         let Episode { space, trial, scene, is_broken } = episode;
-        let id = (self.templates.login.len() + trial.setup.len() + trial.pair.len()) as u32;
-        let step = Step { id, operation: operation.to_owned(), text: drawn.text.clone() };
         let pair_index = trial.pair.len();
 
         // The second request of a pair is meant to conflict with the first, so its refusal teaches nothing.
@@ -372,7 +443,7 @@ impl Campaign<'_> {
         *is_broken |= answer.is_none();
         let answer = answer.unwrap_or_default();
         if !*is_broken && pair_index == 0 {
-            self.drawer.learn(drawn, scene, answer.is_success());
+            self.drawer.learn(drawn, scene, refusal(&answer));
         }
 
         if role == Role::Twin {
@@ -386,13 +457,102 @@ impl Campaign<'_> {
             {
                 scene.deleted.push(path.trim_end_matches('/').to_owned());
             }
-            scene.made.push(Made {
-                step: id,
-                operation: operation.to_owned(),
-                answer: serde_json::from_str(&answer.body).unwrap_or_default(),
-            });
+            let made = Made::new(id, operation, &answer, space);
+            let is_anonymous = !made.has_id();
+            let is_only_name = made.answer.is_string();
+            scene.made.push(made);
+            if is_anonymous {
+                self.find_id(episode, drawn, "").await;
+            } else if is_only_name {
+                self.find_id(episode, drawn, &format!("/${{{id}/}}")).await;
+            }
         }
         answer.is_success()
+    }
+
+    fn next_step(&self, Episode { trial, .. }: &Episode, operation: &str, text: String) -> Step {
+        let id = (self.templates.login.len() + trial.setup.len() + trial.pair.len()) as u32;
+        Step { id, operation: operation.to_owned(), text }
+    }
+
+    /// Makes a read a step of the setup, so that later steps can use its answer. It is the included read with
+    /// the longest path that begins the path of a write. With `is_exact`, the paths must be equal.
+    async fn read_for(
+        &mut self,
+        episode: &mut Episode,
+        write: &Drawn,
+        is_exact: bool,
+    ) -> Option<(u32, Answer)> {
+        let pattern = super::operation::path_pattern(&write.operation);
+        let begins = |path: &str| pattern == path || (!is_exact && pattern.starts_with(&format!("{path}/")));
+        let read = self
+            .templates
+            .reads
+            .iter()
+            .filter(|read| begins(&read.path()))
+            .max_by_key(|read| read.path().len())?;
+        if episode.is_broken || !episode.trial.pair.is_empty() {
+            return None;
+        }
+
+        // The text of the write has the ids, and the base. Symbols have slashes too, but no literal segment.
+        let mut path = path_of(&write.text)?;
+        for _ in 0..pattern.matches('/').count() - read.path().matches('/').count() {
+            let trimmed = path.trim_end_matches('/');
+            let start = if trimmed.ends_with('}') { trimmed.rfind("${")? } else { trimmed.len() };
+            path = &trimmed[..trimmed[..start].rfind('/')?];
+        }
+        let slash = if read.name.ends_with('/') { "/" } else { "" };
+        let step = self.next_step(episode, &read.name, format!("GET {}{slash}", path.trim_end_matches('/')));
+
+        let answer = self.session.write(&episode.space, episode.trial.number, &step, None, false).await;
+        episode.is_broken |= answer.is_none();
+        let id = step.id;
+        episode.trial.setup.push(step);
+        Some((id, answer?))
+    }
+
+    /// Reads the tag of the object of a write that has `If-Match`, and returns the write with its symbol.
+    async fn with_current_tag(&mut self, episode: &mut Episode, mut write: Drawn) -> Drawn {
+        if !write.text.contains(CURRENT_TAG) {
+            return write;
+        }
+        self.read_for(episode, &write, false).await;
+
+        // If the read has no tag, an earlier write may have returned one.
+        let setup =
+            self.session.evidence.spaces.get(&episode.space).into_iter().flat_map(|space| &space.setup);
+        let tagged = setup
+            .rev()
+            .find(|earlier| earlier.answer.is_success() && earlier.answer.headers.contains_key("etag"));
+        let tag = tagged.map_or("*".to_owned(), |earlier| format!("${{{}/{ETAG}}}", earlier.step.id));
+        write.text = write.text.replace(CURRENT_TAG, &tag);
+        write
+    }
+
+    /// Reads the id of a new object, if another operation needs that id. The read has the path of the creation
+    /// and this `ending`: nothing for the list of the collection, or the name of the object.
+    async fn find_id(&mut self, episode: &mut Episode, creation: &Drawn, ending: &str) {
+        let operations = self.templates.writes.iter().chain(&self.templates.reads);
+        let is_needed = operations
+            .flat_map(Operation::fields)
+            .filter_map(|field| field.source.as_ref())
+            .any(|source| source.operation == creation.operation);
+        if !is_needed {
+            return;
+        }
+
+        let mut like = creation.clone();
+        if !ending.is_empty() {
+            like.operation = format!("{}/{{name}}", like.operation.trim_end_matches('/'));
+            like.text =
+                format!("GET {}{ending}", path_of(&like.text).unwrap_or_default().trim_end_matches('/'));
+        }
+        if let Some((id, answer)) = self.read_for(episode, &like, true).await
+            && answer.is_success()
+        {
+            episode.scene.made.push(Made::new(id, &creation.operation, &answer, &episode.space));
+        }
     }
 
     /// Returns whether an operation deletes the object that it names. `DELETE /issues/1/labels/2` deletes no
@@ -405,12 +565,15 @@ impl Campaign<'_> {
     /// Draws a write and makes it. Returns whether it has succeeded; `None` if it cannot be made yet.
     async fn attempt(&mut self, episode: &mut Episode, write: usize) -> Option<bool> {
         let operation = &self.templates.writes[write];
-        let drawn = self.drawer.draw(operation, &episode.scene, None)?;
         if episode.is_broken {
             return None;
         }
+        let Some(drawn) = self.drawer.draw(operation, &episode.scene, None) else {
+            self.knowledge[write].without_id += 1;
+            return None;
+        };
 
-        let has_succeeded = self.send(episode, &operation.name.clone(), &drawn, Role::Setup).await;
+        let has_succeeded = self.send(episode, &drawn, Role::Setup).await;
         self.knowledge[write].tries += 1;
         if has_succeeded {
             self.knowledge[write].successes += 1;
@@ -420,6 +583,21 @@ impl Campaign<'_> {
 
     /// Chooses the reads of an episode, and makes them.
     async fn read(&mut self, episode: &mut Episode, is_wanted: impl Fn(&Operation) -> bool) {
+        let requests = self.choose_reads(episode, is_wanted);
+        let answers =
+            if episode.is_broken { None } else { self.session.read(&episode.space, &episode.trial).await };
+        episode.is_broken = answers.is_none();
+        for (drawn, answer) in requests.iter().zip(answers.unwrap_or_default()) {
+            self.drawer.learn(drawn, &mut Scene::default(), refusal(&answer));
+            // Redis refuses a read only for its syntax, or for the type of its key.
+            if !answer.is_success() && self.session.conditions.speaks_redis {
+                episode.trial.reads.retain(|read| read.text != drawn.text);
+            }
+        }
+    }
+
+    /// Replaces the reads of an episode, and returns the new ones.
+    fn choose_reads(&mut self, episode: &mut Episode, is_wanted: impl Fn(&Operation) -> bool) -> Vec<Drawn> {
         let mut by_text = BTreeMap::new();
         for operation in &self.templates.reads {
             if !is_wanted(operation) {
@@ -432,17 +610,7 @@ impl Campaign<'_> {
         }
         let (steps, requests): (Vec<Step>, Vec<Drawn>) = by_text.into_values().unzip();
         episode.trial.reads = steps;
-
-        let successes =
-            if episode.is_broken { None } else { self.session.read(&episode.space, &episode.trial).await };
-        episode.is_broken = successes.is_none();
-        for (drawn, has_succeeded) in requests.iter().zip(successes.unwrap_or_default()) {
-            self.drawer.learn(drawn, &mut Scene::default(), has_succeeded);
-            // Redis refuses a read only for its syntax, or for the type of its key.
-            if !has_succeeded && self.session.conditions.speaks_redis {
-                episode.trial.reads.retain(|read| read.text != drawn.text);
-            }
-        }
+        requests
     }
 
     /// Chooses one of the writes that have seldom succeeded, unless they always fail.
@@ -450,7 +618,9 @@ impl Campaign<'_> {
         let mut weights = Vec::new();
         for (known, operation) in self.knowledge.iter().zip(&self.templates.writes) {
             let uses = known.uses();
-            weights.push(factor(operation) / (uses * uses));
+            // In a large interface, chance alone would take long to reach the last writes.
+            let urgency = if known.is_pending() { 20.0 } else { 1.0 };
+            weights.push(urgency * factor(operation) / (uses * uses));
         }
         self.drawer.weighted(&weights)
     }
@@ -516,8 +686,18 @@ impl Campaign<'_> {
     /// Returns the writes that create the objects which a write names and a scene lacks. Without
     /// `with_optional`, only the required fields of the write count.
     fn creators(&self, write: usize, scene: &Scene, with_optional: bool) -> Vec<usize> {
-        let kinds = self.drawer.missing_kinds(&self.templates.writes[write], scene, with_optional);
-        kinds.iter().filter_map(|kind| self.creator(kind)).filter(|&creator| creator != write).collect()
+        let missing = self.drawer.missing(&self.templates.writes[write], scene, with_optional);
+        let creators = missing.iter().filter_map(|(field, kind)| {
+            let source = field.source.as_ref().map(|source| &source.operation);
+            self.templates
+                .writes
+                .iter()
+                .position(|write| Some(&write.name) == source)
+                .or_else(|| self.creator(kind))
+        });
+        let mut creators: Vec<usize> = creators.filter(|&creator| creator != write).collect();
+        creators.dedup();
+        creators
     }
 
     /// Returns the write with the shortest name that creates this kind of object.
@@ -545,19 +725,10 @@ impl Campaign<'_> {
                 break;
             }
 
-            let Some(has_succeeded) = self.attempt(&mut episode, write).await else { continue };
-            // With these statuses, the server has refused the request before it could change anything.
-            if let Some(space) = self.session.evidence.spaces.get(&episode.space)
-                && let Some(last) = space.setup.last()
-                && (401..=405).contains(&last.answer.status)
-            {
-                continue;
-            }
-            self.read(&mut episode, |_| true).await;
-
+            let Some(has_succeeded) = self.attempt_and_read(&mut episode, write).await else { continue };
             let evidence = &self.session.evidence;
             let Some(space) = evidence.spaces.get(&episode.space) else { continue };
-            let Some(last) = space.setup.last() else { continue };
+            let Some(last) = space.last_setup_write() else { continue };
             let changes = evidence.last_changes(space);
             let known = &mut self.knowledge[write];
             if changes.is_empty() || episode.is_broken {
@@ -596,6 +767,40 @@ impl Campaign<'_> {
         }
     }
 
+    /// Makes a write of a survey and reads the space. Returns whether the write has succeeded; `None` if the
+    /// space was not read. A refusal that needs no read is cheap, so the write is then drawn again.
+    async fn attempt_and_read(&mut self, episode: &mut Episode, write: usize) -> Option<bool> {
+        let operation = self.templates.writes[write].name.clone();
+        for _ in 0..TRIES {
+            // The first status 202 is not awaited, but measured.
+            let is_unmeasured = !self.session.background.contains_key(&operation);
+            if is_unmeasured {
+                self.session.background.insert(operation.clone(), Duration::ZERO);
+            }
+            let has_succeeded = self.attempt(episode, write).await;
+            if is_unmeasured {
+                self.session.background.remove(&operation);
+            }
+
+            let has_succeeded = has_succeeded?;
+            let status = self.session.evidence.spaces.get(&episode.space)?.last_setup_write()?.answer.status;
+            if status == ACCEPTED && is_unmeasured && !episode.is_broken {
+                self.choose_reads(episode, |_| true);
+                self.session.measure_background(&operation, &episode.space, &episode.trial).await;
+            }
+
+            // With these statuses, the server has refused the request before it could change anything.
+            let known = &self.knowledge[write];
+            let is_invalid =
+                [400, 422].contains(&status) && known.tries - known.successes > OBSERVED_REFUSALS;
+            if !(401..=405).contains(&status) && !(is_invalid && known.successes == 0) {
+                self.read(episode, |_| true).await;
+                return Some(has_succeeded);
+            }
+        }
+        None
+    }
+
     /// Repeats the last write of a survey as an experiment of its own, because the write was refused but
     /// seemed to change a read.
     async fn repeat_refusal(&mut self, survey: &Trial) {
@@ -618,15 +823,24 @@ impl Campaign<'_> {
         changes.into_iter().flat_map(|(read, field)| [&**read, field]).collect()
     }
 
-    /// Returns the pair that was tried least for how much its writes have in common. Most races are those of
-    /// a write with itself, so these pairs come first, and get every second turn.
+    /// Returns the pair that was tried least for how much its writes have in common. No pair is repeated
+    /// before each required one was tried. Later, a write with itself gets every second turn.
     fn next_pair(&mut self, turn: u32) -> Option<[usize; 2]> {
+        let mut untried = self.required_pairs(|known| known.successes > 0);
+        untried.retain(|pair| self.tries(*pair) == 0);
+        if untried.iter().any(|[one, other]| one == other) {
+            untried.retain(|[one, other]| one == other);
+        }
+        if let Some(pair) = self.drawer.rng.pick(&untried) {
+            return Some(*pair);
+        }
+
         let writes = self.shuffled_successful_writes();
         let footprints: BTreeMap<_, _> = writes.iter().map(|&write| (write, self.footprint(write))).collect();
 
         let with_themselves = writes.iter().map(|write| self.against_itself(*write, &footprints[write]));
         let with_itself = least_loaded(with_themselves.collect())?;
-        if with_itself.load == 0.0 || turn % 2 == 1 {
+        if turn % 2 == 1 {
             return Some(with_itself.pair);
         }
 
@@ -635,11 +849,12 @@ impl Campaign<'_> {
         for one in &writes {
             for other in writes.iter().filter(|other| one < *other) {
                 let common = footprints[one].intersection(&footprints[other]).count();
+                let pair = [*one, *other];
+                let common = common + usize::from(self.of_one_object.contains(&pair));
                 if common == 0 {
                     continue;
                 }
-                let pair = [*one, *other];
-                let total = footprints[one].len() + footprints[other].len();
+                let total = footprints[one].len() + footprints[other].len() + 1;
                 let load = (f64::from(self.tries(pair)) + 1.0) * (total as f64 / common as f64).sqrt();
                 related.push(Candidate { pair, load });
             }
@@ -751,11 +966,10 @@ impl Campaign<'_> {
         let preparation = self.preparation([write; 2], round);
         self.make_all(&mut episode, preparation).await;
 
-        let operation = self.templates.writes[write].name.clone();
         let Some(drawn) = self.draw_with_objects(&mut episode, write, Some(Variation::Wide)).await else {
             return;
         };
-        if !episode.is_broken && self.send(&mut episode, &operation, &drawn, Role::Twin).await {
+        if !episode.is_broken && self.send(&mut episode, &drawn, Role::Twin).await {
             self.read(&mut episode, |_| true).await;
             if !episode.is_broken && !episode.trial.reads.is_empty() {
                 self.session.interrupt(&Arc::new(episode.trial), END_OF_INTERRUPTIONS).await;
@@ -768,11 +982,15 @@ impl Campaign<'_> {
     async fn try_pair(&mut self, pair: [usize; 2]) {
         let round = self.tries(pair);
         self.tried.insert(pair, round + 1);
-        let attempts = if pair[0] == pair[1] { TRIES } else { 1 };
+        let attempts = if pair[0] == pair[1] || round == 0 { TRIES } else { 1 };
+        let begin = self.session.now();
         for _ in 0..attempts {
             if self.try_round(pair, round).await {
                 break;
             }
+        }
+        if round == 0 {
+            self.time_of_first_rounds += self.session.now().since(begin);
         }
     }
 
@@ -787,7 +1005,9 @@ impl Campaign<'_> {
         // In a split round, two requests of one write set different optional fields.
         let is_same_write = pair[0] == pair[1];
         let period = self.templates.writes[pair[0]].optional_fields().clamp(1, 5);
-        let is_split = is_same_write && !(round as usize).is_multiple_of(period);
+        // An update begins with such a round, since two equal updates cannot lose each other.
+        let is_update = !self.templates.writes[pair[0]].name.starts_with("POST");
+        let is_split = is_same_write && !(round as usize + usize::from(is_update)).is_multiple_of(period);
         let variation = if is_split { Some(Variation::Wide) } else { None };
         let Some(first) = self.draw_with_objects(&mut episode, pair[0], variation).await else {
             return false;
@@ -809,17 +1029,21 @@ impl Campaign<'_> {
             Some(first.clone())
         };
         let Some(second) = second else { return false };
+        // Both clients read their tags before either writes. Equal requests stay equal.
+        let is_equal = first.text == second.text;
+        let first = self.with_current_tag(&mut episode, first).await;
+        let second = if is_equal { first.clone() } else { self.with_current_tag(&mut episode, second).await };
         if episode.is_broken {
             return false;
         }
 
-        let [one, other] = pair.map(|write| self.templates.writes[write].name.clone());
         let begin = self.session.now();
-        if !self.send(&mut episode, &one, &first, Role::Twin).await {
+        if !self.send(&mut episode, &first, Role::Twin).await {
             return false;
         }
-        self.send(&mut episode, &other, &second, Role::Twin).await;
-        let duration = self.session.now().since(begin) / 2;
+        let middle = self.session.now();
+        self.send(&mut episode, &second, Role::Twin).await;
+        let durations = [middle.since(begin), self.session.now().since(middle)];
 
         // A footprint may lack what a write changes only sometimes, or in the background.
         let is_thorough = round % 4 == 1 || pair.iter().any(|write| self.footprint(*write).is_empty());
@@ -831,15 +1055,17 @@ impl Campaign<'_> {
             self.session.race(&trial, 0, Duration::ZERO, true).await;
 
             // Equal requests reach their critical steps together. Of different ones, either may need a head
-            // start.
+            // start. The slower one gets it first, since it leaves the other more room.
             let head_starts: &[f64] = match (is_same_write, is_split) {
                 (true, false) => &[0.0, 0.0, 0.3],
                 (true, true) => &[0.5, 0.5, 1.0, 1.0],
                 _ => &[0.5],
             };
-            for (first, longest) in (1..).zip(head_starts) {
-                let gap = duration.mul_f64(longest * self.drawer.rng.fraction());
-                self.session.race(&trial, first, gap, false).await;
+            let slower = usize::from(durations[1] > durations[0]);
+            for (turn, longest) in (slower + round as usize..).zip(head_starts) {
+                let leader = turn % 2;
+                let gap = durations[leader].mul_f64(longest * self.drawer.rng.fraction());
+                self.session.race(&trial, leader, gap, false).await;
             }
         }
         true

@@ -6,8 +6,13 @@ use yaml_rust2::Yaml;
 use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::TScalarStyle;
 
-/// The size of the largest document in bytes, also with its aliases written out.
+/// The size of the largest document in bytes, with the files that it refers to.
 pub const MAX_DOCUMENT: usize = 64 << 20;
+
+/// The most memory that a parsed document may need, also with its aliases written out, in bytes.
+pub const MAX_MEMORY: usize = 512 << 20;
+/// The memory of the smallest object that has a field.
+const OBJECT: usize = 640;
 
 /// The deepest nesting of YAML. `serde_json` has the same limit for JSON.
 const MAX_DEPTH: usize = 128;
@@ -15,6 +20,9 @@ const MAX_DEPTH: usize = 128;
 pub fn parse(text: &str) -> Result<Json, String> {
     let text = text.trim_start_matches('\u{feff}');
     match text.trim_start().chars().next() {
+        Some('{') if memory_of_json(text) > MAX_MEMORY => {
+            Err(format!("it has too many objects for {} MiB of memory", MAX_MEMORY >> 20))
+        }
         Some('{') => serde_json::from_str(text).map_err(|why| format!("it is no JSON: {why}")),
         Some('<') => Err("it is a web page; name the JSON or YAML that the page loads".to_owned()),
         _ => {
@@ -22,6 +30,17 @@ pub fn parse(text: &str) -> Result<Json, String> {
             Ok(reader.value(0).map_err(|why| format!("it is no YAML: {why}"))?.unwrap_or_default())
         }
     }
+}
+
+/// Estimates the memory of the values in a JSON text from its punctuation.
+pub fn memory_of_json(text: &str) -> usize {
+    let memory = text.bytes().map(|byte| match byte {
+        b'{' => OBJECT,
+        b'[' => 4 * size_of::<Json>(),
+        b',' => 2 * size_of::<Json>(),
+        _ => 1,
+    });
+    memory.sum()
 }
 
 /// Converts YAML events to JSON. The loader of `yaml_rust2` is not used, because it would copy aliases
@@ -40,7 +59,7 @@ impl Reader<'_> {
         let (event, mark) = self.parser.next_token().map_err(|why| why.to_string())?;
         let begin = self.size;
         self.size += size_of::<Json>();
-        if depth > MAX_DEPTH || self.size > 2 * MAX_DOCUMENT {
+        if depth > MAX_DEPTH || self.size > MAX_MEMORY {
             return Err(format!("its nesting or its aliases make it too large in line {}", mark.line()));
         }
 
@@ -51,6 +70,9 @@ impl Reader<'_> {
                     return Err(format!("an alias is part of itself in line {}", mark.line()));
                 };
                 self.size += size;
+                if self.size > MAX_MEMORY {
+                    return Err(format!("its aliases make it too large in line {}", mark.line()));
+                }
                 (0, value.clone())
             }
             Event::Scalar(text, style, anchor, _) => {
@@ -63,8 +85,12 @@ impl Reader<'_> {
         };
         // The parser numbers anchors from 1. The stored copy counts towards the size, too.
         if anchor > 0 {
-            self.anchors.insert(anchor, (value.clone(), self.size - begin));
-            self.size += self.size - begin;
+            let size = self.size - begin;
+            self.size += size;
+            if self.size > MAX_MEMORY {
+                return Err(format!("its anchors make it too large in line {}", mark.line()));
+            }
+            self.anchors.insert(anchor, (value.clone(), size));
         }
         Ok(Some(value))
     }
@@ -81,7 +107,11 @@ impl Reader<'_> {
     fn mapping(&mut self, depth: usize) -> Result<Map<String, Json>, String> {
         let mut merged = Map::new();
         let mut direct = Map::new();
+        self.size += OBJECT;
         while let Some(key) = self.value(depth)? {
+            if key.is_object() || key.is_array() {
+                return Err("a key is a list or a mapping, which OpenAPI does not allow".to_owned());
+            }
             match self.value(depth)?.unwrap_or_default() {
                 Json::Object(fields) if key == "<<" => merged.extend(fields),
                 Json::Array(all) if key == "<<" => {

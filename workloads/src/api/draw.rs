@@ -1,17 +1,19 @@
-//! Generates (*draws*) random requests for an operation, and learns which choices the system accepts.
+//! Generates (*draws*) random requests for an operation.
 //!
 //! Drawing a request is a series of *choices*: which value a field gets, whether an optional field is
 //! present, which variant of a schema is used. A *place* is a string that identifies one such decision, made
 //! of the name of the operation and the path to the field. The suffix `?` marks the presence of a field, `&`
-//! the decision between an id and a plain value, and `|n` a variant. Each choice at each place has a
-//! [`Score`], and choices that were accepted more often become more likely.
+//! the decision between an id and a plain value, `|n` a variant, and `!` a spare value. [`Scores`]
+//! makes the choices more likely that were accepted more often.
 //!
 //! The [`Scene`] has the earlier answers of a space, from which fields get ids as symbols such as `${3/id}`.
 //! It also has a *favourite* value for each name, so that requests tend to touch the same objects.
 
 use super::ids::{self, Made, Reference, plain};
-use super::operation::{Encoding, Field, Operation, Part, Shape};
+use super::learning::Scores;
+use super::operation::{Encoding, Field, Operation, Part, Shape, is_idempotency_key};
 use super::{ApiWorkload, Values};
+use checkers::own_model::BLANK;
 use history::Rng;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,20 +30,12 @@ const SAMPLED_VARIANTS: usize = 3;
 /// Draws requests, and keeps the scores of their choices for the whole run.
 pub struct Drawer {
     options: ApiWorkload,
-    /// The text that replaces the ` /` after the method, such as ` /api/v1/`.
+    /// What precedes each path, unless the options or its operation say otherwise.
     base: String,
     /// The kinds of objects that the operations create.
     kinds: BTreeSet<String>,
-    /// For each place in a request: the score of each choice.
-    scores: BTreeMap<String, Vec<Score>>,
+    scores: Scores,
     pub rng: Rng,
-}
-
-/// How often the system has accepted a choice.
-#[derive(Clone, Copy, Default)]
-struct Score {
-    successes: f64,
-    tries: f64,
 }
 
 /// What the requests of one space build on.
@@ -58,6 +52,7 @@ pub struct Scene {
 /// A generated request, with the choices that led to it.
 #[derive(Debug, Clone, Default)]
 pub struct Drawn {
+    pub operation: String,
     pub text: String,
     /// The choice at each place that has several.
     pub choices: BTreeMap<String, usize>,
@@ -110,10 +105,9 @@ impl Drawn {
 
 impl Drawer {
     pub fn new(options: ApiWorkload, base: &str, writes: &[Operation], rng: Rng) -> Drawer {
-        let base = options.base.as_deref().unwrap_or(base).trim_matches('/');
-        let base = if base.is_empty() { " /".to_owned() } else { format!(" /{base}/") };
+        let base = base.to_owned();
         let kinds = writes.iter().filter_map(|write| ids::created_by(&write.name)).collect();
-        Drawer { options, base, kinds, scores: BTreeMap::new(), rng }
+        Drawer { options, base, kinds, scores: Scores::default(), rng }
     }
 
     /// Draws one request. Returns `None` if the scene lacks an object that the operation needs.
@@ -144,37 +138,34 @@ impl Drawer {
         (0..SAMPLED_VARIANTS).filter_map(|_| self.draw(operation, scene, None)).collect()
     }
 
-    /// Counts a success or a refusal for each choice of a request.
-    pub fn learn(&mut self, drawn: &Drawn, scene: &mut Scene, has_succeeded: bool) {
-        for (place, choice) in &drawn.choices {
-            let scores = self.scores.entry(place.clone()).or_default();
-            scores.resize(scores.len().max(choice + 1), Score::default());
-            scores[*choice].tries += 1.0;
-            if has_succeeded {
-                scores[*choice].successes += 1.0;
-            }
-        }
-        if has_succeeded {
+    /// Learns from the answer to a request. `refusal` is its body, unless the request has succeeded.
+    pub fn learn(&mut self, drawn: &Drawn, scene: &mut Scene, refusal: Option<&str>) {
+        self.scores.learn(&drawn.operation, &drawn.choices, refusal);
+        if refusal.is_none() {
             drawn.favour(scene);
         }
     }
 
-    /// Returns the kinds of objects that the fields of an operation name, and that the scene lacks. Without
-    /// `with_optional`, only required fields count.
-    pub fn missing_kinds(&self, operation: &Operation, scene: &Scene, with_optional: bool) -> Vec<String> {
+    /// Returns the fields of an operation that name objects which the scene lacks, each with the kind of
+    /// these. Without `with_optional`, only required fields count.
+    pub fn missing<'o>(
+        &self,
+        operation: &'o Operation,
+        scene: &Scene,
+        with_optional: bool,
+    ) -> Vec<(&'o Field, String)> {
         let mut missing = Vec::new();
-        for field in operation.fields() {
-            let is_wanted = with_optional || field.is_required;
-            let is_listed = matches!(self.options.values.get(&field.name), Some(Values::Listed(_)));
-            if !is_wanted || is_listed {
+        for field in operation.fields_at_any_depth(with_optional) {
+            if matches!(self.options.values.get(&field.name), Some(Values::Listed(_))) {
                 continue;
             }
-
             let reference = Reference::of(field);
-            if reference.among(&scene.made).is_empty()
-                && let Some(kind) = reference.kinds.into_iter().find(|kind| self.kinds.contains(kind))
-            {
-                missing.push(kind);
+            if reference.among(&scene.made).is_empty() {
+                match reference.kinds.into_iter().find(|kind| self.kinds.contains(kind)) {
+                    Some(kind) => missing.push((field, kind)),
+                    None if field.source.is_some() => missing.push((field, String::new())),
+                    None => {}
+                }
             }
         }
         missing
@@ -190,10 +181,6 @@ impl Drawer {
             }
         }
         0
-    }
-
-    fn score(&self, place: &str, choice: usize) -> Score {
-        self.scores.get(place).and_then(|scores| scores.get(choice)).copied().unwrap_or_default()
     }
 }
 
@@ -214,7 +201,7 @@ impl<'d> Drawing<'d> {
         let mut text = String::new();
         for (at, part) in self.operation.parts.iter().enumerate() {
             match part {
-                Part::Text(literal) if at == 0 => text += &literal.replacen(" /", &self.drawer.base, 1),
+                Part::Text(literal) if at == 0 => text += &literal.replacen(" /", &self.base(), 1),
                 Part::Text(literal) => text += literal,
                 Part::Value(field, encoding) => {
                     self.encoding = *encoding;
@@ -224,7 +211,17 @@ impl<'d> Drawing<'d> {
                 }
             }
         }
-        Some(Drawn { text, ..std::mem::take(&mut self.drawn) })
+        Some(Drawn { operation: self.operation.name.clone(), text, ..std::mem::take(&mut self.drawn) })
+    }
+
+    /// Returns the text that replaces the ` /` after the method, such as ` /api/v1/`.
+    fn base(&self) -> String {
+        let base =
+            self.drawer.options.base.as_ref().or(self.operation.base.as_ref()).unwrap_or(&self.drawer.base);
+        match base.trim_matches('/') {
+            "" => " /".to_owned(),
+            base => format!(" /{base}/"),
+        }
     }
 
     /// Chooses among values with these weights, and prefers those that have succeeded at this place.
@@ -234,11 +231,7 @@ impl<'d> Drawing<'d> {
             return 0;
         }
         for (choice, weight) in weights.iter_mut().enumerate() {
-            let Score { successes, tries } = self.drawer.score(place, choice);
-            // The success rate is smoothed so that an untried choice has 0.5, and cubed so that refused
-            // choices soon become rare.
-            let rate = (successes + 0.5) / (tries + 1.0);
-            *weight *= rate * rate * rate;
+            *weight *= self.drawer.scores.factor(place, choice);
         }
 
         // A variation or an enumeration may dictate the choice.
@@ -274,6 +267,16 @@ impl<'d> Drawing<'d> {
         };
 
         match (shape, given) {
+            (Shape::WithSpares(usual, spares), given) => {
+                let may_use_spares = given.is_none()
+                    && self.number.is_none()
+                    && field.source.is_none()
+                    && self.drawer.scores.needs_spares(&self.operation.name);
+                if may_use_spares && self.choose(&format!("{place}!"), vec![1.0, 0.3]) == 1 {
+                    return self.one_of(field, spares, &format!("{place}!!"));
+                }
+                self.value(field, usual, place)
+            }
             (Shape::List(element), given) if !given.iter().flatten().any(Json::is_array) => {
                 Some(Json::Array(vec![self.value(field, element, place)?]))
             }
@@ -298,7 +301,7 @@ impl<'d> Drawing<'d> {
     fn id_or(&mut self, field: &Field, shape: &Shape, values: &[Json], place: &str) -> Option<Json> {
         let reference = Reference::of(field);
         let mut candidates = self.typed(reference.among(&self.scene.made), shape);
-        let needs_object = self.needs_object(&reference, &values[0], !candidates.is_empty());
+        let needs_object = self.needs_object(field, &reference, &values[0], !candidates.is_empty());
 
         // Only reads, which are enumerated, name deleted objects.
         if self.number.is_none() {
@@ -318,12 +321,21 @@ impl<'d> Drawing<'d> {
 
     /// Returns whether a field must get its value from an earlier answer. `example` is a value of its schema,
     /// and `has_ids` says whether an earlier answer has a value for it.
-    fn needs_object(&self, reference: &Reference, example: &Json, has_ids: bool) -> bool {
+    fn needs_object(&self, field: &Field, reference: &Reference, example: &Json, has_ids: bool) -> bool {
         let created_here = ids::created_by(&self.operation.name);
         let has_other_creator = reference
             .kinds
             .iter()
             .any(|kind| self.drawer.kinds.contains(kind) && Some(kind) != created_here.as_ref());
+
+        // A link of the document leaves no doubt.
+        if field.source.as_ref().is_some_and(|source| source.pointer.is_some()) {
+            return true;
+        }
+        let is_creatable = self.operation.name.starts_with("PUT ");
+        if self.encoding == Encoding::Segment && field.source.is_some() && has_ids && !is_creatable {
+            return true;
+        }
 
         // The answer to a creation need not repeat the name that the request has supplied.
         let mut made_kinds = self.scene.made.iter().filter_map(|made| ids::created_by(&made.operation));
@@ -333,9 +345,9 @@ impl<'d> Drawing<'d> {
             // A guessed number would be the id of an object of another space.
             reference.is_id || has_ids || (has_other_creator && !is_made)
         } else if self.encoding == Encoding::Segment && has_other_creator {
-            // The UUIDs that `schema` generates begin with zeros.
-            let is_uuid = plain(example).starts_with('0');
-            !is_made || (reference.is_id && has_ids) || is_uuid
+            !is_made || (reference.is_id && has_ids) || ids::is_made_up_uuid(example)
+        } else if ids::is_made_up_uuid(example) && has_other_creator {
+            true
         } else {
             reference.is_id && (has_other_creator || has_ids || self.encoding == Encoding::Hole)
         }
@@ -364,7 +376,7 @@ impl<'d> Drawing<'d> {
         let Some(made) = self.scene.made.iter().find(|made| made.step.to_string() == step) else {
             return false;
         };
-        made.answer.pointer(&format!("/{pointer}")).is_some_and(Json::is_number)
+        made.answer.pointer(format!("/{pointer}").trim_end_matches('/')).is_some_and(Json::is_number)
     }
 
     /// Chooses one of these values. If they name objects, it prefers the favourite of the scene.
@@ -372,7 +384,8 @@ impl<'d> Drawing<'d> {
         let mut weights = vec![1.0; values.len()];
         // The words of a command with many values are numbers and positions, and no names.
         let is_quantity = self.encoding == Encoding::Words && values.len() > 4;
-        let names_object = !matches!(self.encoding, Encoding::Json | Encoding::Form(_)) && !is_quantity;
+        let names_object =
+            !matches!(self.encoding, Encoding::Json | Encoding::Form(_) | Encoding::Headers) && !is_quantity;
         // A name as short as `id` needs its collection to be unambiguous.
         let collection = match &field.collection {
             Some(collection) if field.name.len() <= 2 => collection.as_str(),
@@ -406,10 +419,17 @@ impl<'d> Drawing<'d> {
     fn fields(&mut self, fields: &[Field], place: &str) -> Option<Vec<(String, Json)>> {
         let mut all = Vec::new();
         let optional = fields.iter().filter(|field| !field.is_required).count() as f64;
-        for field in fields {
-            let place = format!("{place}.{}", field.name);
+        for (index, field) in fields.iter().enumerate() {
+            // The elements of a list have one name.
+            let is_repeated = fields[..index].iter().any(|earlier| earlier.name == field.name)
+                && self.encoding != Encoding::Words;
+            let place = if is_repeated {
+                format!("{place}.{}|{index}", field.name)
+            } else {
+                format!("{place}.{}", field.name)
+            };
             let presence = format!("{place}?");
-            let probability = self.probability_of_presence(&presence, optional);
+            let probability = self.probability_of_presence(field, &presence, optional);
             if field.is_required || self.choose(&presence, vec![1.0 - probability, probability]) == 1 {
                 match self.value(field, &field.shape, &place) {
                     Some(value) => all.push((field.name.clone(), value)),
@@ -424,12 +444,15 @@ impl<'d> Drawing<'d> {
     }
 
     /// Returns how likely one of `optional` fields is included. `presence` is the place of that choice.
-    fn probability_of_presence(&self, presence: &str, optional: f64) -> f64 {
-        if self.encoding == Encoding::Words {
-            return (1.0 / optional).min(0.7);
-        }
-        if self.encoding != Encoding::Json {
-            return 0.3;
+    fn probability_of_presence(&self, field: &Field, presence: &str, optional: f64) -> f64 {
+        match self.encoding {
+            Encoding::Words => return (1.0 / optional).min(0.7),
+            _ if self.drawer.scores.wants_minimum(&self.operation.name) => return 0.01,
+            // Two equal requests with one key are the only test of that key.
+            Encoding::Headers if is_idempotency_key(&field.name) => return 0.9,
+            Encoding::Headers => return (1.0 / optional).min(0.5),
+            Encoding::Json | Encoding::Form("") => {}
+            _ => return (0.5 / optional).min(0.3),
         }
         match self.variation {
             Some(Variation::Complement(earlier)) => {
@@ -453,6 +476,16 @@ fn encoded(value: &Json, encoding: Encoding) -> String {
             value.to_string().replace(&format!("\"{BARE}"), "").replace(&format!("{BARE}\""), "")
         }
         (Encoding::Hole, _) => plain(value),
+        (Encoding::Headers, Json::Object(fields)) => {
+            let headers = fields.iter().map(|(name, value)| {
+                let value = match value {
+                    Json::Array(all) => all.iter().map(plain).collect::<Vec<_>>().join(","),
+                    value => plain(value),
+                };
+                format!(" {}:{}", name.to_uppercase(), value.replace(char::is_whitespace, BLANK))
+            });
+            headers.collect()
+        }
         (Encoding::Form(_), Json::Object(fields)) if fields.is_empty() => String::new(),
         (Encoding::Form(before), Json::Object(fields)) => {
             let pairs: Vec<_> = fields

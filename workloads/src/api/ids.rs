@@ -6,7 +6,9 @@
 //! that the request can be repeated with the ids of another space.
 
 use super::Pattern;
-use super::operation::Field;
+use super::operation::{Field, Source};
+use checkers::own_model::Answer;
+use checkers::own_model::values::{LOCATION, ONLY};
 use serde_json::Value as Json;
 use std::collections::VecDeque;
 
@@ -15,8 +17,31 @@ use std::collections::VecDeque;
 pub struct Made {
     pub step: u32,
     pub operation: String,
+    /// The body of the answer, as [`Answer::json`] returns it.
     pub answer: Json,
+    /// The id in the header `Location`.
+    pub location: Option<Json>,
 }
+
+impl Made {
+    pub fn new(step: u32, operation: &str, answer: &Answer, space: &str) -> Made {
+        let location = answer.id_in_location().map(Json::from);
+        Made { step, operation: operation.to_owned(), answer: answer.json(space), location }
+    }
+
+    /// Returns whether the answer has anything that can identify a new object.
+    pub fn has_id(&self) -> bool {
+        find_id(self, &KEY_WORDS.map(str::to_owned)).is_some()
+    }
+}
+
+/// Returns whether a value is one of the UUIDs that are generated for a schema.
+pub fn is_made_up_uuid(value: &Json) -> bool {
+    value.as_str().is_some_and(|text| text.starts_with(MADE_UP_UUID))
+}
+
+/// How a generated UUID begins. The name of the space ends it.
+pub const MADE_UP_UUID: &str = "00000000-0000-4000-8000-";
 
 /// Returns a value as it stands in a path or a command.
 pub fn plain(value: &Json) -> String {
@@ -70,6 +95,7 @@ pub struct Reference {
     keys: Vec<String>,
     /// Whether only the server can choose the value.
     pub is_id: bool,
+    source: Option<Source>,
 }
 
 impl Reference {
@@ -80,7 +106,8 @@ impl Reference {
         let is_id =
             key.as_ref().is_some_and(|key| key.ends_with("id") || key == "pk") || whole.ends_with("token");
 
-        let mut kinds = Vec::new();
+        let mut kinds: Vec<String> =
+            field.source.iter().filter_map(|source| created_by(&source.operation)).collect();
         if let Some(collection) = &field.collection {
             kinds.push(self::words(collection).concat());
         }
@@ -99,12 +126,28 @@ impl Reference {
             keys.push(key);
         }
         keys.extend(usual.iter().map(|&name| name.to_owned()));
-        Reference { kinds, keys, is_id }
+        Reference { kinds, keys, is_id, source: field.source.clone() }
     }
 
     /// Returns the symbols of the values that the field may mean, the oldest first.
     pub fn among(&self, made: &[Made]) -> Vec<String> {
-        for kind in &self.kinds {
+        let mut kinds = &self.kinds[..];
+        if let Some(Source { operation, pointer }) = &self.source {
+            let creations = made.iter().filter(|request| request.operation == *operation);
+            let found = match pointer {
+                Some(pointer) => {
+                    creations.map(|request| format!("${{{}/{pointer}}}", request.step)).collect()
+                }
+                None => symbols(creations, &self.keys),
+            };
+            if !found.is_empty() || pointer.is_some() {
+                return found;
+            }
+            // Another operation may create such objects too, but an object of another kind is no substitute.
+            kinds = &kinds[..kinds.len().min(1)];
+        }
+
+        for kind in kinds {
             let creations =
                 made.iter().filter(|request| created_by(&request.operation).as_ref() == Some(kind));
             let found = symbols(creations, &self.keys);
@@ -115,7 +158,8 @@ impl Reference {
 
         // Any answer may have a `run_id` or a `token`. Names as short as `id` or `uuid` are too ambiguous.
         if self.is_id && self.keys[0].len() > 4 {
-            return symbols(made.iter().filter(|request| request.answer.is_object()), &self.keys[..1]);
+            let found = made.iter().filter_map(|request| find_in_body(request, &self.keys[..1]));
+            return distinct(found.filter(|(pointer, _)| !pointer.ends_with('/')));
         }
         Vec::new()
     }
@@ -130,7 +174,13 @@ pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
         return symbols(made, &[words(field).concat()]);
     }
     let pointer = format!("/{}", path.replace('.', "/"));
-    made.filter(|request| request.answer.pointer(&pointer).is_some())
+    // The only element of a list has no index in `answer`.
+    let is_there = |answer: &Json| {
+        [pointer.clone(), pointer.replace("/0", &format!("/{ONLY}"))]
+            .iter()
+            .any(|at| answer.pointer(at).is_some())
+    };
+    made.filter(|request| is_there(&request.answer))
         .map(|request| format!("${{{}{pointer}}}", request.step))
         .collect()
 }
@@ -138,12 +188,15 @@ pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
 /// Returns a symbol for each different value that answers have in the outermost field with one of these
 /// names.
 fn symbols<'m>(made: impl Iterator<Item = &'m Made>, keys: &[String]) -> Vec<String> {
+    distinct(made.filter_map(|request| find_id(request, keys)))
+}
+
+/// Returns a symbol for the first pointer of each value.
+fn distinct<'m>(found: impl Iterator<Item = (String, &'m Json)>) -> Vec<String> {
     let mut symbols = Vec::new();
     let mut values = Vec::new();
-    for request in made {
-        if let Some((pointer, value)) = find_id(request, keys)
-            && !values.contains(&value)
-        {
+    for (pointer, value) in found {
+        if !values.contains(&value) {
             symbols.push(format!("${{{pointer}}}"));
             values.push(value);
         }
@@ -151,9 +204,14 @@ fn symbols<'m>(made: impl Iterator<Item = &'m Made>, keys: &[String]) -> Vec<Str
     symbols
 }
 
+/// Returns the pointer and the value of an id in the body of an answer, or else in its `Location`.
+fn find_id<'m>(made: &'m Made, keys: &[String]) -> Option<(String, &'m Json)> {
+    find_in_body(made, keys).or_else(|| Some((format!("{}/{LOCATION}", made.step), made.location.as_ref()?)))
+}
+
 /// Searches an answer breadth first for an id with one of these names. Returns its pointer, which begins with
 /// the step, and its value. An answer may also be an id itself.
-fn find_id<'m>(Made { step, answer, .. }: &'m Made, keys: &[String]) -> Option<(String, &'m Json)> {
+fn find_in_body<'m>(Made { step, answer, .. }: &'m Made, keys: &[String]) -> Option<(String, &'m Json)> {
     if can_be_id(answer) {
         return Some((format!("{step}/"), answer));
     }
@@ -161,8 +219,13 @@ fn find_id<'m>(Made { step, answer, .. }: &'m Made, keys: &[String]) -> Option<(
     let mut objects = VecDeque::from([(step.to_string(), answer)]);
     while let Some((pointer, object)) = objects.pop_front() {
         let Some(fields) = object.as_object() else { continue };
-        // A symbol cannot express a name with these characters.
-        let fields = fields.iter().filter(|(name, _)| !name.contains(['/', '}', '~']));
+        // A symbol cannot express a name with these characters, and the order of a list may vary.
+        let fields = fields
+            .iter()
+            .filter(|(name, _)| !name.contains(['/', '}', '~']) && name.parse::<usize>().is_err());
+        if let Some(id) = object.get(ONLY).filter(|id| can_be_id(id) && pointer == step.to_string()) {
+            return Some((format!("{pointer}/{ONLY}"), id));
+        }
 
         for key in keys {
             for (name, value) in fields.clone() {

@@ -18,18 +18,21 @@ mod campaign;
 mod document;
 mod draw;
 mod ids;
+mod learning;
+mod objects;
 mod openapi;
 mod operation;
 mod redis_commands;
 mod repetition;
 mod script;
 mod session;
+mod symbols;
 mod templates;
 #[cfg(test)]
 mod tests;
 
 pub use document::MAX_DOCUMENT;
-pub use openapi::Summary;
+pub use openapi::{Summary, bundled};
 
 use crate::{ScheduledCall, Workload};
 use checkers::own_model::OwnModel;
@@ -63,6 +66,9 @@ pub struct ApiWorkload {
     pub database: Option<String>,
     /// How long background work may take.
     pub settle: Option<Json>,
+    /// The names of the headers of `[client]`, which are never generated.
+    #[serde(skip)]
+    client_headers: Vec<String>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -179,8 +185,9 @@ impl ApiWorkload {
     /// # Errors
     /// If its document is invalid.
     pub fn workload(&self, name: &str, conditions: Conditions, rng: Rng) -> Result<Workload, String> {
-        let described = conditions.document.as_ref().map(|text| openapi::read(text, self)).transpose()?;
-        let options = self.clone();
+        let options =
+            ApiWorkload { client_headers: conditions.headers.keys().cloned().collect(), ..self.clone() };
+        let described = conditions.document.as_ref().map(|text| openapi::read(text, &options)).transpose()?;
         let templates = templates::Templates::of(self, conditions.speaks_redis)?;
         let [main, finale] = script::generators(conditions.rate, |clients| async move {
             let mut session = session::Session::new(clients, conditions, &rng);

@@ -57,7 +57,7 @@ pub fn read(docs: &Json, table: &Json, options: &ApiWorkload) -> Described {
         }
         let parts =
             vec![Part::Text(name.clone()), Part::Value(Field::required("", sequence(doc)), Encoding::Words)];
-        let operation = Operation { name, parts, group: group.replace("generic", "") };
+        let operation = Operation { name, parts, group: group.replace("generic", ""), base: None };
         if is_write {
             described.writes.push(operation);
         } else {

@@ -92,6 +92,12 @@ impl Clients {
         self.until(|state| state.due.is_empty() && state.open == 0).await;
     }
 
+    /// Lets no call begin before this time has passed.
+    pub fn hold(&mut self, time: Duration) {
+        let end = self.state().now + time;
+        self.next = self.next.max(end);
+    }
+
     pub async fn sleep(&self, time: Duration) {
         let end = self.state().now + time;
         self.state().wake = end;

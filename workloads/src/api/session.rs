@@ -10,15 +10,15 @@
 //! The *epoch* grows whenever a fault that can affect data changes. In a new epoch, the session waits until
 //! the system answers, logs in again, and assesses all tasks anew.
 
+use super::Conditions;
 use super::script::Clients;
-use super::{Conditions, draw, ids};
+use super::symbols::Answers;
 use checkers::own_model::{
     Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, Write, pairs,
-    recovery, replace_symbols, rest,
+    recovery, rest,
 };
 use history::internal::{Fault, STRIKE};
 use history::{Event, NodeId, Rng, Time};
-use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +37,12 @@ const MAX_REPEATED: usize = 20;
 
 /// How long a request outside the spaces is retried while the system may still be starting.
 const STARTUP_TIME: Duration = Duration::from_secs(20);
+
+/// How often a request is sent at most, if a rate limit refuses it.
+const TRIES_UNDER_LIMIT: usize = 5;
+
+/// The status of a request whose effect comes later.
+pub const ACCEPTED: u16 = 202;
 
 /// An experiment, which any space can repeat. Without a pair, its space is compared at rest.
 #[derive(Debug, Clone, Default)]
@@ -67,6 +73,8 @@ pub struct Session {
     clients: Clients,
     pub conditions: Conditions,
     pub evidence: Evidence,
+    /// How long servers have asked to wait, in all.
+    pub held: Duration,
     /// The requests of the login, which are repeated in each new epoch.
     pub login: Vec<Step>,
     /// The number of the user's requests that create a space.
@@ -86,7 +94,9 @@ pub struct Session {
     begin: Time,
     /// The epoch of the last login.
     epoch: u32,
-    /// The answer to the call that completed last, until `send` takes it.
+    /// How long the effect of each write takes after the status 202, as far as that was measured.
+    pub background: BTreeMap<String, Duration>,
+    /// The answer to the call that completed last, with any status, until `send` takes it.
     last_answer: Option<Answer>,
     /// A read that shows whether the system is back.
     probe: Option<Sent>,
@@ -133,46 +143,14 @@ fn strike_length(fault: &Fault) -> Option<Duration> {
     let length = strike.split([':', '@']).find_map(|option| option.strip_prefix("for="))?;
 
     let number = length.trim_end_matches(char::is_alphabetic).parse().unwrap_or(0.0);
-    let seconds = if length.ends_with("ms") || length.ends_with("us") { number / 1e3 } else { number };
-    Some(Duration::try_from_secs_f64(seconds).unwrap_or_default())
-}
-
-/// Returns the value of a symbol in a space. Of several answers to one step, the last one counts.
-fn symbol_value(name: &str, space: &str, answers: &[&Write]) -> Option<String> {
-    let Some((id, pointer)) = name.split_once('/') else {
-        return Some(if name == "space" { space.to_owned() } else { format!("${{{name}}}") });
+    let seconds = match length.trim_start_matches(|letter: char| !letter.is_alphabetic()) {
+        "ns" => number / 1e9,
+        "us" | "µs" => number / 1e6,
+        "ms" => number / 1e3,
+        "m" => number * 60.0,
+        _ => number,
     };
-    let source = answers.iter().rfind(|write| id.parse() == Ok(write.step.id))?;
-    let body: Json = serde_json::from_str(&source.answer.body).ok()?;
-    body.pointer(format!("/{pointer}").trim_end_matches('/')).map(ids::plain)
-}
-
-/// Replaces the symbols in a text by their escaped values, or by `null` where the answers have none.
-fn filled(text: &str, space: &str, answers: &[&Write], escape: fn(&str) -> String) -> String {
-    let filled = replace_symbols(text, |name| {
-        let value = symbol_value(name, space, answers);
-        Some(escape(value.as_deref().unwrap_or("null")))
-    });
-    filled.unwrap_or_default()
-}
-
-/// Escapes a text for a string in JSON.
-fn escaped_for_body(text: &str) -> String {
-    text.replace('\\', r"\\").replace('"', "\\\"")
-}
-
-/// Returns the header `Cookie` with the latest value of each cookie that these answers have set.
-fn cookie_header(answers: &[&Write]) -> Option<String> {
-    let mut by_name = BTreeMap::new();
-    for line in answers.iter().filter_map(|write| write.answer.cookie.as_deref()) {
-        for cookie in line.split("; ") {
-            by_name.insert(cookie.split('=').next(), cookie);
-        }
-    }
-    if by_name.is_empty() {
-        return None;
-    }
-    Some(by_name.into_values().collect::<Vec<_>>().join("; "))
+    Some(Duration::try_from_secs_f64(seconds).unwrap_or_default())
 }
 
 impl Session {
@@ -182,6 +160,7 @@ impl Session {
             clients,
             conditions,
             evidence: Evidence::default(),
+            held: Duration::ZERO,
             login: Vec::new(),
             setup_steps: 0,
             logged_out: BTreeSet::new(),
@@ -194,6 +173,7 @@ impl Session {
             spaces: 0,
             begin,
             epoch: 0,
+            background: BTreeMap::new(),
             last_answer: None,
             probe: None,
             clock: CalmClock::default(),
@@ -233,6 +213,11 @@ impl Session {
         self.clients.state().ends_main = true;
     }
 
+    /// Returns the name that `${space}` has in requests which belong to no space.
+    pub fn common_space(&self) -> String {
+        format!("{}00000", self.prefix)
+    }
+
     /// Returns the name of a space that has not been used yet.
     pub fn new_space(&mut self) -> String {
         self.spaces += 1;
@@ -255,7 +240,13 @@ impl Session {
         for event in events {
             self.evidence.observe(&event);
             match event {
-                Event::Complete { outcome, .. } => self.last_answer = Answer::of(&outcome),
+                Event::Complete { outcome, .. } => {
+                    self.last_answer = Answer::of_any_status(&outcome);
+                    if let Some(time) = self.last_answer.as_ref().and_then(Answer::retry_after) {
+                        self.held += time;
+                        self.clients.hold(time);
+                    }
+                }
                 Event::Inject(fault) => self.clock.observe(now, &(*fault).into()),
                 _ => {}
             }
@@ -288,45 +279,63 @@ impl Session {
         let logins = known.into_iter().flat_map(|space| &space.logins);
         credentials.extend(logins.filter(|login| login.answer.is_success()));
 
-        let written = Sent::of(&step.text);
         let is_first_login = role == Role::Login && known.is_none();
         let common = if is_first_login { &BTreeMap::new() } else { &self.headers };
-        let mut headers = BTreeMap::new();
-        for (name, template) in common.iter().chain(&written.headers) {
-            if let Some(value) = replace_symbols(template, |symbol| symbol_value(symbol, space, &credentials))
-            {
-                headers.insert(name.to_lowercase(), value);
-            }
-        }
-        if let Some(cookies) = cookie_header(&credentials) {
-            headers.entry("cookie".to_owned()).or_insert(cookies);
-        }
-
-        let line = filled(&written.line, space, &answers, draw::escaped);
-        let body = filled(&written.body, space, &answers, escaped_for_body);
-        let sent = Sent { line, headers, body };
+        let credentials = Answers { space, all: credentials };
+        let sent = Answers { space, all: answers }.request(&step.text, common, &credentials);
         Request { sent, role, space: space.to_owned(), step: step.clone(), trial, ..Request::default() }
     }
 
     /// Sends a request and waits for its answer. If there is none, pauses and returns `None`.
     async fn send(&mut self, node: NodeId, request: Request) -> Option<Answer> {
-        self.clients.call(vec![(node, request.call())], Duration::ZERO).await;
-        self.follow_events();
+        for _ in 0..if request.role == Role::Subject { 1 } else { TRIES_UNDER_LIMIT } {
+            self.clients.call(vec![(node, request.call())], Duration::ZERO).await;
+            self.follow_events();
+            if !self.last_answer.as_ref().is_some_and(Answer::is_limited) {
+                break;
+            }
+        }
+        let answer = self.last_answer.take().filter(Answer::is_of_system);
+
+        if matches!(request.role, Role::Setup | Role::Twin)
+            && answer.as_ref().is_some_and(|answer| answer.status == ACCEPTED)
+        {
+            let time = self.background.get(&request.step.operation).copied();
+            self.clients.sleep(time.unwrap_or(self.conditions.settle)).await;
+            self.follow_events();
+        }
         if !matches!(request.role, Role::Read { wait: Wait::None, .. }) {
             self.touched.insert(request.space, self.clock.time);
         }
-        let answer = self.last_answer.take();
         if answer.is_none() {
             self.pause().await;
         }
         answer
     }
 
+    /// Measures how long a write, which has just got the status 202, takes until the reads of its space stay
+    /// the same. Later requests of this write wait twice as long, in place of `settle`.
+    pub async fn measure_background(&mut self, operation: &str, space: &str, trial: &Trial) {
+        let settle = self.conditions.settle;
+        let begin = self.now();
+        let mut seen = Vec::new();
+        for divisor in [32, 16, 8, 4, 2, 1] {
+            self.clients.sleep((begin + settle / divisor).since(self.now())).await;
+            let time = self.now().since(begin);
+            seen.push((time, self.read(space, trial).await));
+        }
+
+        let last = seen.last().and_then(|(_, answers)| answers.clone());
+        let same = seen.iter().rev().take_while(|(_, answers)| answers.is_some() && *answers == last);
+        let time = same.last().map_or(settle, |(time, _)| settle.min(2 * *time));
+        self.background.insert(operation.to_owned(), time);
+    }
+
     /// Makes a request that belongs to no space. It is repeated for a while, since the system may still be
     /// starting.
     pub async fn ask(&mut self, step: &Step, role: Role) -> Result<Answer, String> {
         let end = self.now() + STARTUP_TIME;
-        let space = format!("{}00000", self.prefix);
+        let space = self.common_space();
         loop {
             let may_be_starting = match self.send(self.node(0), self.request(&space, 0, step, role)).await {
                 Some(answer) if answer.is_success() => return Ok(answer),
@@ -361,25 +370,30 @@ impl Session {
         self.send(self.node(place.unwrap_or(0)), Request { is_drawn, ..request }).await
     }
 
-    /// Reads a space at once. Returns whether each read has succeeded; `None` if one has no answer.
-    pub async fn read(&mut self, space: &str, trial: &Trial) -> Option<Vec<bool>> {
+    /// Reads a space at once. Returns the answers; `None` if a read has none.
+    pub async fn read(&mut self, space: &str, trial: &Trial) -> Option<Vec<Answer>> {
         self.look(space, trial, self.node(0), Wait::None).await
     }
 
-    /// Makes all reads of a trial in a space, and returns whether each has succeeded. Returns `None` if a
-    /// read has no answer, or if the epoch changes. `wait` only labels the reads: the caller has waited.
-    async fn look(&mut self, space: &str, trial: &Trial, node: NodeId, wait: Wait) -> Option<Vec<bool>> {
+    /// Makes all reads of a trial in a space, and returns their answers. Returns `None` if a read has no
+    /// answer, or if the epoch changes. `wait` only labels the reads: the caller has waited.
+    async fn look(&mut self, space: &str, trial: &Trial, node: NodeId, wait: Wait) -> Option<Vec<Answer>> {
         let role = Role::Read {
             of: trial.reads.len() as u32,
             wait,
             is_at_rest: trial.pair.is_empty() && wait != Wait::None,
         };
-        let mut successes = Vec::new();
+        let mut answers = Vec::new();
         let epoch = self.evidence.epoch;
         for (id, step) in (0..).zip(&trial.reads) {
             let request = self.request(space, trial.number, &Step { id, ..step.clone() }, role);
-            self.probe.get_or_insert_with(|| request.sent.clone());
+            let sent = request.sent.clone();
+            self.probe.get_or_insert_with(|| sent.clone());
             let answer = self.send(node, request).await?;
+            // A space that has settled gets no more writes, so this read keeps succeeding.
+            if wait != Wait::None && answer.is_success() {
+                self.probe = Some(sent);
+            }
             if epoch != self.evidence.epoch {
                 return None;
             }
@@ -387,23 +401,23 @@ impl Session {
             if known.is_some_and(|space| space.is_logged_out(step, &answer)) {
                 self.logged_out.insert(space.to_owned());
             }
-            successes.push(answer.is_success());
+            answers.push(answer);
         }
-        Some(successes)
+        Some(answers)
     }
 
     /// Makes a look. If the session of its space has ended, it logs in again and repeats the look.
-    async fn look_logged_in(&mut self, task: &Task, node: NodeId, wait: Wait) -> Option<Vec<bool>> {
-        let successes = self.look(&task.space, &task.trial, node, wait).await?;
+    async fn look_logged_in(&mut self, task: &Task, node: NodeId, wait: Wait) -> Option<Vec<Answer>> {
+        let answers = self.look(&task.space, &task.trial, node, wait).await?;
         if !self.logged_out.remove(&task.space) {
-            return Some(successes);
+            return Some(answers);
         }
-        let Some(login) = self.login_of(&task.space) else { return Some(successes) };
+        let Some(login) = self.login_of(&task.space) else { return Some(answers) };
 
         self.send(node, self.request(&task.space, task.trial.number, &login, Role::Login)).await?;
-        let successes = self.look(&task.space, &task.trial, node, wait).await;
+        let answers = self.look(&task.space, &task.trial, node, wait).await;
         self.logged_out.remove(&task.space);
-        successes
+        answers
     }
 
     /// Returns the last step of the user's `setup` whose answer has a cookie, or a value for a header.
@@ -438,6 +452,8 @@ impl Session {
         calls.rotate_left(first % trial.pair.len());
         self.clients.call(calls, gap).await;
         self.follow_events();
+        let mut pair = self.evidence.spaces.get(&space).into_iter().flat_map(|space| &space.pair);
+        let is_thorough = is_thorough || pair.any(|write| write.answer.status == ACCEPTED);
         self.add_subject(trial, space, if is_thorough { Wait::Settled } else { Wait::None });
     }
 
@@ -526,7 +542,7 @@ impl Session {
     }
 
     /// Makes the look or the twin that a task needs. Returns `None` if that was cut short.
-    async fn satisfy(&mut self, task: &Task, need: &Need) -> Option<Vec<bool>> {
+    async fn satisfy(&mut self, task: &Task, need: &Need) -> Option<Vec<Answer>> {
         match need {
             Need::Look { space, node, wait } if *space == task.space => {
                 self.look_logged_in(task, *node, *wait).await
@@ -667,6 +683,11 @@ impl Session {
                 covered.extend(operations);
                 trials.push(Arc::clone(trial));
             }
+        }
+
+        // It takes two new spaces to show that a field counts the data of all.
+        if let [only] = &trials[..] {
+            trials.push(Arc::clone(only));
         }
 
         // After a failover, another node may be the one that accepts writes.

@@ -5,11 +5,29 @@
 
 use super::ApiWorkload;
 use super::operation::{self, Encoding, Field, Operation, Part, Shape};
-use checkers::own_model::Sent;
+use checkers::own_model::{BODY, Sent, is_header_name};
 use serde_json::Value as Json;
 
 /// The holes that are filled in when a request is sent.
-const SYMBOLS: [&str; 4] = ["space", "node", "ip", "password"];
+const SYMBOLS: [&str; 5] = ["space", "node", "ip", "password", "csrf"];
+
+/// The standard headers of requests whose names have no hyphen, in lower case.
+const HEADERS_OF_ONE_WORD: [&str; 14] = [
+    "accept",
+    "authorization",
+    "cookie",
+    "date",
+    "depth",
+    "destination",
+    "host",
+    "if",
+    "link",
+    "origin",
+    "overwrite",
+    "prefer",
+    "range",
+    "referer",
+];
 
 pub struct Templates {
     pub login: Vec<Operation>,
@@ -63,7 +81,8 @@ fn header(name: &str, value: &str) -> Result<Operation, String> {
 /// Parses one template. The name of the operation is its request line, with holes written as `{name}`.
 fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
     let (method, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-    let parts = parts(&format!("{} {}", method.to_uppercase(), rest.trim_start()))?;
+    let rest = if speaks_redis { rest.trim_start().to_owned() } else { with_marked_body(rest.trim_start()) };
+    let parts = parts(&format!("{} {rest}", method.to_uppercase()))?;
     let shown = parts.iter().map(|part| match part {
         Part::Text(text) => text.replace("${", "{"),
         Part::Value(field, _) => format!("{{{}}}", field.name),
@@ -74,6 +93,42 @@ fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
         return Err("a request is written as `POST /path BODY`, without a host".to_owned());
     }
     Ok(Operation { name: sent.line, parts, ..Operation::default() })
+}
+
+/// Marks where the body begins in the path, the headers and the body of a template, unless that is plain. The
+/// text or the value of a hole at that place may look like a header.
+fn with_marked_body(text: &str) -> String {
+    // The blanks within a hole separate no words.
+    let mut pieces = text.split("{{");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        text += &match piece.split_once("}}") {
+            Some((name, after)) => format!("{{{{{}}}}}{after}", name.trim()),
+            None => format!("{{{{{piece}"),
+        };
+    }
+    let words: Vec<&str> = text.split(' ').collect();
+    let names = words[1..].iter().map_while(|word| {
+        let (name, value) = word.split_once(':')?;
+        if is_header_name(name) && !value.contains(['\r', '\n']) { Some(name.to_lowercase()) } else { None }
+    });
+    let names: Vec<String> = names.collect();
+
+    // A word such as `TODO:milk` is a header only before JSON or a hole, or in a request without a body.
+    let next = words.get(1 + names.len()).copied();
+    let has_type = names.iter().any(|name| name == "content-type");
+    let are_headers = next.map_or(!has_type, |word| word.starts_with(['{', '[', '$']));
+    let certain =
+        names.iter().rposition(|name| name.contains('-') || HEADERS_OF_ONE_WORD.contains(&name.as_str()));
+    let headers = if are_headers { names.len() } else { certain.map_or(0, |last| last + 1) };
+
+    let (head, body) = words.split_at(1 + headers);
+    let body = body.join(" ");
+    let is_json = body.starts_with(['{', '[']) && !body.starts_with("{{");
+    if body.is_empty() || is_json || body.starts_with(BODY) {
+        return text.clone();
+    }
+    format!("{} {BODY}{body}", head.join(" "))
 }
 
 fn is_name(text: &str) -> bool {
@@ -120,4 +175,34 @@ pub fn with_symbols(value: &Json) -> Result<Json, String> {
         }
     }
     serde_json::from_str(&json).map_err(|why| why.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_is_never_taken_for_a_header() {
+        for (template, headers, body) in [
+            (
+                "PUT /a Content-Type:text/vcard BEGIN:VCARD\nEND:VCARD",
+                "Content-Type",
+                "BEGIN:VCARD\nEND:VCARD",
+            ),
+            ("PUT /a Content-Type:text/plain TODO:buy milk", "Content-Type", "TODO:buy milk"),
+            ("PUT /a Content-Type:text/plain TODO:milk", "Content-Type", "TODO:milk"),
+            ("PUT /a {{ text }}", "", "Note:hole"),
+            ("PUT /{{ a }} Token:x X-Key:{{ b }} a=1", "Token X-Key", "a=1"),
+            (r#"PUT /a Token:x {"a": {"b": 1 }}"#, "Token", r#"{"a": {"b": 1 }}"#),
+            ("DELETE /a Token:x", "Token", ""),
+        ] {
+            let parts = request(template, false).unwrap().parts;
+            let texts = parts.iter().map(|part| if let Part::Text(text) = part { text } else { "Note:hole" });
+            let sent = Sent::of(&texts.collect::<String>());
+            assert_eq!(
+                (&*sent.headers.into_keys().collect::<Vec<_>>().join(" "), &*sent.body),
+                (headers, body)
+            );
+        }
+    }
 }

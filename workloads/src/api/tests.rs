@@ -1,6 +1,8 @@
 //! Runs the workload against accounts in memory, which know by brute force whether a pair has ended in a
 //! serial state.
 
+mod conventions;
+
 use super::*;
 use crate::{Context, GeneratorStep};
 use checkers::own_model::Request;
@@ -12,7 +14,7 @@ use std::collections::BTreeSet;
 struct Bank {
     bug: &'static str,
     balances: BTreeMap<String, i64>,
-    /// The spaces whose pair has left a balance that no serial order gives.
+    /// The spaces whose pair has a balance, or two successes, that no serial order gives.
     wrong: BTreeSet<String>,
     rng: Rng,
 }
@@ -58,7 +60,15 @@ impl Bank {
         let serial = |order: &&[usize]| {
             order.iter().fold(first, |it, place| after(&requests[*place].0, it).unwrap_or(it))
         };
-        if requests.len() == 2 && !orders.iter().filter(is_allowed).map(serial).any(|it| it == balance) {
+        let accepts_both = |order: &&[usize]| {
+            order.iter().try_fold(first, |it, place| after(&requests[*place].0, it)).is_some()
+        };
+        let is_used_twice = answers.iter().all(|it| it["status"] == 200)
+            && requests.len() == 2
+            && !orders[..2].iter().any(accepts_both);
+        if is_used_twice
+            || requests.len() == 2 && !orders.iter().filter(is_allowed).map(serial).any(|it| it == balance)
+        {
             self.wrong.insert(space.clone());
         }
         self.balances.insert(space, balance);
@@ -69,14 +79,31 @@ impl Bank {
 /// Returns the report, the spaces that it accuses, and those that are wrong.
 fn run(bug: &'static str, seed: u64) -> (Report, [BTreeSet<String>; 2]) {
     let writes = ["deposit", "double", "withdraw"].map(|it| format!("POST /{{{{ space }}}}/{it}"));
-    let api: ApiWorkload =
-        serde_json::from_value(json!({"writes": writes, "reads": ["GET /{{ space }}"]})).unwrap();
-    let time_limit = Duration::from_millis(2_000);
+    let options = json!({"writes": writes, "reads": ["GET /{{ space }}"]});
+    let mut bank = Bank { bug, balances: BTreeMap::new(), wrong: BTreeSet::new(), rng: Rng::new(seed) };
+    let (report, history) = serve(options, Duration::from_secs(2), seed, |requests, _| bank.answer(requests));
+
+    let accused = report
+        .anomalies
+        .iter()
+        .map(|it| Request::of(history.invoked_by(it.events[0]).unwrap().call).unwrap().space);
+    let spaces = [accused.collect(), bank.wrong];
+    (report, spaces)
+}
+
+/// Runs a workload. `answer` gets the requests that arrive together, and the time.
+fn serve(
+    options: Json,
+    time_limit: Duration,
+    seed: u64,
+    mut answer: impl FnMut(&[(Request, NodeId)], Time) -> Vec<Json>,
+) -> (Report, History) {
+    let api: ApiWorkload = serde_json::from_value(options).unwrap();
     let settle = Duration::from_millis(100);
     let mut workload = api
         .workload("api", Conditions { time_limit, settle, ..Conditions::default() }, Rng::new(seed))
         .unwrap();
-    let mut bank = Bank { bug, balances: BTreeMap::new(), wrong: BTreeSet::new(), rng: Rng::new(seed) };
+    let mut rng = Rng::new(seed);
 
     let mut history = History::new();
     let mut now = Time::ZERO;
@@ -95,9 +122,9 @@ fn run(bug: &'static str, seed: u64) -> (Report, [BTreeSet<String>; 2]) {
             events.push(Event::Invoke { process, node, call });
         }
 
-        bank.rng.shuffle(&mut open);
+        rng.shuffle(&mut open);
         let (callers, requests): (Vec<_>, Vec<_>) = open.into_iter().unzip();
-        let answers = if requests.is_empty() { Vec::new() } else { bank.answer(&requests) };
+        let answers = if requests.is_empty() { Vec::new() } else { answer(&requests, now) };
         events.extend(
             callers
                 .into_iter()
@@ -110,13 +137,7 @@ fn run(bug: &'static str, seed: u64) -> (Report, [BTreeSet<String>; 2]) {
         }
     }
 
-    let report = OwnModel.check(&history, &Budget::new(time_limit, usize::MAX));
-    let accused = report
-        .anomalies
-        .iter()
-        .map(|it| Request::of(history.invoked_by(it.events[0]).unwrap().call).unwrap().space);
-    let spaces = [accused.collect(), bank.wrong];
-    (report, spaces)
+    (OwnModel.check(&history, &Budget::new(time_limit, usize::MAX)), history)
 }
 
 #[test]

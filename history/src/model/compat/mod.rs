@@ -6,6 +6,7 @@
 
 pub(crate) mod balances;
 mod clients;
+pub(super) mod exchange;
 pub(crate) mod logs;
 pub mod own;
 pub mod own_fault;

@@ -1,9 +1,10 @@
 //! The calls of a workload that generates its own requests, for an API without declared operations.
 //!
 //! Such a call contains its whole request, with the placeholders `${node}`, `${ip}` and `${password}`. The
-//! driver does not interpret the answer: its status and body become the result of the call.
+//! driver does not interpret the answer: its status, its body and a few headers become the result of the call.
 
 use super::ClientEndpoint;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use history::{Call, Outcome, Reply, UnknownReason};
 use serde::Deserialize;
 use serde_json::json;
@@ -11,6 +12,9 @@ use std::collections::BTreeMap;
 
 /// The size of the longest answer that fits into a line of a history.
 const MAX_ANSWER: usize = 6 << 20;
+
+/// The headers of an answer that later requests depend on.
+const KEPT_HEADERS: [&str; 3] = ["etag", "location", "retry-after"];
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -40,13 +44,25 @@ impl Generated {
                 .replace("${ip}", &node.address.ip().to_string());
             *text = text.replace("\"${password}\"", &quoted).replace("${password}", password);
         }
+
+        // Base64 has no colon, so these credentials are not encoded yet.
+        if let Some(value) = request.headers.get_mut("authorization")
+            && let Some(credentials) = value.strip_prefix("Basic ").filter(|text| text.contains(':'))
+        {
+            *value = format!("Basic {}", BASE64_STANDARD.encode(credentials));
+        }
         Ok(request)
     }
 }
 
 /// Returns the outcome for an answer. Links in it get a symbol for the node, so that replicas can be
 /// compared.
-pub fn answered(node: &ClientEndpoint, status: u16, body: &str, cookie: Option<&String>) -> Outcome {
+pub fn answered(
+    node: &ClientEndpoint,
+    status: u16,
+    body: &str,
+    headers: &BTreeMap<String, String>,
+) -> Outcome {
     if body.len() > MAX_ANSWER {
         return Outcome::Unknown(UnknownReason::Other(format!(
             "the answer has more than {} MiB",
@@ -54,8 +70,13 @@ pub fn answered(node: &ClientEndpoint, status: u16, body: &str, cookie: Option<&
         )));
     }
     let mut answer = json!({"status": status, "body": body.replace(&node.address.to_string(), "${node}")});
-    if let Some(cookie) = cookie {
+    if let Some(cookie) = headers.get("cookie") {
         answer["cookie"] = json!(cookie);
+    }
+    for name in KEPT_HEADERS {
+        if let Some(value) = headers.get(name) {
+            answer["headers"][name] = json!(value.replace(&node.address.to_string(), "${node}"));
+        }
     }
     Outcome::Ok(Reply::own(&answer))
 }

@@ -185,7 +185,7 @@ impl Connections {
             Err(FailReason::Other(why)) if why.starts_with("ERR") => (400, why.clone()),
             Err(reason) => return Err(Outcome::Fail(reason.clone())),
         };
-        Ok(generated::answered(&self.first.endpoint, status, &body, None))
+        Ok(generated::answered(&self.first.endpoint, status, &body, &std::collections::BTreeMap::new()))
     }
 
     /// Executes a transaction on the node that has its keys.

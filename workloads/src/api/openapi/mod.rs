@@ -3,18 +3,44 @@
 //! Real documents often break the specification, so this reads only the keys that it needs, and only for
 //! included operations.
 
+mod files;
+mod links;
+mod pattern;
+mod scalars;
 mod schema;
 #[cfg(test)]
 mod tests;
 
-use super::operation::{self, Described, Encoding, Field, Operation, Part, Shape};
+pub use files::bundled;
+
+use super::ids::MADE_UP_UUID;
+use super::operation::{self, CURRENT_TAG, Described, Encoding, Field, Operation, Part, Shape};
 use super::{ApiWorkload, document};
+use checkers::own_model::{BODY, SPACE, is_header_name, values};
 use schema::{Schemas, elements, entries};
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 
 const METHODS: [&str; 5] = ["get", "post", "put", "patch", "delete"];
 const FORM: &str = "application/x-www-form-urlencoded";
+
+/// The most memory that the shapes of all included operations may need, in bytes.
+const MAX_MEMORY: usize = 128 << 20;
+
+/// The headers that are never generated: those that OpenAPI says to ignore, those of the connection, and
+/// conditions on times.
+const RESERVED_HEADERS: [&str; 10] = [
+    "accept",
+    "authorization",
+    "content-type",
+    "connection",
+    "content-length",
+    "content-encoding",
+    "host",
+    "transfer-encoding",
+    "if-modified-since",
+    "if-unmodified-since",
+];
 
 /// What a first definition needs to know about a document.
 pub struct Summary {
@@ -61,7 +87,9 @@ fn operations(root: &Json, options: &ApiWorkload) -> Result<Described, String> {
         return Err("it has neither the key `openapi` nor `swagger`".to_owned());
     }
 
-    let mut described = Described { base: base(root), ..Described::default() };
+    let mut described = Described { base: base(root, root), ..Described::default() };
+    let mut links = links::Links::default();
+    let mut memory = 0;
     let mut first = None;
     for (path, item) in entries(&root["paths"]).filter(|(path, _)| path.starts_with('/')) {
         let item = match Schemas::new(root).resolve(item) {
@@ -81,8 +109,22 @@ fn operations(root: &Json, options: &ApiWorkload) -> Result<Described, String> {
             }
 
             let list = if method == "get" { &mut described.reads } else { &mut described.writes };
-            match parts(&mut Schemas::new(root), &name, item, &item[method], options) {
-                Ok(parts) => list.push(Operation { name, parts, ..Operation::default() }),
+            let mut schemas = Schemas::new(root);
+            let parts = parts(&mut schemas, &name, item, &item[method], options);
+            memory += schemas.memory;
+            if memory > MAX_MEMORY {
+                let limit = MAX_MEMORY >> 20;
+                return Err(format!(
+                    "its schemas expand to more than {limit} MiB at {name}; include fewer operations"
+                ));
+            }
+            links.add(&schemas, &name, &item[method]);
+
+            // A path or an operation may have its own server.
+            let server = [&item[method], item].into_iter().find(|owner| owner["servers"][0].is_object());
+            let base = server.map(|owner| base(root, owner));
+            match parts {
+                Ok(parts) => list.push(Operation { name, parts, base, ..Operation::default() }),
                 Err(why) => {
                     described.skipped.insert(name, why);
                 }
@@ -90,6 +132,8 @@ fn operations(root: &Json, options: &ApiWorkload) -> Result<Described, String> {
         }
     }
 
+    links.apply(&mut described.writes);
+    links.apply(&mut described.reads);
     if !described.writes.is_empty() || !described.reads.is_empty() {
         return Ok(described);
     }
@@ -106,12 +150,23 @@ fn operation_name(method: &str, path: &str) -> String {
     format!("{} {path}", method.to_uppercase())
 }
 
-/// Returns the path of the first server. Its host is never used.
-fn base(root: &Json) -> String {
-    let server = &root["servers"][0];
-    let mut url = root["basePath"].as_str().or(server["url"].as_str()).unwrap_or_default().to_owned();
-    for (name, variable) in entries(&server["variables"]) {
-        url = url.replace(&format!("{{{name}}}"), &super::ids::plain(&variable["default"]));
+/// Returns the path of the first server of the root, a path or an operation. Its host is never used.
+fn base(root: &Json, owner: &Json) -> String {
+    const LONGEST: usize = 2_000;
+    let server = &owner["servers"][0];
+    let template = root["basePath"].as_str().or(server["url"].as_str()).unwrap_or_default();
+
+    // One pass, because a variable may name others.
+    let mut url = String::new();
+    for (index, piece) in template.split('{').enumerate() {
+        match piece.split_once('}') {
+            _ if url.len() > LONGEST => break,
+            Some((name, after)) if index > 0 => {
+                url += &super::ids::plain(&server["variables"][name]["default"]);
+                url += after;
+            }
+            _ => url += piece,
+        }
     }
     let after_scheme = url.split_once("//").map_or(&*url, |(_, rest)| rest);
     after_scheme.find('/').map_or("", |at| &after_scheme[at..]).to_owned()
@@ -128,10 +183,28 @@ fn parameters_in(parameters: &Parameters<'_>, wanted: &str) -> Vec<Field> {
         .collect()
 }
 
-/// Returns whether a header gets its value from the definition, and so is not drawn.
-fn is_given_header(name: &str, options: &ApiWorkload) -> bool {
-    name.eq_ignore_ascii_case("authorization")
-        || options.headers.keys().any(|given| given.eq_ignore_ascii_case(name))
+/// Returns whether a header is drawn. The headers of the user always win.
+fn is_drawn_header(name: &str, options: &ApiWorkload) -> bool {
+    let mut given = options.headers.keys().chain(&options.client_headers);
+    is_header_name(&name.to_uppercase())
+        && !RESERVED_HEADERS.contains(&name.to_lowercase().as_str())
+        && !given.any(|given| given.eq_ignore_ascii_case(name))
+}
+
+/// Returns the values of a header whose meaning is known, in place of those of its schema.
+fn known_header(name: &str, schema: &Json) -> Option<Shape> {
+    let value = match name.to_lowercase().as_str() {
+        "if-match" => CURRENT_TAG.to_owned(),
+        "if-none-match" => "*".to_owned(),
+        name if values::is_csrf(name) => format!("${{{}}}", values::CSRF),
+        // Only the two requests of a pair should share a key.
+        name if operation::is_idempotency_key(name) && schema["pattern"].is_null() => {
+            let keys = (10..50).map(|number| format!("{}{number}-{SPACE}a", &MADE_UP_UUID[..21]).into());
+            return Some(Shape::Choice(keys.collect()));
+        }
+        _ => return None,
+    };
+    Some(Shape::Choice(vec![value.into()]))
 }
 
 /// Returns the pieces of the requests of an operation. `item` describes its path, and `method` the operation
@@ -152,13 +225,18 @@ fn parts<'d>(
         let key = parameter["name"].as_str().unwrap_or_default();
         let is_required = parameter["required"] == true || location == "path";
         // The optional parameters of a read mostly filter.
-        let is_wanted = is_required
-            || options.values.contains_key(key)
-            || (!name.starts_with("GET ") && location != "header");
-        if is_wanted && location != "cookie" {
-            let shape = schemas.shape(parameter.get("schema").unwrap_or(parameter), key, 0)?;
-            parameters.insert((location, key), Field { is_required, ..Field::required(key, shape) });
+        let is_wanted = is_required || options.values.contains_key(key) || !name.starts_with("GET ");
+        if !is_wanted || location == "cookie" || (location == "header" && !is_drawn_header(key, options)) {
+            continue;
         }
+        let schema = parameter.get("schema").unwrap_or(parameter);
+        let known = if location == "header" { known_header(key, schema) } else { None };
+        let shape = match known {
+            Some(shape) => shape,
+            None => schemas.shape(schema, key, 0)?,
+        };
+        let is_required = is_required || (location == "header" && values::is_csrf(key));
+        parameters.insert((location, key), Field { is_required, ..Field::required(key, shape) });
     }
 
     // The request is assembled in the order of its text: path, query, headers, body.
@@ -181,20 +259,18 @@ fn parts<'d>(
         Part::Value(Field::required("", Shape::Object(parameters_in(&parameters, "query"))), query),
     ]);
 
-    for field in parameters_in(&parameters, "header") {
-        if is_given_header(&field.name, options) {
-            continue;
-        }
-        parts.extend([
-            Part::Text(format!(" {}:", field.name.to_uppercase())),
-            Part::Value(field, Encoding::Segment),
-        ]);
+    let headers = parameters_in(&parameters, "header");
+    if !headers.is_empty() {
+        parts.push(Part::Value(Field::required("", Shape::Object(headers)), Encoding::Headers));
     }
 
     // Version 2 describes the body as parameters.
     let form = parameters_in(&parameters, "formData");
     let body = if let Some(field) = parameters_in(&parameters, "body").pop() {
-        Some(("application/json", field.shape))
+        let mut kinds =
+            elements(&method["consumes"]).chain(elements(&schemas.root["consumes"])).filter_map(Json::as_str);
+        let kind = kinds.find(|kind| kind.contains("json") && !kind.contains([' ', '*']));
+        Some((kind.unwrap_or("application/json"), field.shape))
     } else if !form.is_empty() {
         Some((FORM, Shape::Object(form)))
     } else {
@@ -208,6 +284,7 @@ fn parts<'d>(
         };
         let before =
             if kind == "application/json" { " ".to_owned() } else { format!(" Content-Type:{kind} ") };
+        let before = if encoding == Encoding::Hole { before + BODY } else { before };
         parts.extend([Part::Text(before), Part::Value(Field::required("", shape), encoding)]);
     }
     Ok(parts)

@@ -90,3 +90,58 @@ fn no_mistake_in_a_document_gives_a_request_its_host() {
     }
     assert!(read > 30, "{read}");
 }
+
+/// Returns the bodies that are drawn for a schema.
+fn bodies(schema: &str) -> Vec<Json> {
+    let text = VERSION_3.replace("{properties: {id: {readOnly: true}, url: {<<: *address}}}", schema);
+    let all = requests(&text.replace(", required: [url]]", "]")).unwrap();
+    all.iter().map(|it| serde_json::from_str(it.splitn(3, ' ').nth(2).unwrap()).unwrap()).collect()
+}
+
+#[test]
+fn values_follow_their_formats_patterns_and_bounds() {
+    for (schema, expected) in [
+        (
+            "{type: string, format: decimal, pattern: '^-?\\d{0,3}(?:\\.\\d{0,2})?$'}",
+            r#"^"[0-9]{1,3}(\.[0-9]+)?"$"#,
+        ),
+        ("{type: string, pattern: '^[A-Z]{3}-[0-9]{2}$'}", r#"^"[A-Z]{3}-[0-9]{2}"$"#),
+        ("{type: string, format: date}", r#"^"[0-9]{4}(-[0-9]{2}){2}"$"#),
+        ("{type: integer, minimum: 15, exclusiveMaximum: 40, multipleOf: 10}", "^[23]0$"),
+        ("{type: array, minItems: 3, items: {type: boolean}}", r"^\[[a-z]+(,[a-z]+){2,}\]$"),
+    ] {
+        for body in bodies(&format!("{{required: [x], properties: {{x: {schema}}}}}")) {
+            let value = body["x"].to_string();
+            assert!(regex::Regex::new(expected).unwrap().is_match(&value), "{schema}: {value}");
+        }
+    }
+}
+
+#[test]
+fn a_discriminator_names_the_variant_that_was_drawn() {
+    let schemas = "{oneOf: [$ref: '#/components/schemas/Cat', $ref: '#/components/schemas/Dog'],
+      discriminator: {propertyName: kind, mapping: {cat: '#/components/schemas/Cat'}}}
+    Cat: {required: [kind, lives], properties: {kind: {type: string}, lives: {type: integer}}}
+    Dog: {required: [kind, tricks], properties: {kind: {type: string}, tricks: {type: integer}}}";
+    for body in bodies(schemas) {
+        assert_eq!(body["kind"], if body.get("lives").is_some() { "cat" } else { "Dog" }, "{body}");
+    }
+}
+
+#[test]
+fn references_are_read_from_files_below_the_folder_and_from_no_others() {
+    let with_reference = |path: &str| {
+        let text = VERSION_3.replace("#/components/schemas/Hook", path);
+        let whole = files::bundled(text, &|path| match path {
+            "schemas/hook.yaml" => Ok("Hook: {properties: {url: {$ref: 'size.json'}}}".to_owned()),
+            "schemas/size.json" => Ok(r#"{"const": 7}"#.to_owned()),
+            other => panic!("{other} was read"),
+        });
+        requests(&whole?)
+    };
+    let expected = r#"PUT /v1/hooks/a%20b {"url":7}"#.to_owned();
+    assert_eq!(with_reference("./schemas/hook.yaml#/Hook"), Ok([expected].into()));
+    for path in ["../hook.yaml", "/etc/passwd", "schemas/../../hook.yaml"] {
+        assert!(with_reference(path).unwrap_err().contains(path), "{path}");
+    }
+}

@@ -363,7 +363,7 @@ impl Connection {
         let method = method.parse().map_err(|_| invalid("method"))?;
         match self.http.send(Request { method, path: path.to_owned(), headers, body: body.into() }).await {
             Ok(Response { status, text, headers, .. }) => {
-                Ok(generated::answered(&self.endpoint, status, &text, headers.get("cookie")))
+                Ok(generated::answered(&self.endpoint, status, &text, &headers))
             }
             Err(error) => Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
         }
