@@ -82,6 +82,9 @@ fn certainty(course: &Course, faults: usize) -> String {
     let these = if faults == 1 { "this fault" } else { "these faults" };
     match course.runs {
         Some(_) if course.others == 0 => format!("Reruns show that the anomaly needs {these}."),
+        Some(_) if course.others == 1 => {
+            format!("Reruns show that the anomaly needs {these}, and not the other one.")
+        }
         Some(_) => {
             let others = counted(course.others, "other", "others");
             format!("Reruns show that the anomaly needs {these}, and not the {others}.")
