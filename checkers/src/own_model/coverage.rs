@@ -33,8 +33,8 @@ pub fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> 
         return None;
     };
 
-    // A rate limit wastes the time of the run, whatever is missing in the end. After a long wait, the workload
-    // may not even have recorded its progress.
+    // A rate limit wastes the time of the run, whatever is missing in the end. After a long wait, the
+    // workload may not even have recorded its progress.
     let count = evidence.limited;
     if count > 0 && evidence.outline.progress.as_ref().is_none_or(|progress| progress.was_held_back) {
         return Some(format!(

@@ -212,10 +212,14 @@ impl Answer {
 
     /// Returns how long the server wants no further request.
     pub fn retry_after(&self) -> Option<Duration> {
-        // A date in the header would need the server's clock.
-        let seconds = self.headers.get("retry-after").map(|value| value.trim().parse::<u32>().unwrap_or(1));
-        let seconds = seconds.or(self.is_limited().then_some(1))?;
-        (!self.is_success()).then(|| Duration::from_secs(seconds.into()))
+        let seconds: u32 = match self.headers.get("retry-after") {
+            _ if self.is_success() => return None,
+            // A date in the header would need the server's clock.
+            Some(value) => value.trim().parse().unwrap_or(1),
+            None if self.is_limited() => 1,
+            None => return None,
+        };
+        Some(Duration::from_secs(seconds.into()))
     }
 
     /// Returns whether the server may want a login. A web page does that by a redirect.

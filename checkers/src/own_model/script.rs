@@ -30,8 +30,8 @@ enum Part {
     Other,
 }
 
-/// Returns the commands that repeat a space and then make these reads. With `has_fault` they wait for the user
-/// to inject a fault before the reads.
+/// Returns the commands that repeat a space and then make these reads. With `has_fault` they wait for the
+/// user to inject a fault before the reads.
 pub fn of(evidence: &Evidence, space: &Space, reads: &[&Write], has_fault: bool) -> String {
     let function = function(evidence, space);
     let token_header = token_header(evidence, space);

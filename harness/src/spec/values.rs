@@ -40,21 +40,6 @@ impl Display for Branch {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_branch_is_written_as_it_is_read() {
-        let branch: Branch = "12.3s:5".parse().unwrap();
-        assert_eq!(branch, Branch { at: Duration::from_millis(12_300), seed: 5 });
-        assert_eq!(branch.to_string().parse(), Ok(branch));
-        for wrong in ["12s", "x:5", "12s:x"] {
-            assert!(wrong.parse::<Branch>().is_err(), "{wrong}");
-        }
-    }
-}
-
 /// Reads a percentage such as `2.5%`, and returns it in thousandths, of which it may have `most`.
 pub(crate) fn share(text: &str, most: u16) -> Result<u16, String> {
     let text = text.trim();
@@ -68,5 +53,20 @@ pub(crate) fn share(text: &str, most: u16) -> Result<u16, String> {
             Ok(permille.round() as u16)
         }
         _ => Err(format!("use a percentage such as 10% or 2.5%, up to {}%, not {text:?}", most / 10)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_branch_is_written_as_it_is_read() {
+        let branch: Branch = "12.3s:5".parse().unwrap();
+        assert_eq!(branch, Branch { at: Duration::from_millis(12_300), seed: 5 });
+        assert_eq!(branch.to_string().parse(), Ok(branch));
+        for wrong in ["12s", "x:5", "12s:x"] {
+            assert!(wrong.parse::<Branch>().is_err(), "{wrong}");
+        }
     }
 }

@@ -12,8 +12,9 @@ fn board() -> Project {
 
 /// Returns the number of pairs that the latest run, which is valid, has decided.
 fn concurrent_pairs(project: &Project) -> u32 {
-    let summary = project.reports()["own-model"]["summary"].as_str().unwrap().to_owned();
-    summary.split_once(" concurrent pairs").unwrap().0.parse().unwrap()
+    let summary = project.reports()["own-model"]["summary"].as_str().expect("it has a summary").to_owned();
+    let (count, _) = summary.split_once(" concurrent pairs").expect("the summary counts pairs");
+    count.parse().expect("the summary begins with the count")
 }
 
 #[test]

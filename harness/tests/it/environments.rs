@@ -16,7 +16,7 @@ fn first(cell: &Value, metric: &str) -> f64 {
 }
 
 fn is_unsafe(cell: &Value) -> bool {
-    let verdicts = cell["verdicts"].as_array().unwrap();
+    let verdicts = cell["verdicts"].as_array().expect("a cell has verdicts");
     assert!(!verdicts.is_empty() && !verdicts.contains(&"unknown".into()), "{cell}");
     verdicts.contains(&"invalid".into())
 }
@@ -24,7 +24,7 @@ fn is_unsafe(cell: &Value) -> bool {
 /// Compares the writes of three nodes with the way to the leader, the round trip to its nearest follower, and
 /// that follower's sync. `tolerance` is a share.
 fn check_writes(systems: &str, options: &str, clients: usize, sync_ms: f64, tolerance: f64) {
-    let store = TempDir::new().unwrap();
+    let store = TempDir::new().expect("a folder can be made");
     let environment = format!("--environment three-regions,clients={}", ZONES[clients]);
     let axis = format!("--axis leader={}", ZONES.join(","));
     let row = compare(&format!("{systems} --nodes 3 --runs 1 {environment} {axis} {options}"), store.path());
@@ -60,12 +60,12 @@ fn soak_real_nodes_have_the_round_trips_of_their_zones() {
 
 /// Runs a scenario in which a zone is cut off, and which fails unless the packets of the others stay delayed.
 fn cut_off_a_zone(options: &str) {
-    let store = TempDir::new().unwrap();
+    let store = TempDir::new().expect("a folder can be made");
     let scenario = store.path().join("zone.scenario");
     let steps = "old = leader of ireland\nold: write x 1 -> ok\npackets:delay=5ms:all\nwait 300ms\nrepair\n\
         partition:isolate:ireland\nnew = leader of virginia+oregon\nnew: write x 2 -> ok\n\
         new: write y 3 must be unknown, within 50ms";
-    fs::write(&scenario, steps).unwrap();
+    fs::write(&scenario, steps).expect("the folder can be written");
     let words = format!(
         "test {options} --scenario {} --environment three-regions,leader=ireland",
         scenario.display()

@@ -530,7 +530,7 @@ impl Campaign<'_> {
         write
     }
 
-    /// Reads the id of a new object, if another operation needs that id. The read has the path of the creation
+    /// Reads the id of a new object, if another operation needs it. The read has the path of the creation
     /// and this `ending`: nothing for the list of the collection, or the name of the object.
     async fn find_id(&mut self, episode: &mut Episode, creation: &Drawn, ending: &str) {
         let operations = self.templates.writes.iter().chain(&self.templates.reads);
@@ -793,7 +793,8 @@ impl Campaign<'_> {
             let known = &self.knowledge[write];
             let is_invalid =
                 [400, 422].contains(&status) && known.tries - known.successes > OBSERVED_REFUSALS;
-            if !(401..=405).contains(&status) && !(is_invalid && known.successes == 0) {
+            let is_harmless = (401..=405).contains(&status) || (is_invalid && known.successes == 0);
+            if !is_harmless {
                 self.read(episode, |_| true).await;
                 return Some(has_succeeded);
             }

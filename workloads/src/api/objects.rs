@@ -155,7 +155,8 @@ pub fn pairs(writes: &[Operation]) -> Vec<[usize; 2]> {
     let mut pairs = Vec::new();
     for other in 0..writes.len() {
         for one in 0..other {
-            if !objects[one].is_disjoint(&objects[other]) && !(creations[one] && creations[other]) {
+            let are_creations = creations[one] && creations[other];
+            if !are_creations && !objects[one].is_disjoint(&objects[other]) {
                 pairs.push([one, other]);
             }
         }

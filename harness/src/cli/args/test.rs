@@ -111,8 +111,8 @@ pub struct TestArgs {
     /// is the length of the test [default: 1s]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub timeout: Option<Duration>,
-    /// Retry refused operations until --timeout, and disconnected ones too if the system recognises a repeated
-    /// operation
+    /// Retry refused operations until --timeout, and disconnected ones too if the system recognises a
+    /// repeated operation
     #[arg(long, help_heading = "Workload", hide_short_help = true)]
     pub retry: bool,
     /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target

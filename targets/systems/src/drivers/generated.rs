@@ -1,7 +1,7 @@
 //! The calls of a workload that generates its own requests, for an API without declared operations.
 //!
 //! Such a call contains its whole request, with the placeholders `${node}`, `${ip}` and `${password}`. The
-//! driver does not interpret the answer: its status, its body and a few headers become the result of the call.
+//! driver does not interpret the answer: its status, its body and a few headers become the call's result.
 
 use super::ClientEndpoint;
 use base64::prelude::{BASE64_STANDARD, Engine};

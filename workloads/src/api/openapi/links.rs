@@ -17,8 +17,8 @@ pub struct Links {
 }
 
 impl Links {
-    /// Adds the links in the responses of an operation. Only those of writes are used, because the steps of an
-    /// experiment are writes.
+    /// Adds the links in the responses of an operation. Only those of writes are used, because the steps of
+    /// an experiment are writes.
     pub fn add<'d>(&mut self, schemas: &Schemas<'d>, name: &str, operation: &'d Json) {
         if let Some(id) = operation["operationId"].as_str() {
             self.ids.insert(name.to_owned(), id.to_owned());
