@@ -107,6 +107,7 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
     let registry = registry(system);
     let tolerated = tolerated(system)?;
     let mut names = BTreeMap::from([(ALL, (1..=nodes).map(NodeId).collect::<Vec<_>>())]);
+    let mut missing = BTreeSet::new();
     let mut down = BTreeSet::new();
 
     for line in &scenario.lines {
@@ -161,10 +162,17 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
             let kind = &intent.kind;
             let has_kind = tolerated.or_all(&[]).iter().any(|request| request.intent.kind == *kind);
             let extent = if has_kind { " to this extent" } else { "" };
-            return Err(format!("{} does not document that it tolerates {kind}{extent}", system.name()));
+            missing.insert(format!("{kind}{extent}"));
         }
     }
-    Ok(())
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "{} does not document that it tolerates {}",
+        system.name(),
+        Vec::from_iter(missing).join(" and ")
+    ))
 }
 
 /// Returns the nodes that words stand for.
