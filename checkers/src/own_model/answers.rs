@@ -37,6 +37,12 @@ fn is_deletion(write: &Write) -> bool {
         || ["/delete", "/remove", "/destroy"].iter().any(|end| operation.ends_with(end))
 }
 
+fn is_creation(evidence: &Evidence, write: &Write) -> bool {
+    let operation = &write.step.operation;
+    let may_create = !is_deletion(write) && !operation.starts_with("PATCH ");
+    may_create && evidence.effects.get(operation).is_some_and(|effects| effects.creates)
+}
+
 /// Returns whether the first request of a twin has succeeded, and the second was refused. If the first is
 /// refused too, the cause is not the pair.
 fn refuses_second(twin: &Space) -> bool {
@@ -46,15 +52,13 @@ fn refuses_second(twin: &Space) -> bool {
 /// Returns the orders of a subject, and the suspicion that none of their twins so far dismisses.
 fn suspicion<'e>(evidence: &'e Evidence, subject: &'e Space) -> Option<(Suspicion, Vec<Order<'e>>)> {
     let [one, other] = &subject.pair[..] else { return None };
-    let creates =
-        |write: &Write| evidence.effects.get(&write.step.operation).is_some_and(|effects| effects.creates);
     let suspicion = if is_error(one) || is_error(other) {
         Suspicion::Error
     } else if !one.answer.is_success() || !other.answer.is_success() {
         return None;
     } else if is_deletion(one) && is_deletion(other) {
         Suspicion::DeletedTwice
-    } else if creates(one) && creates(other) {
+    } else if is_creation(evidence, one) && is_creation(evidence, other) {
         Suspicion::CreatedTwice
     } else {
         Suspicion::UsedTwice

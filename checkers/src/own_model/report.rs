@@ -232,8 +232,8 @@ fn notes(evidence: &Evidence) -> Vec<String> {
         }
     }
     pairs_by_note
-        .iter()
-        .map(|(note, pairs)| format!("{note}: {}", Vec::from_iter(pairs.clone()).join("; ")))
+        .into_iter()
+        .map(|(note, pairs)| format!("{note}: {}", pairs.into_iter().collect::<Vec<_>>().join("; ")))
         .collect()
 }
 

@@ -224,8 +224,11 @@ fn parts<'d>(
         let location = parameter["in"].as_str().unwrap_or_default();
         let key = parameter["name"].as_str().unwrap_or_default();
         let is_required = parameter["required"] == true || location == "path";
-        // The optional parameters of a read mostly filter.
-        let is_wanted = is_required || options.values.contains_key(key) || !name.starts_with("GET ");
+        // The optional parameters of a read mostly filter, and `If-None-Match: *` fails if an object exists.
+        let needs_object = name.starts_with("PATCH ") || name.starts_with("DELETE ");
+        let is_useless =
+            name.starts_with("GET ") || (needs_object && key.eq_ignore_ascii_case("if-none-match"));
+        let is_wanted = is_required || options.values.contains_key(key) || !is_useless;
         if !is_wanted || location == "cookie" || (location == "header" && !is_drawn_header(key, options)) {
             continue;
         }

@@ -51,9 +51,8 @@ fn json_number(number: f64) -> Json {
 
 /// Returns the two smallest positive whole numbers that a schema allows, or else two others.
 pub fn numbers(schema: &Json, is_integer: bool) -> Shape {
-    let bound = |keys: [&str; 2]| keys.into_iter().find_map(|key| schema[key].as_f64());
-    let low = bound(["minimum", "exclusiveMinimum"]);
-    let high = bound(["maximum", "exclusiveMaximum"]);
+    let low = schema["minimum"].as_f64().or(schema["exclusiveMinimum"].as_f64());
+    let high = schema["maximum"].as_f64().or(schema["exclusiveMaximum"].as_f64());
     let step = schema["multipleOf"]
         .as_f64()
         .filter(|step| *step > 0.0 && (1.0 / step).fract() != 0.0)
@@ -118,6 +117,11 @@ fn of_format(format: &str, last_word: &str) -> Option<Shape> {
     })
 }
 
+/// Returns what gives a text of this length the smallest allowed one.
+fn padding(length: usize, min_length: usize) -> String {
+    "x".repeat(min_length.saturating_sub(length))
+}
+
 /// Returns the values of a string field.
 pub fn strings(schema: &Json, name: &str) -> Shape {
     let format = schema["format"].as_str().unwrap_or_default();
@@ -136,10 +140,11 @@ pub fn strings(schema: &Json, name: &str) -> Shape {
     };
 
     // The candidates, in the order of preference. A name with the space is unique.
-    let padded = |text: String, length: usize| text + &"x".repeat(min_length.saturating_sub(length));
     let mut candidates: Vec<String> = Vec::new();
     if !["decimal", "int32", "int64", "integer", "number", "double", "float"].contains(&format) {
-        candidates.extend(["a", "b"].map(|letter| padded(format!("{SPACE}{letter}"), SPACE_LENGTH + 1)));
+        candidates.extend(
+            ["a", "b"].map(|letter| format!("{SPACE}{letter}") + &padding(SPACE_LENGTH + 1, min_length)),
+        );
     }
     let generated = pattern.as_ref().map(|pattern| pattern.texts(min_length)).unwrap_or_default();
     let generated = generated.into_iter().filter(|text| is_harmless(text) && !text.contains('@'));
@@ -147,7 +152,7 @@ pub fn strings(schema: &Json, name: &str) -> Shape {
     let is_numeric = candidates.is_empty();
     candidates.extend(unique);
     if !is_numeric {
-        candidates.extend(["a", "b"].map(|letter| padded(letter.to_owned(), 1)));
+        candidates.extend(["a", "b"].map(|letter| letter.to_owned() + &padding(1, min_length)));
     }
     candidates.extend(["1", "2"].map(str::to_owned).into_iter().chain(common));
 
