@@ -168,11 +168,8 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
     if missing.is_empty() {
         return Ok(());
     }
-    Err(format!(
-        "{} does not document that it tolerates {}",
-        system.name(),
-        Vec::from_iter(missing).join(" and ")
-    ))
+    let missing: Vec<String> = missing.into_iter().collect();
+    Err(format!("{} does not document that it tolerates {}", system.name(), missing.join(" and ")))
 }
 
 /// Returns the nodes that words stand for.
