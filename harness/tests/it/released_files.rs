@@ -1,4 +1,4 @@
-//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d and 0.2.0 are still read with their
+//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d, 0.2.0 and 0.3.0 are still read with their
 //! meaning. The samples are in `harness/tests/released`, and never change.
 //!
 //! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml`
@@ -7,7 +7,7 @@
 //! `events.jsonl`, such examples have been given times. The program of 969d79cd has written the run `kv`. The
 //! corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version
 //! has added. It has also written its own samples, but `stack.toml` is shortened and has got `services`
-//! afterwards.
+//! afterwards. The program of 0.3.0 has written its directories.
 
 use crate::test_program::{data_of_page, page_of_sweep, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -358,5 +358,35 @@ fn the_stored_calls_to_an_api_repeat_their_race() {
             && ended.out.contains("race of DELETE /boards/{board}/watchers/{user} with itself"),
         "{}",
         ended.transcript()
+    );
+}
+
+#[test]
+fn a_run_of_a_scenario_in_zones_is_checked_and_made_again_from_its_files() {
+    let store = TempDir::new().unwrap();
+    let copy = copied("0.3.0/old-leader", &store);
+    let [scenario, environment] = ["0.3.0/old-leader/steps.scenario", "0.3.0/sites.environment"]
+        .map(|it| sample(it).display().to_string());
+    let options = "test raft --on sim --seed 1 --bug reads-without-quorum";
+    let files = vec!["--scenario", &scenario, "--environment", &environment];
+
+    for args in [vec!["check", &copy], [options.split(' ').collect(), files].concat()] {
+        let ended = run(&args, store.path());
+        assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+        for part in ["stale read on k0", "all 6 steps happened", "tokyo = n5"] {
+            assert!(ended.out.contains(part), "{part}: {}", ended.out);
+        }
+    }
+}
+
+#[test]
+fn a_history_of_an_api_keeps_its_race() {
+    let store = TempDir::new().unwrap();
+    let checked = run(&["check", &copied("0.3.0/board", &store)], store.path());
+    assert!(
+        checked.code == Some(1)
+            && checked.out.contains("race of DELETE /boards/{board}/watchers/{user} with itself"),
+        "{}",
+        checked.transcript()
     );
 }

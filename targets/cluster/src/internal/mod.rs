@@ -32,7 +32,7 @@ pub const AFTER_INIT: usize = 1 << 30;
 #[macro_export]
 macro_rules! version {
     () => {
-        "0.2.0"
+        "0.3.0"
     };
 }
 
