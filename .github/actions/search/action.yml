@@ -69,7 +69,7 @@ runs:
         suite=(sh -c "$COMMAND")
         [[ $COMMAND != docker[\ -]compose\ * ]] || eval "suite=($COMMAND)"
         tribunal search ${SYSTEM:+"$SYSTEM"} ${EXPECT:+--expect "$EXPECT"} ${COMPOSE:+--compose "$COMPOSE"} --time-budget "$BUDGET" \
-          --corpus "store/corpus/$NAME" --store "store/searches/$NAME" ${NEMESIS:+-- --nemesis "$NEMESIS"} ${COMMAND:+-- "${suite[@]}"}
+          --corpus "store/corpus/$NAME" --store "store/searches/$NAME" ${NEMESIS:+--nemesis "$NEMESIS"} ${COMMAND:+-- "${suite[@]}"}
 
     # A search that has found a bug has learned something too.
     - if: always() && steps.corpus.outcome == 'success'

@@ -291,3 +291,12 @@ fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
     let said = sets("true").expect(255, "search sets.toml --jobs 1 --seeds 9 -- --set program=false").out;
     assert!(said.contains("3 runs: 0 valid"), "{said}");
 }
+
+#[test]
+#[ignore = "real: starts a cluster of processes"]
+fn a_search_says_why_it_outlasts_its_time_budget() {
+    let search =
+        "search raft --on local --nodes 3 --jobs 1 --time-budget 100ms --time-limit 3s --nemesis none";
+    let ended = Project::votes("").expect(0, search);
+    assert!(ended.err.contains("the search waits until its first run has ended"), "{}", ended.transcript());
+}

@@ -102,8 +102,8 @@ impl Coverage {
         }
         let struck: usize = kinds.iter().map(|kind| kind.struck).sum();
         let places: usize = kinds.iter().map(|kind| kind.reached).sum();
-        let mut text =
-            format!("in {system}, faults have struck {struck} of {}", counted(places, "place", "places"));
+        let places = counted(places, "place", "places");
+        let mut text = format!("in {system}, aimed faults have struck {struck} of {places}");
 
         let reached: usize = modules.iter().map(|module| module.reached).sum();
         let all: usize = modules.iter().map(|module| module.all).sum();

@@ -321,8 +321,17 @@ impl Sweep {
             let tests =
                 scope.spawn(|| self.run_tests(threads, limits, &shared, begun, stop_of_tests, listener));
             let Some(budget) = search_budget else { return };
+            let mut has_announced_wait = false;
             while !tests.is_finished() {
                 let done = lock(&shared).done;
+                if done == 0 && begun.elapsed() > budget && !has_announced_wait {
+                    listener.warning(
+                        "the time budget is used up, but the search waits until its first run has ended. \
+                         A shorter --time-limit makes runs quicker",
+                    );
+                    has_announced_wait = true;
+                }
+
                 let is_late = guided::is_overdue(begun.elapsed(), budget, done, threads);
                 if is_late {
                     listener.warning(

@@ -339,7 +339,7 @@ pub fn claims(results: &[TestLine], known: &Known) -> Claims {
     let results: Vec<&TestLine> = results.iter().filter(|line| line.classic.is_none()).collect();
     let mut claims = claims::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
     if results.is_empty() && !has_finding {
-        claims.add("the tests pass", Err("no test has ended; raise --time-budget".to_owned()), true);
+        claims.add("the tests pass", Err("no test has ended; allow more time".to_owned()), true);
     }
     for (system, message) in never_held(&results) {
         let why = format!("the assertion {message:?} of {system} has held in no run");

@@ -51,12 +51,13 @@ impl Source {
         match read_text(file) {
             Ok(text) => Ok(Source { file: file.to_owned(), text }),
             Err(why) => {
-                let names = classics::ALL.iter().map(|classic| classic.name);
-                let hint = super::suggest::hint(&file.to_string_lossy(), names);
-                Err(HarnessError::new(
-                    format!("read the scenario {}", file.display()),
-                    format!("{why}{hint}"),
-                ))
+                let typed = file.to_string_lossy();
+                let hint = if typed.contains(',') {
+                    "; --scenario takes one file or name, or `classic` for all classic scenarios".to_owned()
+                } else {
+                    super::suggest::hint(&typed, classics::ALL.iter().map(|classic| classic.name))
+                };
+                Err(HarnessError::new(format!("read the scenario {typed}"), format!("{why}{hint}")))
             }
         }
     }

@@ -175,6 +175,12 @@ fn groups_may_overlap_and_other_nodes_are_alone() {
 }
 
 #[test]
+fn a_list_of_scenarios_is_refused_with_a_remedy() {
+    let error = Source::read("old-leader-reads,figure-8".as_ref()).unwrap_err().to_string();
+    assert!(error.contains("--scenario takes one file or name"), "{error}");
+}
+
+#[test]
 fn each_classic_scenario_names_its_story_and_its_mistake() {
     for classic in classics::ALL {
         let scenario = classic.source().parse().unwrap();
