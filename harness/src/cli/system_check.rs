@@ -255,7 +255,7 @@ fn try_workload(
         untried.retain(|kind| *kind != call.kind());
     }
     for kind in untried {
-        step(workload.name, &format!("{kind}: not tried, because it makes no sense alone"));
+        step(workload.name, &format!("{kind}: not tried, because it needs a whole run"));
     }
     Ok(())
 }

@@ -110,19 +110,21 @@ impl TrialClient {
         }
     }
 
-    /// Executes a compare-and-set that must fail, on a register that holds `held`. Returns its outcome.
+    /// Executes a compare-and-set that must fail, on a register that holds `first`. Returns its outcome.
     ///
     /// Many systems report a mismatch like any other failure, such as "not the leader". So the failure only
-    /// counts if the same node accepts a compare-and-set both before and after it.
+    /// counts if the same node accepts a compare-and-set both before and after it. The later one is not
+    /// printed, so the register gets its value back.
     pub fn fail_to_swap(
         &mut self,
         cluster: &mut dyn Cluster,
         call: &Call,
         key: Key,
-        mut held: Value,
+        first: Value,
     ) -> Result<Outcome, HarnessError> {
         let doing = format!("execute {call}");
         let mut last = "no node has served an operation".to_owned();
+        let mut held = first;
         for new in [Value(4), Value(5), Value(6)] {
             let Some(node) = self.serving else { break };
             let attempt = self.attempt(cluster, node, call)?;
@@ -132,6 +134,7 @@ impl TrialClient {
             self.succeed(cluster, &Call::Cas { key, expected: Some(held), new })?;
             held = new;
             if self.is_answer(&attempt) && self.refusals.is_empty() && self.unknown.is_empty() {
+                self.succeed(cluster, &Call::Cas { key, expected: Some(held), new: first })?;
                 return Ok(attempt.outcome);
             }
             last = format!("{node}: {}", attempt.outcome);

@@ -13,6 +13,10 @@ const SHORTEST_OUTAGE: f64 = 0.25;
 /// by chance.
 const WRITES_IN_OUTAGE: f64 = 12.0;
 
+/// Between distant zones, an outage must last as long as this many quick writes take. All clients may wait
+/// for one write at the same time.
+const LATENCIES_IN_OUTAGE: f64 = 2.0;
+
 /// The number of intervals that a plot has at most, and the length of the shortest in seconds.
 const MAX_INTERVALS: f64 = 80.0;
 const SHORTEST_INTERVAL: f64 = 0.25;
@@ -229,7 +233,10 @@ fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
     // Clients that hang send nothing, so the mean time between writes is estimated from the median.
     let gaps = writes.windows(2).map(|pair| pair[1].begin - pair[0].begin).collect();
     let usual = quantile(gaps, 0.5).unwrap_or_default() / MEDIAN_OF_ARRIVALS;
-    let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).min(end);
+    // A low quantile stands for the writes that no fault has delayed.
+    let latencies = writes.iter().filter_map(|op| Some(op.success? - op.begin)).collect();
+    let quick = quantile(latencies, 0.1).unwrap_or_default();
+    let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).max(LATENCIES_IN_OUTAGE * quick).min(end);
 
     let mut times: Vec<_> =
         writes.iter().filter_map(|op| Some(op.success?.min(end))).chain([0.0, end]).collect();
@@ -247,6 +254,17 @@ mod tests {
 
     fn period(from: f64, to: f64) -> Period {
         Period { from, to }
+    }
+
+    #[test]
+    fn the_latency_of_a_distant_leader_is_no_outage() {
+        let mut writes = Vec::new();
+        for number in (0..400).chain(600..1000) {
+            let begin = f64::from(number) / 100.0;
+            writes.push(Operation { begin, success: Some(begin + 0.5), is_write: true });
+        }
+        let outages = Timeline::new(&writes, Vec::new(), 10.0, 100.0).outages;
+        assert_eq!(outages, [period(3.99 + 0.5, 6.5)]);
     }
 
     /// Returns ten seconds of alternating reads and writes, of which the writes fail in a period.

@@ -117,6 +117,8 @@ struct Shared {
     has_begun_seed: bool,
     /// The number of tests of seeds that have ended.
     done: usize,
+    /// The number of runs of scenarios that have ended.
+    scenarios_done: usize,
     invalid: usize,
     /// The number of tests that have shown only known findings.
     known: usize,
@@ -188,8 +190,12 @@ impl Shared {
 
         // Only its time ends a search.
         if sweep.guidance.is_some() {
+            let scenarios = match self.scenarios_done {
+                0 => String::new(),
+                count => format!(" and {}", counted(count, "scenario", "scenarios")),
+            };
             return format!(
-                "{} in {} s, {} invalid{known}{left}",
+                "{}{scenarios} in {} s, {} invalid{known}{left}",
                 counted(self.done, "test", "tests"),
                 begun.elapsed().as_secs(),
                 self.invalid
@@ -438,6 +444,7 @@ impl Sweep {
             Ok(line) => {
                 if line.classic.is_some() {
                     state.scenarios.count(&line);
+                    state.scenarios_done += 1;
                 } else {
                     state.done += 1;
                     state.errors += usize::from(line.is_error());
