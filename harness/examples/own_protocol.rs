@@ -53,7 +53,8 @@ impl Protocol for Eager {
 
 #[test]
 fn a_stale_read_is_found_and_shrunk() -> Result<(), tribunal::HarnessError> {
-    let test = tribunal::Test::of_protocol::<Eager>().nemesis("partition").time_limit(Duration::from_secs(2));
+    let test =
+        tribunal::Test::of_protocol::<Eager>().nemesis("partition").time_limit(Duration::from_millis(300));
     let smallest = test.sweep(1..=1000)?.expect("some seed shows the bug").shrink()?;
     assert!(smallest.history.ops().len() <= 4, "{smallest}");
     Ok(())

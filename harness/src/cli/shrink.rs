@@ -265,7 +265,8 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         fs::create_dir(store.path().join("latest")).unwrap();
         let (search, recorded) = prepared(store.path());
-        publish(search, &recorded, None).unwrap();
+        // The run is not shrunk, so the search for its scenario would be long.
+        publish(search, &recorded, Some(Duration::ZERO)).unwrap();
         let runs = crate::store::runs::all(store.path()).unwrap();
         assert!(runs[0].run_directory.path.join("bug.tribunal").is_file());
     }

@@ -55,9 +55,10 @@ fn only_two_phase_commit_blocks_for_as_long_as_its_coordinator_is_down() {
 fn three_phase_commit_can_lose_atomicity_in_a_partition() {
     let store = TempDir::new().unwrap();
     // The partition must begin between the phases of a transaction, which take longer between regions.
-    let cell =
-        &compare("3pc --scenarios leader-in-minority --runs 1 --environment three-regions", store.path())[0]
-            [0];
+    let cell = &compare(
+        "3pc --scenarios leader-in-minority --runs 1 --environment three-regions --nodes 3 --rate 40",
+        store.path(),
+    )[0][0];
     assert_eq!((&cell["verdict"], &cell["outside_guarantees"]), (&json!("invalid: AC1"), &json!(true)));
 
     let repeated =

@@ -112,6 +112,7 @@ fn the_doctor_finds_the_leader_and_takes_only_its_answer_for_a_mismatch() {
     for head in [&unknown, &refused] {
         let ended = project(head, &[("", "follows {{ id }} 2")]).expect(0, "doctor app.toml --on local");
         assert!(ended.out.contains("9→3: fail: status 409"), "{}", ended.transcript());
+        assert!(ended.out.contains("read k0: ok 2"), "the last printed write counts: {}", ended.transcript());
     }
 
     let ended = project(&unknown, &[("", "hides-mismatches")]).expect(2, "doctor app.toml --on local");

@@ -13,7 +13,7 @@ fn results_and_errors_are_lines_of_json() {
     };
     let column =
         |lines: &[Value], field: &str| Value::from_iter(lines.iter().map(|line| line[field].clone()));
-    let quick = "--time-limit 1s --nemesis none";
+    let quick = "--nodes 3 --time-limit 1s --nemesis none";
     let tested = lines(&format!("test raft --json --on sim --seed 1 {quick} --bug stale-local-reads"), 1);
     assert_eq!(column(&tested, "verdict"), json!(["invalid"]));
     let path = tested[0]["run"].as_str().unwrap();

@@ -51,7 +51,7 @@ impl Checker for AtMostTwo {
 #[test]
 fn a_checker_of_the_user_decides_the_verdict_and_guides_shrinking() {
     let store = tempfile::tempdir().unwrap();
-    let test = raft(store.path()).nemesis("none").own_workload(|settings, rng| {
+    let test = raft(store.path()).nodes(1).nemesis("none").own_workload(|settings, rng| {
         let mut workload = workloads::lookup("register").unwrap().workload(settings, None, rng).unwrap();
         workload.checkers.push(Box::new(AtMostTwo));
         workload

@@ -32,7 +32,6 @@ mod first_server;
 mod formats;
 mod golden;
 mod images;
-mod imports;
 mod inventory;
 mod journal;
 mod json_output;

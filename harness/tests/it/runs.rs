@@ -183,7 +183,7 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
 fn an_anomaly_is_shrunk_to_a_few_operations_that_fail_on_any_machine() {
     let store = store();
     // Each attempt of the search repeats the run, so the default tier begins with a small one.
-    let small = "test raft --on sim --seed 1 --time-limit 1s --rate 100 --bug stale-local-reads --nemesis partition \
+    let small = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --rate 100 --bug stale-local-reads --nemesis partition \
                  --nemesis-interval 200ms";
     let args = tiers::scaled(small.split(' ').collect(), stale_read::test());
     assert_eq!(run(&args, store.path()).code, Some(1));

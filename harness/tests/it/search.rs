@@ -1,10 +1,12 @@
 //! `tribunal search`, and faults at places.
 
 use crate::applications::Project;
-use crate::test_program::ProgramResult;
+use crate::test_program::{ProgramResult, terminate};
 use serde_json::Value;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
+use std::process::Stdio;
 
 const RACES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
 pub const IN_C: &str = "cc -g -pthread sets.c -o server";
@@ -293,10 +295,12 @@ fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
 }
 
 #[test]
-#[ignore = "real: starts a cluster of processes"]
 fn a_search_says_why_it_outlasts_its_time_budget() {
-    let search =
-        "search raft --on local --nodes 3 --jobs 1 --time-budget 100ms --time-limit 3s --nemesis none";
-    let ended = Project::votes("").expect(0, search);
-    assert!(ended.err.contains("the search waits until its first run has ended"), "{}", ended.transcript());
+    let project = Project::empty();
+    let mut command = project.command("search raft --jobs 1 --time-budget 1s --time-limit 5h --nemesis none");
+    let mut search = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(search.stderr.take().unwrap()).lines().map_while(Result::ok);
+    let has_said = lines.any(|line| line.contains("the search waits until its first run has ended"));
+    terminate(&search);
+    assert_eq!((has_said, search.wait().unwrap().code()), (true, Some(2)));
 }

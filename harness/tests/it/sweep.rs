@@ -10,12 +10,13 @@ use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
 /// One second of a cluster that often returns stale reads.
-const OPTIONS: [&str; 7] = [
+const OPTIONS: [&str; 8] = [
     "--bug",
     "stale-local-reads",
     "--",
     "--time-limit=1s",
     "--rate=100",
+    "--nodes=3",
     "--nemesis=partition",
     "--nemesis-interval=200ms",
 ];

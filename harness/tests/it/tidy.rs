@@ -1,6 +1,7 @@
 //! Rules for the whole repository that neither the compiler nor clippy enforces.
 
 mod habits;
+mod imports;
 mod packed_variants;
 
 use crate::test_program::ProgramResult;
@@ -83,17 +84,30 @@ fn crates_have_only_allowed_dependencies() {
     assert!(found_violations.is_empty(), "{}", found_violations.join("\n"));
 }
 
+/// Parsing takes most of the time, so this test applies all rules that need a syntax tree.
 #[test]
 fn sources_are_tidy() {
-    let sources = sources();
-    let found_violations: Vec<String> =
-        sources.iter().flat_map(|path| violations(path, &read(path))).collect();
+    let product: BTreeSet<PathBuf> = product_sources().into_iter().collect();
     assert!(
-        sources.len() >= 40,
+        product.len() >= 1000,
         "only {} files were found: the test looks at the wrong place",
-        sources.len()
+        product.len()
     );
-    assert!(found_violations.is_empty(), "{}", found_violations.join("\n"));
+
+    let mut found = Vec::new();
+    let mut imports = imports::Imports::default();
+    for path in sources() {
+        let name = path.strip_prefix(root()).expect("it is in the workspace");
+        let source = read(&path);
+        let file = syn::parse_file(&source).unwrap_or_else(|error| panic!("{}: {error}", name.display()));
+        found.extend(violations_in(name, &source, &file));
+        if product.contains(&path) {
+            found.extend(packed_variants::violations_in(name, &file));
+        }
+        imports.add(name, &file);
+    }
+    found.extend(imports.violations());
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
@@ -261,7 +275,6 @@ fn bad_names_and_unsafe_code_are_found() {
     assert!(only("a.rs", "unsafe impl Send for S {}").starts_with("a.rs:1: unsafe"));
     assert!(only("a.rs", "unsafe extern \"C\" {}").starts_with("a.rs:1: unsafe"));
     assert_eq!(violations(Path::new("targets/linux/src/a.rs"), "unsafe fn f() {}"), Vec::<String>::new());
-    assert!(only("a.rs", "fn f( {").contains("cannot be parsed"));
     assert_eq!(violations(Path::new("commons/utility.rs"), ""), Vec::<String>::new());
 }
 
@@ -370,27 +383,25 @@ fn product_sources() -> Vec<PathBuf> {
     found
 }
 
-/// Returns the violations in a source file, one per line.
-fn violations(path: &Path, source: &str) -> Vec<String> {
-    let location = path.strip_prefix(root()).unwrap_or(path).with_extension("");
-    let empty = location.iter().filter_map(|part| part.to_str()).find(|part| EMPTY_NAMES.contains(part));
-    let location = format!("{}.rs", location.display());
-    let found_violations: Vec<String> = empty
-        .map(|name| format!("{location}: the name {name} does not describe the contents"))
-        .into_iter()
-        .collect();
-    match syn::parse_file(source) {
-        Ok(file) => {
-            let may_be_unsafe = location.starts_with(LINUX_FOLDER);
-            let is_code =
-                source.lines().map(str::trim).map(|line| !line.is_empty() && !line.starts_with("//"));
-            let mut reader =
-                SourceVisitor { location, may_be_unsafe, is_code: is_code.collect(), found_violations };
-            reader.visit_file(&file);
-            reader.found_violations
+fn violations(name: &Path, source: &str) -> Vec<String> {
+    violations_in(name, source, &syn::parse_file(source).expect("it is Rust"))
+}
+
+/// Returns the violations in a source file, one per line. `name` is its path in the workspace.
+fn violations_in(name: &Path, source: &str, file: &syn::File) -> Vec<String> {
+    let location = name.display().to_string();
+    let mut found_violations = Vec::new();
+    for part in name.with_extension("").iter().filter_map(|part| part.to_str()) {
+        if EMPTY_NAMES.contains(&part) {
+            found_violations.push(format!("{location}: the name {part} does not describe the contents"));
         }
-        Err(error) => [found_violations, vec![format!("{location} cannot be parsed: {error}")]].concat(),
     }
+
+    let may_be_unsafe = location.starts_with(LINUX_FOLDER);
+    let is_code = source.lines().map(str::trim).map(|line| !line.is_empty() && !line.starts_with("//"));
+    let mut reader = SourceVisitor { location, may_be_unsafe, is_code: is_code.collect(), found_violations };
+    reader.visit_file(file);
+    reader.found_violations
 }
 
 struct SourceVisitor {

@@ -8,7 +8,6 @@
 //! repair, and `Fault::kind` calls both damage. Readers use `Fault::as_damage`, `Kind::repaired_by` and
 //! `Kind::of` instead.
 
-use super::{product_sources, read, root};
 use proc_macro2::Span;
 use std::path::Path;
 use syn::parse::ParseStream;
@@ -40,29 +39,19 @@ fn is_in(file: &Path, folders: &[&str]) -> bool {
     folders.iter().any(|folder| file.starts_with(folder))
 }
 
-#[test]
-fn no_code_sees_packed_calls_replies_or_faults() {
-    let mut found = Vec::new();
-    let mut files = 0;
-    for path in product_sources() {
-        let name = path.strip_prefix(root()).unwrap();
-        if name.starts_with(MODEL) {
-            continue;
-        }
-        let hidden = if is_in(name, &RELEASED_ONLY) {
-            Hidden::CallsFaultsAndKinds
-        } else if is_in(name, &READERS) {
-            Hidden::CallsAndFaults
-        } else {
-            Hidden::Calls
-        };
-        files += 1;
-        for place in violations(&read(&path), hidden) {
-            found.push(format!("{}:{place}", name.display()));
-        }
+/// Returns the violations in the file with this path in the workspace.
+pub fn violations_in(name: &Path, file: &syn::File) -> Vec<String> {
+    if name.starts_with(MODEL) {
+        return Vec::new();
     }
-    assert!(files >= 1000, "only {files} files were found: the test looks at the wrong place");
-    assert!(found.is_empty(), "{}", found.join("\n"));
+    let hidden = if is_in(name, &RELEASED_ONLY) {
+        Hidden::CallsFaultsAndKinds
+    } else if is_in(name, &READERS) {
+        Hidden::CallsAndFaults
+    } else {
+        Hidden::Calls
+    };
+    violations(file, hidden).iter().map(|place| format!("{}:{place}", name.display())).collect()
 }
 
 #[test]
@@ -83,18 +72,15 @@ fn a_look_at_the_packing_is_found_however_it_is_written() {
         ("matches!(f, Fault::Basic(Damage { .. }) | Fault::Repair(_))", 0),
         ("#[cfg(test)] mod tests { fn f() { fault.kind(); } }", 0),
     ] {
-        assert_eq!(
-            violations(&format!("fn f() {{ {code} }}"), Hidden::CallsFaultsAndKinds).len(),
-            count,
-            "{code}"
-        );
+        let file = syn::parse_file(&format!("fn f() {{ {code} }}")).unwrap();
+        assert_eq!(violations_in(Path::new("checkers/src/a.rs"), &file).len(), count, "{code}");
     }
 }
 
 /// Returns the line and the remedy of each place that sees the packing.
-fn violations(source: &str, hidden: Hidden) -> Vec<String> {
+fn violations(file: &syn::File, hidden: Hidden) -> Vec<String> {
     let mut visitor = PackingVisitor { hidden, found: Vec::new() };
-    visitor.visit_file(&syn::parse_file(source).expect("it compiles"));
+    visitor.visit_file(file);
     visitor.found
 }
 

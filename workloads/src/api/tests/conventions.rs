@@ -190,7 +190,7 @@ const CONVENTIONS: [&str; 11] =
 #[test]
 fn a_sound_server_is_valid_under_each_convention() {
     for convention in CONVENTIONS {
-        for seed in 1..=3 {
+        for seed in 1..=tiers::scaled(1, 10) {
             let report = report(convention, "nothing", seed);
             assert_eq!(report.verdict, Verdict::Valid, "{convention}, seed {seed}: {report}");
         }

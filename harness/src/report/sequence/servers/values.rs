@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_value_is_confirmed_in_its_entry_and_in_no_counter_or_random_bytes() {
-        for (seed, encoding) in (0..32).zip(ENCODINGS.into_iter().flat_map(|encoding| [encoding; 4])) {
+        for (seed, encoding) in (0..tiers::scaled(8, 64)).zip(ENCODINGS.into_iter().cycle()) {
             let (writes, traffic) = run(20..60, encoding, seed);
             for write in &writes {
                 let trail = follow(*write, &writes, &traffic, Time::NEVER);

@@ -1,7 +1,6 @@
 //! No folders of a crate import each other in a cycle, and no module imports one above it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
 use syn::UseTree;
 use syn::visit::{self, Visit};
@@ -71,25 +70,67 @@ impl<'a> Visit<'a> for Paths {
     }
 }
 
-/// Returns the paths in its own crate that a module with this text imports.
-fn imports_of(module: &Module, text: &str) -> Vec<Module> {
-    let mut paths = Paths { module: module.clone(), found: Vec::new() };
-    paths.visit_file(&syn::parse_file(text).expect("it is Rust"));
-    paths.found
+/// For each module of a crate, the paths in this crate that it imports.
+type Modules = BTreeMap<Module, Vec<Module>>;
+
+/// The modules of each crate, by its folder.
+#[derive(Default)]
+pub struct Imports(BTreeMap<String, Modules>);
+
+impl Imports {
+    /// Adds the file with this path in the workspace, if it is a module of a library or a program.
+    pub fn add(&mut self, name: &Path, file: &syn::File) {
+        let name = name.with_extension("").display().to_string();
+        let Some((folder, inner)) = name.split_once("/src/") else { return };
+        let module: Module =
+            inner.split('/').filter(|part| !["lib", "mod"].contains(part)).map(str::to_owned).collect();
+        if module.iter().any(|part| part == "tests") {
+            return;
+        }
+
+        let mut paths = Paths { module: module.clone(), found: Vec::new() };
+        paths.visit_file(file);
+        self.0.entry(folder.to_owned()).or_default().insert(module, paths.found);
+    }
+
+    pub fn violations(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for (folder, modules) in &self.0 {
+            found.extend(
+                in_cycles(modules).iter().map(|import| format!("{folder}: {import} is part of a cycle")),
+            );
+        }
+        for (folder, upper, allowed) in IMPORTED_ONLY_BY {
+            let importers = importers_of(upper, &self.0[*folder]);
+            if importers != allowed.iter().copied().collect() {
+                found.push(format!("{folder}: {upper} is imported by {importers:?} instead of {allowed:?}"));
+            }
+        }
+        found
+    }
 }
 
-/// Returns the folders that import themselves through other folders beside them. `sources` has the text of
-/// each module.
-fn in_cycles(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
-    let is_folder =
-        |module: &[String]| sources.keys().any(|it| it.len() > module.len() && it.starts_with(module));
+/// Returns the other modules at the top of a crate that import the one with this name.
+fn importers_of<'m>(upper: &str, modules: &'m Modules) -> BTreeSet<&'m str> {
+    let is_upper = |path: &Module| path.first().is_some_and(|name| name == upper);
+    modules
+        .iter()
+        .filter(|(module, imported)| !is_upper(module) && imported.iter().any(is_upper))
+        .filter_map(|(module, _)| module.first().map(String::as_str))
+        .collect()
+}
+
+/// Returns the folders that import themselves through other folders beside them.
+fn in_cycles(modules: &Modules) -> BTreeSet<String> {
+    let folders: BTreeSet<&[String]> =
+        modules.keys().flat_map(|module| (1..module.len()).map(|length| &module[..length])).collect();
     let mut imports: BTreeSet<(Module, Module)> = BTreeSet::new();
-    for (module, text) in sources {
-        for path in imports_of(module, text) {
-            let shared = module.iter().zip(&path).take_while(|(own, other)| own == other).count();
+    for (module, imported) in modules {
+        for path in imported {
+            let shared = module.iter().zip(path).take_while(|(own, other)| own == other).count();
             let sides = module.get(..=shared).zip(path.get(..=shared));
-            let folders = sides.filter(|(from, to)| is_folder(from) && is_folder(to));
-            imports.extend(folders.map(|(from, to)| (from.to_vec(), to.to_vec())));
+            let sides = sides.filter(|(from, to)| folders.contains(from) && folders.contains(to));
+            imports.extend(sides.map(|(from, to)| (from.to_vec(), to.to_vec())));
         }
     }
     loop {
@@ -107,58 +148,6 @@ fn in_cycles(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
     }
 }
 
-fn read_modules(path: &Path, module: &[String], sources: &mut BTreeMap<Module, String>) {
-    for entry in fs::read_dir(path).expect("the folder is readable").flatten().map(|entry| entry.path()) {
-        let name = entry.file_stem().expect("it has a name").to_string_lossy().into_owned();
-        let inner =
-            if ["lib", "mod"].contains(&&*name) { module.to_vec() } else { [module, &[name]].concat() };
-        if inner.last().is_some_and(|name| name == "tests") {
-            continue;
-        }
-        if entry.is_dir() {
-            read_modules(&entry, &inner, sources);
-        } else if entry.extension().is_some_and(|extension| extension == "rs") {
-            sources.insert(inner, fs::read_to_string(&entry).expect("it is text"));
-        }
-    }
-}
-
-#[test]
-fn no_folders_of_a_crate_import_each_other() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let targets = fs::read_dir(root.join("targets")).expect("it exists").flatten().map(|entry| entry.path());
-    let others = ["history", "checkers", "workloads", "nemesis", "harness"].map(|name| root.join(name));
-    let mut cycles = Vec::new();
-    for folder in targets.chain(others).map(|folder| folder.join("src")).filter(|folder| folder.is_dir()) {
-        let mut sources = BTreeMap::new();
-        read_modules(&folder, &[], &mut sources);
-        assert!(!sources.is_empty(), "{}", folder.display());
-        cycles.extend(in_cycles(&sources));
-    }
-    assert_eq!(cycles, Vec::<String>::new());
-}
-
-#[test]
-fn upper_modules_are_imported_only_by_those_that_are_listed() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    for (folder, upper, allowed) in IMPORTED_ONLY_BY {
-        let mut sources = BTreeMap::new();
-        read_modules(&root.join(folder).join("src"), &[], &mut sources);
-
-        let is_upper = |path: &Module| path.first().is_some_and(|name| name == upper);
-        let importers: BTreeSet<&str> = sources
-            .iter()
-            .filter(|(module, text)| !is_upper(module) && imports_of(module, text).iter().any(is_upper))
-            .filter_map(|(module, _)| module.first().map(String::as_str))
-            .collect();
-        assert_eq!(
-            importers,
-            allowed.iter().copied().collect(),
-            "the modules that import {upper} in {folder}"
-        );
-    }
-}
-
 #[test]
 fn a_cycle_is_found_however_its_imports_are_written() {
     for (last, is_cycle) in [
@@ -170,8 +159,10 @@ fn a_cycle_is_found_however_its_imports_are_written() {
     ] {
         let files =
             [("a/x", "use crate::b::y::U;"), ("b/y", "use crate::c::*;"), ("c/z", last), ("loose", "")];
-        let sources =
-            files.map(|(path, text)| (path.split('/').map(str::to_owned).collect(), text.to_owned()));
-        assert_eq!(!in_cycles(&BTreeMap::from(sources)).is_empty(), is_cycle, "{last}");
+        let mut imports = Imports::default();
+        for (path, text) in files {
+            imports.add(Path::new(&format!("crate/src/{path}.rs")), &syn::parse_file(text).unwrap());
+        }
+        assert_eq!(!in_cycles(&imports.0["crate"]).is_empty(), is_cycle, "{last}");
     }
 }
