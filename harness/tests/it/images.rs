@@ -240,8 +240,9 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         ("race", "receipts=equal"),
     ] {
         services.shell(&format!("echo BUG={bug} >>.env"));
-        project.expect(1, &format!("search --compose shop.yaml --store {bug} --time-budget 30m --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
-        services.shell(&format!("grep -r --include verdict.json {symptom} {bug}"));
+        let ended = project.expect(1, &format!("search --compose shop.yaml --store {bug} --time-budget 30m --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
+        let runs = services.shell(&format!("grep -rl --include verdict.json {symptom} {bug} || true"));
+        assert!(!runs.is_empty(), "the search for {bug} has found something else: {}", ended.transcript());
     }
 
     // One hold causes the race, among the hundreds of its run.
