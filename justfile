@@ -40,9 +40,10 @@ lint:
     actionlint
     scripts/lint-scripts
 
-# Check the example crates, the documentation of the crates, and the manual; the soak tier does this too
+# Check the example crates, the library without the program, the documentation of the crates, and the manual; the soak tier does this too
 lint-docs:
     for crate in targets/systems/examples/*/Cargo.toml; do cargo fmt --check --manifest-path $crate && cargo clippy --manifest-path $crate --target-dir target/examples -- -D warnings || exit; done
+    cargo clippy --package tribunal --no-default-features -- -D warnings
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     just book
 

@@ -15,7 +15,9 @@ mod tolerated;
 
 pub use planned::{FaultPlanner, PlannedFaults, has_outside_load};
 pub use requested::{RequestedFaults, with_hint};
-pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
+#[cfg(feature = "cli")]
+pub use tolerated::tolerated_faults;
+pub use tolerated::{DEFAULT_FAULTS, with_rate_of_applications};
 
 use super::TestSpec;
 use cluster::HarnessError;
