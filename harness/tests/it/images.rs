@@ -227,10 +227,12 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         services.twice(&format!("test app.toml --on sim --seed {seed} --time-limit 15s {faults}"));
     }
 
+    // PostgreSQL has two lock files. For `postmaster.pid`, a hint follows the error, and is the last line.
     project.write(
         "known-findings.toml",
         "[[finding]]\nreason = 'PostgreSQL never starts again if it is killed between creating and writing a lock file'\n\
-         system = 'shop.yaml'\nsymptoms = ['deaths: unexpected exit: * lock file * is empty']\nneeds = ['restart']",
+         system = 'shop.yaml'\nneeds = ['restart']\nsymptoms = ['deaths: unexpected exit: * lock file * is empty', \
+         'deaths: unexpected exit: * the lock file is the remnant of a previous server startup crash*']",
     );
     for (bug, symptom) in [
         ("grpc", "charges=[3-9]"),
