@@ -112,7 +112,7 @@ impl Timeline {
         // Steps in quick succession make up one failure, which is complete with the last.
         beginnings.reverse();
         beginnings.dedup_by(|earlier, later| *later - *earlier < SHORTEST_OUTAGE);
-        let outages = outages(&writes, end);
+        let outages = outages(&writes, faults.first().map_or(end, |fault| fault.from), end);
         let successes = Successes::new(writes.iter().map(|op| (op.begin, op.success.unwrap_or(end))));
         let recoveries_ms = beginnings
             .into_iter()
@@ -226,15 +226,22 @@ fn served_percent(operations: &[Operation], faults: &[Period], planned_rate: f64
 }
 
 /// Returns the long periods in which no write succeeded.
-fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
+fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
     if writes.is_empty() {
         return Vec::new();
     }
     // Clients that hang send nothing, so the mean time between writes is estimated from the median.
     let gaps = writes.windows(2).map(|pair| pair[1].begin - pair[0].begin).collect();
     let usual = quantile(gaps, 0.5).unwrap_or_default() / MEDIAN_OF_ARRIVALS;
-    // A low quantile stands for the writes that no fault has delayed.
-    let latencies = writes.iter().filter_map(|op| Some(op.success? - op.begin)).collect();
+    // Only writes that no fault can have delayed show the distance.
+    let mut latencies = Vec::new();
+    for write in writes {
+        if let Some(success) = write.success
+            && success <= first_fault
+        {
+            latencies.push(success - write.begin);
+        }
+    }
     let quick = quantile(latencies, 0.1).unwrap_or_default();
     let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).max(LATENCIES_IN_OUTAGE * quick).min(end);
 
@@ -265,6 +272,18 @@ mod tests {
         }
         let outages = Timeline::new(&writes, Vec::new(), 10.0, 100.0).outages;
         assert_eq!(outages, [period(3.99 + 0.5, 6.5)]);
+    }
+
+    #[test]
+    fn writes_that_wait_for_the_repair_do_not_hide_the_outage() {
+        let mut writes = Vec::new();
+        for number in 0..800 {
+            let begin = f64::from(number) / 100.0;
+            let success = if number < 50 { begin } else { 14.0 };
+            writes.push(Operation { begin, success: Some(success), is_write: true });
+        }
+        let outages = Timeline::new(&writes, vec![period(0.5, 14.0)], 14.0, 100.0).outages;
+        assert_eq!(outages, [period(0.49, 14.0)]);
     }
 
     /// Returns ten seconds of alternating reads and writes, of which the writes fail in a period.
