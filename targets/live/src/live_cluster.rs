@@ -31,9 +31,9 @@ use linux::disk::internal::DiskModel;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -67,6 +67,9 @@ pub struct LiveCluster<G> {
     records_messages: bool,
     measures_resources: bool,
     checks_faults: bool,
+    /// The results of the probes of lossy disks and of resource limits, which take tenths of a second.
+    disk_support: OnceLock<Result<(), String>>,
+    limit_support: OnceLock<Result<(), String>>,
     thread_delays: Option<Duration>,
     /// A read that finds nothing in an empty system; `None` if it need not be empty.
     first_read: Option<Call>,
@@ -131,6 +134,8 @@ impl<G> LiveCluster<G> {
             records_messages: false,
             measures_resources: false,
             checks_faults: true,
+            disk_support: OnceLock::new(),
+            limit_support: OnceLock::new(),
             thread_delays: None,
             first_read: None,
             clients: 0,
@@ -266,9 +271,11 @@ impl<G: Platform> LiveCluster<G> {
             {
                 Ok(())
             }
-            FaultKind::Crash | FaultKind::Disk => linux::disk::check_support_at(&self.directory),
+            FaultKind::Crash | FaultKind::Disk => {
+                self.disk_support.get_or_init(|| linux::disk::check_support_at(&self.directory)).clone()
+            }
             FaultKind::Clock => linux::clock::check_support(),
-            FaultKind::Pressure => resource_limits::check_support(),
+            FaultKind::Pressure => self.limit_support.get_or_init(resource_limits::check_support).clone(),
             FaultKind::Members => match self.system.membership_interface() {
                 Ok(_) if self.spares.is_empty() => Err(self.platform.no_spares_advice().to_owned()),
                 Ok(_) if self.system.uses_systemd() => Err(NO_UNITS.to_owned()),
