@@ -4,7 +4,7 @@
 //! worst run is kept as the example to which the page links. Runs with an anomaly or an
 //! error are kept too, and the others are deleted.
 
-use super::measure::{Metric, count_failures, failover, is_answered, measure};
+use super::measure::{Metric, answers_in, count_failures, failover, measure};
 use super::plan::ComparePlan;
 use super::scenario::{self, RANDOM};
 use super::timeline::Timeline;
@@ -236,7 +236,7 @@ impl Cell {
             .or(result.longest_time_in_doubt)
             .map(|time| (Metric::BlockedMs, time.as_secs_f64() * 1e3));
         for (metric, value) in
-            measure(result, is_answered).into_iter().chain(timeline.metrics()).chain(in_doubt)
+            measure(result, answers_in(&result.history)).into_iter().chain(timeline.metrics()).chain(in_doubt)
         {
             measured.values.entry(metric).or_default().push(value);
         }

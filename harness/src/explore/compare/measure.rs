@@ -9,7 +9,7 @@ use super::waiting;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
-use history::{FailReason, FaultKind, History, Outcome, Time, UnknownReason};
+use history::{Call, FailReason, FaultKind, History, Outcome, Time, UnknownReason};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -130,9 +130,30 @@ impl Metric {
     }
 }
 
+/// Returns the function that says whether the system has executed an operation of this history.
+pub fn answers_in(history: &History) -> fn(&Outcome) -> bool {
+    // A service may use the status 409 for other refusals too, such as "not the leader". Then other calls
+    // get it as well.
+    let mut conflicts = history.ops().filter(|op| is_conflict(op.outcome));
+    if conflicts.all(|op| matches!(op.call, Call::Cas { .. }) && op.outcome.is_fail()) {
+        return |outcome| is_answered(outcome) || is_conflict(outcome);
+    }
+    is_answered
+}
+
+/// Returns whether an HTTP service has responded with 409.
+fn is_conflict(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Fail(FailReason::Other(why)) | Outcome::Unknown(UnknownReason::Other(why)) => {
+            why.starts_with("status 409")
+        }
+        _ => false,
+    }
+}
+
 /// Returns whether the system has executed an operation. A compare-and-set that found another value has got
 /// its answer, too.
-pub fn is_answered(outcome: &Outcome) -> bool {
+fn is_answered(outcome: &Outcome) -> bool {
     match outcome {
         // HTTP services report a failed condition in the body of a success, or as 412.
         Outcome::Fail(FailReason::Other(why)) => [cluster::internal::CAS_MISMATCH, "status 2", "status 412"]
@@ -325,6 +346,7 @@ pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
 /// out of the words, so that the same reason on two nodes counts as one.
 pub fn count_failures(history: &History) -> BTreeMap<String, usize> {
     let mut reasons = BTreeMap::new();
+    let is_answered = answers_in(history);
     for op in history.ops().filter(|op| !is_answered(op.outcome)) {
         *reasons.entry(without_numbers(&op.outcome.to_string())).or_default() += 1;
     }
@@ -342,7 +364,7 @@ fn without_numbers(reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{Call, Event, FailReason, Key, NodeId, Phase, ProcessId, Reply};
+    use history::{Event, Key, NodeId, Phase, ProcessId, Reply, Value};
 
     /// Returns a history with a read in seconds 1, 3 and 6 of the main phase, and one in the final phase.
     /// Each takes a second; `successes` says which of them succeed.
@@ -364,6 +386,20 @@ mod tests {
         }
         push(20, Event::Phase(Phase::Done));
         history
+    }
+
+    #[test]
+    fn a_conflict_answers_a_compare_and_set_unless_other_calls_get_one_too() {
+        let (process, node, key) = (ProcessId(0), NodeId(1), Key(0));
+        let conflict = Outcome::Fail(FailReason::Other("status 409: {}".to_owned()));
+        let mut history = History::new();
+        for (call, failures) in
+            [(Call::Cas { key, expected: None, new: Value(1) }, 0), (Call::Write { key, value: Value(2) }, 2)]
+        {
+            history.push(Time::ZERO, Event::Invoke { process, node, call }).unwrap();
+            history.push(Time::ZERO, Event::Complete { process, outcome: conflict.clone() }).unwrap();
+            assert_eq!(count_failures(&history).values().sum::<usize>(), failures);
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The timeline of one run: its throughput and latency over time, its outages, and when faults were in force.
 
-use super::measure::{Metric, is_answered, quantile, time_of};
+use super::measure::{Metric, answers_in, quantile, time_of};
 use super::successes::Successes;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::main_phase;
@@ -82,6 +82,7 @@ impl Timeline {
         let (begin, end) = main_phase(history);
         let main_seconds = end.since(begin).as_secs_f64();
 
+        let is_answered = answers_in(history);
         let mut operations = Vec::new();
         for op in history.ops() {
             let invoked = time_of(history, op.invoked).since(begin).as_secs_f64();
