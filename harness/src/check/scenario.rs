@@ -193,7 +193,7 @@ fn coverage(history: &History, planned: &[FaultKind], missing: Option<String>) -
             Report::valid(
                 COVERAGE,
                 format!(
-                    "{successes} of {} written operations and final reads succeeded, {}",
+                    "{successes} of {} calls of the scenario and final reads succeeded, {}",
                     history.ops().len(),
                     report.summary
                 ),
