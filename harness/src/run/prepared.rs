@@ -271,10 +271,11 @@ impl PreparedTest {
         if !is_invalid && let Some(warning) = self.assembly.missed_strikes() {
             reporter.warning(&warning);
         }
-        if let Some(environment) = &self.assembly.environment
-            && let Some(warning) = environment.without_effect(self.spec(), &self.assembly.system)
-        {
-            reporter.warning(&warning);
+        if let Some(environment) = &self.assembly.environment {
+            let unused = environment.without_effect(self.spec(), &self.assembly.system);
+            for warning in unused.into_iter().chain(environment.missed_shares(self.assembly.concurrency)) {
+                reporter.warning(&warning);
+            }
         }
         if let Some(remark) = self.spec().operations.as_ref().and_then(|given| given.remark()) {
             reporter.warning(remark);

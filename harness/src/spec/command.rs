@@ -44,7 +44,8 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--lease", *lease, usual(DEFAULT_LEASE_MS, *swarm));
     words.if_some("--nodes", *nodes);
     let drawn = *swarm || chosen_defaults.others;
-    if drawn || concurrency.as_deref() != Some(DEFAULT_CONCURRENCY) {
+    // The zones of an environment can raise the default number of clients.
+    if drawn || environment.is_some() || concurrency.as_deref() != Some(DEFAULT_CONCURRENCY) {
         words.if_some("--concurrency", concurrency.as_deref());
     }
     words.pace(*rate, *time_limit, *chosen_defaults);

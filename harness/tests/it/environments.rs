@@ -1,5 +1,6 @@
 //! A stated environment and the settings of protocols give the results that can be calculated.
 
+use crate::applications::Project;
 use crate::compare::compare;
 use crate::test_program::{json_file, run};
 use history::Call;
@@ -201,6 +202,22 @@ fn replicated_participants_do_not_block_and_their_clients_try_other_nodes() {
     assert!(first(&row[0], "blocked_ms") > 7500.0, "{}", row[0]);
     assert!((1.0..2000.0).contains(&first(&row[1], "blocked_ms")), "{}", row[1]);
     assert!(first(&row[1], "served_percent") > 90.0, "{}", row[1]);
+}
+
+#[test]
+fn each_zone_gets_its_share_of_the_clients_or_the_run_says_that_it_has_not() {
+    let project = Project::empty();
+    let zones = "three-regions,clients=oregon+oregon+oregon+oregon+oregon+oregon+ireland";
+    let options = format!("raft --on sim --nodes 3 --rate 5 --environment {zones}");
+    let test = format!("test {options} --seed 1 --time-limit 2s --nemesis none");
+    assert!(!project.expect(0, &test).err.contains("shares"));
+    assert!(project.read("store/latest/test.json").contains("\"concurrency\": 7"));
+
+    let warning = "but 6 in oregon, 0 in ireland; use --concurrency 7";
+    assert!(project.expect(0, &format!("{test} --concurrency 6")).err.contains(warning));
+    let compare = format!("compare {options} --scenarios no-fault --runs 1 --concurrency 6");
+    let said = project.expect(0, &compare).out.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains(warning), "{said}");
 }
 
 #[test]

@@ -39,7 +39,9 @@ pub fn choose_clients(spec: &mut TestSpec, column: &Column) {
         // reserve.
         let open_calls = |time: Duration| 1.2 * spec.rate * time.as_secs_f64();
         let most = open_calls(ROUND_TRIPS * longest_round_trip(spec)).clamp(USUAL_MAX_CLIENTS, MAX_CLIENTS);
-        spec.concurrency = Some(format!("{:.0}", open_calls(spec.timeout()).clamp(10.0, most)));
+        let clients = open_calls(spec.timeout()).clamp(10.0, most).round() as u32;
+        let environment = Environment::of(spec).ok().flatten().unwrap_or_default();
+        spec.concurrency = Some(environment.clients_for_shares(clients).to_string());
     }
 }
 

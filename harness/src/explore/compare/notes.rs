@@ -233,10 +233,14 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
     }
 
     notes.extend(notes_on_models(columns, scenarios));
-    let unused = columns.iter().filter_map(|PreparedColumn { column, spec, .. }| {
-        Environment::of(spec).ok()??.without_effect(spec, &column.system)
-    });
-    notes.extend(unused.map(|warning| warning + ".").collect::<BTreeSet<_>>());
+    let mut unmet = BTreeSet::new();
+    for PreparedColumn { column, spec, file, .. } in columns {
+        if let Ok(Some(environment)) = Environment::of(spec) {
+            unmet.extend(environment.without_effect(spec, &column.system));
+            unmet.extend(environment.missed_shares(file.concurrency));
+        }
+    }
+    notes.extend(unmet.into_iter().map(|warning| warning + "."));
     if scenarios.iter().any(|scenario| scenario.name != NO_FAULT) {
         notes.extend(notes_on_retries(columns));
     }

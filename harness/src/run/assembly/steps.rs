@@ -64,6 +64,11 @@ impl Assembly {
         setup::check_retry(spec, &system)?;
         ProtocolSettings::of(spec, &system)?.check_quorums(nodes)?;
         let environment = Environment::of(spec)?;
+        if let Some(environment) = &environment
+            && spec.concurrency.is_none()
+        {
+            concurrency = environment.clients_for_shares(concurrency);
+        }
         let zones = zones::of(environment.as_ref(), &system, nodes, concurrency)?;
         let bug = match &spec.bug {
             Some(name) => Some(setup::bug(name, system.name())?),

@@ -24,6 +24,9 @@ const DEFAULT_ROUND_TRIP: Duration = Duration::from_micros(500);
 const DEFAULT_SYNC: Duration = Duration::from_millis(1);
 const DEFAULT_CPU: Duration = Duration::from_micros(10);
 
+/// How far the share of a zone among the clients may be from the stated one without a warning.
+const SHARE_TOLERANCE: f64 = 0.05;
+
 /// What the items of `--environment` state. The fields besides `layout` apply only to simulated protocols.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Environment {
@@ -57,6 +60,42 @@ impl Environment {
     pub fn zones_with_nodes(&self, nodes: u16) -> Vec<String> {
         let Some(layout) = &self.layout else { return Vec::new() };
         Zones::new(layout.clone(), 1).members(&NodeId::all(nodes)).into_keys().collect()
+    }
+
+    /// Returns the smallest number of clients, from `least` on, that gives each zone its stated share.
+    pub fn clients_for_shares(&self, least: u32) -> u32 {
+        let entries = self.layout.as_ref().map_or(0, |layout| layout.clients.len());
+        least.next_multiple_of(entries.max(1) as u32)
+    }
+
+    /// Returns a warning if this number of clients does not give each zone its stated share.
+    pub fn missed_shares(&self, clients: u32) -> Option<String> {
+        let layout = self.layout.as_ref()?;
+        let stated = &layout.clients;
+        let placed: Vec<usize> = stated.iter().copied().cycle().take(clients as usize).collect();
+        if placed.is_empty() {
+            return None;
+        }
+
+        let mut is_missed = false;
+        let mut counts = Vec::new();
+        for (zone, name) in layout.names.iter().enumerate() {
+            let wanted = stated.iter().filter(|other| **other == zone).count();
+            let count = placed.iter().filter(|other| **other == zone).count();
+            let difference = wanted as f64 / stated.len() as f64 - count as f64 / placed.len() as f64;
+            is_missed |= difference.abs() > SHARE_TOLERANCE || (wanted > 0 && count == 0);
+            if wanted > 0 {
+                counts.push(format!("{count} in {name}"));
+            }
+        }
+        if !is_missed {
+            return None;
+        }
+        Some(format!(
+            "the zones do not have their stated shares of the clients, but {}; use --concurrency {}",
+            counts.join(", "),
+            self.clients_for_shares(clients)
+        ))
     }
 
     /// Returns the hardware of a simulated protocol.
