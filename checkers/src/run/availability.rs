@@ -117,7 +117,8 @@ impl<'h> MeasuredRun<'h> {
         let spans = fault_spans(self.history);
         let active = spans.iter().filter(|span| {
             let over = span.ended.is_some_and(|(_, repaired)| self.time(repaired) <= gap.from);
-            let begun = span.result.is_some_and(|(reported, _)| self.time(reported) <= gap.to);
+            // A fault can be in force long before its evidence is reported.
+            let begun = self.time(span.requested_at) <= gap.to;
             !span.is_skipped() && begun && !over
         });
         let active: BTreeSet<String> = active.map(|span| span.fault.brief()).collect();
@@ -322,6 +323,19 @@ mod tests {
         assert_eq!(measures["ok"], "3 (75.0 %)");
         assert_eq!(measures["unknown"], "1 (25.0 %)");
         assert_eq!(measures["latency of read"], "p50 20.0 ms, p99 500.0 ms, max 500.0 ms");
+    }
+
+    #[test]
+    fn a_fault_is_active_before_its_evidence_is_reported() {
+        let mut history = History::new();
+        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
+        let fault = Fault::Kill { nodes: vec![NodeId(1)] };
+        history.push(Time::from_millis(100), Event::Inject(Box::new(fault.clone()))).unwrap();
+        read(&mut history, 0, 200);
+        done(&mut history, 0, 500, ok());
+        injected(&mut history, 550, fault);
+        history.push(Time::from_millis(600), Event::Phase(Phase::Heal)).unwrap();
+        assert!(measured(&history)["longest outage"].ends_with("active faults: kill n1)"));
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl FinalRead {
 /// Returns the summary of a valid history. `visible` transactions are visible at the end, and `partly_read`
 /// of them also wrote keys that have no final read.
 fn summary(visible: usize, partly_read: usize) -> String {
-    let summary = format!("{visible} transactions are visible at the end");
+    let summary = format!("the final reads alone show {visible} of the transactions");
     match partly_read {
         0 => format!("{summary}, each as a whole"),
         _ => format!("{summary}; {partly_read} of them wrote keys without a final read"),
