@@ -336,7 +336,10 @@ fn with_hints_for_option(mut error: clap::Error, words: &[OsString]) -> clap::Er
         .map(clap::Command::get_name)
         .collect();
     if !owners.is_empty() {
-        let hint = format!("only these commands have '{typed}': {}", owners.join(", "));
+        let mut hint = format!("only these commands have '{typed}': {}", owners.join(", "));
+        if used.get_name() == "replay" && owners.contains(&"test") {
+            hint += "; a regression scenario takes it in its line `test`";
+        }
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
     error
