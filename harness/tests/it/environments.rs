@@ -221,6 +221,16 @@ fn each_zone_gets_its_share_of_the_clients_or_the_run_says_that_it_has_not() {
 }
 
 #[test]
+fn the_median_is_that_of_the_zone_with_most_clients_although_the_others_make_more_calls() {
+    let store = TempDir::new().expect("a folder can be made");
+    let zones = "three-regions,leader=ireland,clients=oregon+oregon+oregon+ireland+ireland";
+    let options = "--nodes 3 --runs 1 --scenarios no-fault --rate 20 --concurrency 5";
+    let row = compare(&format!("raft {options} --environment {zones}"), store.path());
+    let calculated = ROUND_TRIPS[1][2] + ROUND_TRIPS[2][0];
+    assert!(first(&row[0][0], "calm_p50_ms") > calculated, "{}", row[0][0]);
+}
+
+#[test]
 fn a_mistake_in_an_environment_or_a_setting_is_refused() {
     let store = TempDir::new().unwrap();
     for (options, why) in [

@@ -4,11 +4,13 @@
 //! "faulty" if it began while a fault was active, and "calm" otherwise. `Spread` summarises the values of a
 //! metric over several runs.
 
+use super::latencies::Latencies;
 use super::successes::Successes;
 use super::waiting;
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
+use crate::spec::environment::Environment;
 use history::{Call, FailReason, FaultKind, History, Outcome, Time, UnknownReason};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
@@ -204,10 +206,11 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         (Metric::TimeoutPercent, 0),
         (Metric::RefusedPercent, 0),
     ]);
-    let mut calm = Vec::new();
-    let mut faulty = Vec::new();
-    let mut reads = Vec::new();
-    let mut writes = Vec::new();
+    let environment = Environment::of(&result.test.spec).ok().flatten().unwrap_or_default();
+    let mut calm = Latencies::new(environment.client_entries(), result.file.concurrency);
+    let mut faulty = calm.clone();
+    let mut reads = calm.clone();
+    let mut writes = calm.clone();
     let mut successes = Vec::new();
     let waits = waiting::times(history, result.file.concurrency, result.file.rate);
     for op in history.ops().filter(|op| time_of(history, op.invoked) < end) {
@@ -222,9 +225,10 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
             let is_under_fault = ends_so_far[..begun].last().is_some_and(|until| from < *until);
             let latencies = if is_under_fault { &mut faulty } else { &mut calm };
             let latency = to.since(from).as_secs_f64() * 1e3;
-            latencies.push(latency);
+            latencies.add(op.process, latency);
             let of_kind = if op.call.is_read() { &mut reads } else { &mut writes };
-            of_kind.push(latency + waits.get(&op.invoked).map_or(0.0, |wait| wait.as_secs_f64() * 1e3));
+            let wait = waits.get(&op.invoked).map_or(0.0, |wait| wait.as_secs_f64() * 1e3);
+            of_kind.add(op.process, latency + wait);
         }
     }
 
@@ -243,6 +247,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     let in_force: Vec<Time> = faults.iter().map(|fault| in_force_from(fault, result)).collect();
     let recoveries = recoveries(history, &in_force, is_success);
     let recoveries = recoveries.iter().map(|time| time.as_secs_f64() * 1e3).collect();
+    let [calm, faulty, reads, writes] = [calm, faulty, reads, writes].map(Latencies::balanced);
     for (metric, value) in [
         (Metric::CalmP50Ms, quantile(calm.clone(), 0.5)),
         (Metric::CalmP99Ms, quantile(calm, 0.99)),

@@ -8,6 +8,7 @@ pub mod baseline;
 mod column;
 mod common_faults;
 mod execute;
+mod latencies;
 mod load;
 mod measure;
 mod notes;

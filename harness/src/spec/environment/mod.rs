@@ -62,10 +62,14 @@ impl Environment {
         Zones::new(layout.clone(), 1).members(&NodeId::all(nodes)).into_keys().collect()
     }
 
+    /// Returns the length of the list that gives the zones of the clients.
+    pub fn client_entries(&self) -> usize {
+        self.layout.as_ref().map_or(0, |layout| layout.clients.len())
+    }
+
     /// Returns the smallest number of clients, from `least` on, that gives each zone its stated share.
     pub fn clients_for_shares(&self, least: u32) -> u32 {
-        let entries = self.layout.as_ref().map_or(0, |layout| layout.clients.len());
-        least.next_multiple_of(entries.max(1) as u32)
+        least.next_multiple_of(self.client_entries().max(1) as u32)
     }
 
     /// Returns a warning if this number of clients does not give each zone its stated share.

@@ -98,9 +98,9 @@ fn unsafe_percent(cell: &Cell) -> Option<f64> {
 pub fn text(row: &Row, differences: &[String]) -> String {
     let metrics = [
         ("ok/s", Metric::OkPerSecond),
-        ("write ms", Metric::WriteP50Ms),
+        ("median write ms", Metric::WriteP50Ms),
         ("99 %", Metric::WriteP99Ms),
-        ("read ms", Metric::ReadP50Ms),
+        ("median read ms", Metric::ReadP50Ms),
         ("99 %", Metric::ReadP99Ms),
     ];
     let mut heads: Vec<String> = metrics.iter().map(|(head, _)| (*head).to_owned()).collect();

@@ -155,6 +155,9 @@ pub fn legend(comparison: &Comparison) -> String {
     if comparison.cells().any(|cell| cell.verdicts.contains(&Verdict::Unknown)) {
         text += " Undecided: a run had no anomaly, but too little evidence.";
     }
+    if comparison.cells().any(|cell| cell.timelines.iter().any(|run| run.shortfall.is_some())) {
+        text += " Only … ops/s sent: all clients waited for answers, so lower --rate or raise --concurrency.";
+    }
     if comparison.cells().any(|cell| cell.outside_guarantees) {
         text += " †: the system does not promise to survive this fault, so other runs may be unsafe.";
     }
