@@ -105,6 +105,7 @@ fn a_search_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
         .expect(1, "search raft.toml --set mistake=read-without-quorum --fail-fast --no-shrink --jobs 1")
         .out;
     assert!(said.contains("0 runs: ") && said.contains("likely mistake: "), "{said}");
+    assert!(said.contains("0 errors; scenarios FAILED\n"), "{said}");
 
     let command = said.lines().find_map(|line| line.strip_prefix("  reproduce:  tribunal ")).unwrap();
     project.expect(1, command);

@@ -333,7 +333,7 @@ impl Sweep {
                 if done == 0 && begun.elapsed() > budget && !has_announced_wait {
                     listener.warning(
                         "the time budget is used up, but the search waits until its first run has ended. \
-                         A shorter --time-limit makes runs quicker",
+                         Give it a longer --time-budget",
                     );
                     has_announced_wait = true;
                 }

@@ -218,7 +218,13 @@ impl<'r> Report<'r> {
 
     /// Returns the summary for the terminal. The page has the details.
     pub fn text(&self) -> String {
-        let mut text = self.counts() + "\n";
+        let mut text = self.counts();
+        // Otherwise the first line of a failed sweep could read like a pass.
+        let mut scenarios = self.results.iter().filter(|line| line.classic.is_some());
+        if scenarios.any(|line| line.verdict == Conclusion::Invalid && !self.triage.known.excuses(line)) {
+            text += "; scenarios FAILED";
+        }
+        text += "\n";
         if let Some(counts) = self.counts_of_scenarios() {
             let _ = writeln!(text, "scenarios:  {counts}");
         }
