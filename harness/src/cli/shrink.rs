@@ -184,9 +184,8 @@ fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
         smallest.store_all_faults_as_needed(runs);
     }
 
-    let time =
-        budget.map_or(scenario::TIME_OF_TRANSCRIPT, |budget| (budget / 4).min(scenario::TIME_OF_TRANSCRIPT));
-    let limits = Limits { time: Some(time), stop, ..Limits::default() };
+    let time = budget.map(|budget| (budget / 4).min(scenario::BUDGET_OF_TRANSCRIPT));
+    let limits = Limits { time, usual: Some(scenario::BUDGET_OF_TRANSCRIPT), stop, ..Limits::default() };
     progress::show("writing the run as a scenario");
     let scenario = ScenarioShrinker::of_smallest(&smallest, wanted, recorded, &limits);
     progress::show("");

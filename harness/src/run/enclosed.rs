@@ -100,6 +100,7 @@ impl PreparedTest {
         self.begin(&file)?;
         let end = self.run_guest(guest.as_ref(), reporter, stop);
         self.assembly.places.explored.survey = guest.take_survey();
+        self.system_calls = guest.system_calls();
         let end = end.and_then(|end| self.judge_first_start(end, reporter, stop));
         self.release_warden();
         Ok(UncheckedRun { file, end, stopped: Ok(()) })

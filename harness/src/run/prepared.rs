@@ -77,6 +77,8 @@ pub struct PreparedTest {
     pub(super) observations: Observations,
     /// The violation that ended the main phase early, if any.
     pub(super) early_violation: Option<String>,
+    /// The number of system calls that simulated servers have made.
+    pub(super) system_calls: u64,
     /// Whether the links `latest` will point to this run.
     pub(super) becomes_latest: bool,
     /// The machine that this run must use, if it repeats another exactly.
@@ -129,6 +131,7 @@ impl PreparedTest {
             started,
             observations: Observations::default(),
             early_violation: None,
+            system_calls: 0,
             becomes_latest: true,
             recorded_machine: None,
             planned_stop: None,
@@ -292,6 +295,7 @@ impl PreparedTest {
                 .map(|error| self.secrets.masked_error(error)),
             reach: self.assembly.reach(&history, &self.faults, &self.observations),
             explored,
+            system_calls: self.system_calls,
             longest_time_in_doubt: self.assembly.longest_time_in_doubt,
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),

@@ -67,6 +67,8 @@ pub struct RunResult {
     /// How long a transaction has held locks at most, if the cluster has measured that.
     pub(crate) longest_time_in_doubt: Option<std::time::Duration>,
     pub(crate) explored: Option<super::places::Explored>,
+    /// The number of system calls that simulated servers have made, which is equal in each repetition.
+    pub(crate) system_calls: u64,
     pub(super) keep_data: bool,
 }
 

@@ -199,7 +199,7 @@ impl<O: Object> Linearizable<O> {
 
     /// Checks an object by the steps that may take long.
     fn check_fully(&self, (key, items): Undecided<O::Action>, shared: &SharedBudget) -> Checked<O::Action> {
-        let decision = self.model.decide(&items, shared.reserve_quarter().budget());
+        let decision = shared.reserve_quarter().run(|budget| self.model.decide(&items, budget));
         if let Some(checked) = Checked::decided(key, decision) {
             return checked;
         }

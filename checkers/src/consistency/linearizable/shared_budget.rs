@@ -6,9 +6,7 @@
 
 use crate::Budget;
 use std::fmt;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Why a search stopped before it had a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,22 +30,18 @@ impl StopReason {
     }
 }
 
-/// How long algorithms with a budget of their own may continue after the first violation, to find others.
-const GRACE: Duration = Duration::from_secs(1);
-
 /// The budget of time and memory that the parallel searches of one check share.
 #[derive(Debug)]
 pub(crate) struct SharedBudget {
     budget: Budget,
     reserved: AtomicUsize,
-    /// When the first violation was found.
-    violated: OnceLock<Instant>,
+    is_violated: AtomicBool,
 }
 
 impl SharedBudget {
     /// Creates a shared budget of which nothing is reserved yet.
     pub fn new(budget: &Budget) -> SharedBudget {
-        SharedBudget { budget: *budget, reserved: AtomicUsize::new(0), violated: OnceLock::new() }
+        SharedBudget { budget: *budget, reserved: AtomicUsize::new(0), is_violated: AtomicBool::new(false) }
     }
 
     /// Returns the memory limit in bytes, which all searches share.
@@ -63,8 +57,7 @@ impl SharedBudget {
             self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
                 Some(reserved + self.quarter_of_rest(reserved))
             });
-        let time =
-            self.violated.get().map_or(self.budget.left() / 4, |at| GRACE.saturating_sub(at.elapsed()));
+        let time = self.budget.left() / 4;
         Reservation { shared: self, budget: self.budget.at_most(time, self.quarter_of_rest(before)) }
     }
 
@@ -89,7 +82,7 @@ impl SharedBudget {
     /// Records that an object has a violation. Long searches on other objects then stop at once. Short ones
     /// go on, so that the speed of the machine does not decide which violations are reported.
     pub fn violated(&self) {
-        self.violated.get_or_init(Instant::now);
+        self.is_violated.store(true, Ordering::Relaxed);
     }
 
     /// Returns an error if the deadline has passed. Reads the system clock.
@@ -101,7 +94,7 @@ impl SharedBudget {
     /// turned out to be long is not worth its time and memory.
     pub fn check_long_search(&self) -> Result<(), StopReason> {
         self.check_time()?;
-        if self.violated.get().is_some() { Err(StopReason::Violation) } else { Ok(()) }
+        if self.is_violated.load(Ordering::Relaxed) { Err(StopReason::Violation) } else { Ok(()) }
     }
 }
 
@@ -112,9 +105,13 @@ pub(crate) struct Reservation<'s> {
 }
 
 impl Reservation<'_> {
-    /// Returns the limits of the algorithm.
-    pub fn budget(&self) -> &Budget {
-        &self.budget
+    /// Runs the algorithm with its limits. After a violation it can only find further ones, so it gets a
+    /// fixed number of steps.
+    pub fn run<T>(&self, algorithm: impl FnOnce(&Budget) -> T) -> T {
+        if self.shared.is_violated.load(Ordering::Relaxed) {
+            return self.budget.for_explanation(algorithm);
+        }
+        algorithm(&self.budget)
     }
 }
 
@@ -137,13 +134,14 @@ impl fmt::Display for StopReason {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn algorithms_never_get_all_the_memory_together() {
         let shared = SharedBudget::new(&Budget::new(Duration::from_secs(60), 1000));
         shared.reserve(200).unwrap();
         let parts: Vec<Reservation<'_>> = (0..8).map(|_| shared.reserve_quarter()).collect();
-        let bytes: Vec<usize> = parts.iter().map(|part| part.budget().bytes).collect();
+        let bytes: Vec<usize> = parts.iter().map(|part| part.budget.bytes).collect();
         assert_eq!(bytes[..3], [200, 150, 112]);
         let left = 800 - bytes.iter().sum::<usize>();
         assert!(left >= 80, "a tenth remains for searches, but only {left} bytes are left");

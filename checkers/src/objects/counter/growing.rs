@@ -195,7 +195,10 @@ impl Limits<'_> {
     /// Counts a choice. Returns whether the time or the memory is used up.
     fn reached(&mut self) -> bool {
         self.choices += 1;
-        self.reached |= self.choices.is_multiple_of(CLOCK_INTERVAL) && self.budget.is_over();
+        if self.choices.is_multiple_of(CLOCK_INTERVAL) {
+            crate::budget::spend(CLOCK_INTERVAL);
+            self.reached |= self.budget.is_over();
+        }
         self.reached
     }
 

@@ -89,6 +89,11 @@ pub trait Guest {
         Survey::default()
     }
 
+    /// Returns the number of system calls that it has simulated in its run.
+    fn system_calls(&self) -> u64 {
+        0
+    }
+
     /// Makes its run record the bytes that nodes send and write in a period, if it can. The period is in
     /// nanoseconds since the enclosure began.
     fn record(&mut self, _period: Range<u64>) {}

@@ -201,6 +201,7 @@ impl Enclosure for Plan {
             survey: Cell::default(),
             recorded_period: None,
             recording: Cell::default(),
+            system_calls: Cell::default(),
         }))
     }
 }
@@ -229,11 +230,16 @@ struct Loaded {
     survey: Cell<Survey>,
     recorded_period: Option<Range<u64>>,
     recording: Cell<Option<Recording>>,
+    system_calls: Cell<u64>,
 }
 
 impl Guest for Loaded {
     fn take_survey(&self) -> Survey {
         self.survey.take()
+    }
+
+    fn system_calls(&self) -> u64 {
+        self.system_calls.get()
     }
 
     fn record(&mut self, period: Range<u64>) {
@@ -290,6 +296,7 @@ impl Guest for Loaded {
         };
 
         // Keep the places that the run has reached, and report what the simulator has noticed.
+        self.system_calls.set(world.system_calls());
         self.recording.set(world.take_recording());
         self.survey.set(Survey { first_start: world.killed_at_first_start(), ..world.survey() });
         for place in world.unknown_functions() {

@@ -126,7 +126,7 @@ pub struct ShrinkArgs {
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
     /// Time limit; after it the smallest run so far is the result [default: 5m; 15m for runs in virtual
-    /// machines]
+    /// machines; in the simulator, a fixed amount of work]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Number of times that a smaller run is tried before it counts as free of the anomaly [default: 3; in

@@ -5,6 +5,7 @@
 //! the same checker finds the same anomaly. [`Trials`] runs the candidates: with many seeds in the simulator,
 //! several times on real clusters, and once where a run is exact but slow.
 
+mod budget;
 pub mod candidate;
 mod experiment;
 mod found_anomaly;
@@ -42,7 +43,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use trials::{Effort, REAL_TRIES, TIME_BUDGET, Trials};
+use trials::{Effort, REAL_TRIES, Trials, USUAL_BUDGET};
 
 /// If this environment variable is set, a failed test makes no further runs to find the faults that its
 /// anomaly needs. Its page shows the faults near the anomaly instead.
@@ -54,8 +55,8 @@ const TRIES_OF_MOVED: u64 = 3;
 const TRIES_OF_WHOLE: u32 = 100;
 
 impl RunResult {
-    /// Searches for the smallest run with the first anomaly of this one, for at most five minutes, or 15 in a
-    /// virtual machine. The result has a directory of its own.
+    /// Searches for the smallest run with the first anomaly of this one, with the default budget of
+    /// `tribunal shrink`. The result has a directory of its own.
     ///
     /// # Errors
     /// If this run has no anomaly, or it did not occur again.
@@ -81,11 +82,12 @@ impl RunResult {
 /// When a shrinker gives up.
 #[derive(Debug, Default)]
 pub struct Limits {
-    /// The number of runs, which gives the same result on any machine. A long simulated run counts as
-    /// several.
-    pub runs: Option<u32>,
-    /// The time, as a last limit; `None` to choose it by the target.
+    /// The time that the user has given.
     pub time: Option<Duration>,
+    /// The budget without such a time, which simulated runs count as work; `None` to choose it by the target.
+    pub usual: Option<Duration>,
+    /// The number of runs after which the shrinker ends, whatever is left of its budget.
+    pub runs: Option<u32>,
     /// The number of runs of a candidate; `None` to choose it by the target and the candidate.
     pub tries: Option<u32>,
     /// Ends the shrinker.
@@ -318,7 +320,7 @@ impl Shrinker {
         if self.trials.target.replays_exactly || self.trials.is_interrupted() {
             return None;
         }
-        self.trials.deadline += TIME_BUDGET;
+        self.trials.budget.extend(USUAL_BUDGET);
         let shown = (0..REAL_TRIES).filter_map(|_| self.trials.run_with_files(self.best.clone())).count();
         if self.trials.is_over() { None } else { Some((shown, REAL_TRIES)) }
     }
@@ -331,7 +333,8 @@ impl Shrinker {
 
         // Only an enclosure records the programs of its run, too.
         let may = if self.trials.target.is_enclosed { "repeats it exactly" } else { "may still repeat it" };
-        let late = if self.trials.is_over() { ", after which --time-budget was used up" } else { "" };
+        let late =
+            if self.trials.is_over() { ", after which the budget was used up (--time-budget)" } else { "" };
         format!(
             "the operations and faults of this run did not lead to the anomaly again in {}{late}; `tribunal replay` {may}",
             counted(self.trials.runs, "run", "runs")

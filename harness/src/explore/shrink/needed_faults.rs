@@ -32,10 +32,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// The budget, in runs as [`Limits::runs`] counts them.
-const RUNS: u32 = 20_000;
-/// The time limit of the search. It is short, because the user waits for the verdict meanwhile.
-const LAST_LIMIT: Duration = Duration::from_secs(30);
+/// The work that the search may do. It is small, because the user waits for the verdict meanwhile.
+const WORK: Duration = Duration::from_secs(10);
 
 /// A run with an anomaly.
 struct Failed<'r> {
@@ -135,7 +133,7 @@ impl RecordedRun {
 
 impl RunResult {
     /// Leaves out faults of a run that is cheap to repeat, and stores the ones that its first anomaly needs.
-    /// Stores nothing if that takes too long; the page then shows the nearby faults.
+    /// Stores nothing if that is too much work; the page then shows the nearby faults.
     pub(crate) fn find_needed_faults(&self, stop: Arc<AtomicBool>, status: fn(&str)) {
         let RunResult { test, file, history, analysis, .. } = self;
         let failed = Failed { test: test.clone(), file, history, analysis };
@@ -166,7 +164,7 @@ impl RunResult {
 
 impl Failed<'_> {
     fn needed_faults(&self, stop: Arc<AtomicBool>, status: fn(&str)) -> Option<NeededFaults> {
-        let limits = Limits { runs: Some(RUNS), time: Some(LAST_LIMIT), stop, ..Limits::default() };
+        let limits = Limits { usual: Some(WORK), stop, ..Limits::default() };
         if self.analysis.faults.is_empty() {
             return None;
         }

@@ -4,12 +4,14 @@
 //! The steps of the plan say what was meant, as in `kill:primaries@new-leader`, and so they hit with any
 //! seed. They are shrunk first. Then the faults of one such run are written down, and shrunk as usual.
 
+use super::budget::Budget;
 use super::candidate::{Candidate, READABLE_FAULTS, READABLE_OPERATIONS, WEIGHT_OF_FAULT};
 use super::trials::Effort;
 use super::{Shrinker, passes};
 use crate::spec::faults;
 use history::{History, Phase, Time};
 use nemesis::internal::Step;
+use std::time::Duration;
 
 /// How often the shrinker begins anew.
 const RESTARTS: u64 = 8;
@@ -64,7 +66,10 @@ impl Shrinker {
     /// Repeats the anomaly without counting the runs. Their number is bounded anyway, and a budget that ended
     /// here would leave no result.
     fn reproduce_beside_budget(&mut self) -> bool {
-        let budget = std::mem::replace(&mut self.trials.budget, u32::MAX);
+        let budget = self.trials.budget;
+        if let Budget::Work(left) = &mut self.trials.budget {
+            *left = Duration::MAX;
+        }
         let has_occurred = self.reproduce();
         self.trials.budget = budget;
         has_occurred

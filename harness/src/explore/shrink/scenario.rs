@@ -4,6 +4,7 @@
 //! left out as long as nearly as many seeds show the anomaly. A scenario that fails with only one seed would
 //! pass after any change of the system.
 
+use super::budget::{self, Budget, SMALLEST_RUN};
 use super::found_anomaly::WantedAnomaly;
 use super::minimize::minimize;
 use super::transcript::{self, Naming, SUCCEEDS};
@@ -14,24 +15,25 @@ use crate::check::{self, rules};
 use crate::recorded::code::Code;
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
-use crate::run::{Executor, RunResult, Test};
+use crate::run::{Executor, RunResult, Simulated, Test};
 use crate::spec::scenario::{Line, Scenario, Source, Step};
 use crate::spec::{
     DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, STORE, TestSpec, command, passwords,
 };
 use checkers::{Report, own_model};
 use cluster::HarnessError;
+use history::Time;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The name of the file in the directory of the smallest run.
 pub const FILE: &str = "bug.scenario";
-/// The longest time for turning a run into a scenario.
-pub const TIME_OF_TRANSCRIPT: Duration = Duration::from_secs(60);
+/// The budget for turning a run into a scenario.
+pub const BUDGET_OF_TRANSCRIPT: Duration = Duration::from_secs(60);
 /// The step that repairs all faults. A transcript has only repairs of one kind.
 const REPAIR: &str = "repair";
 /// How often the last scenario is run with files, until the anomaly shows.
@@ -46,6 +48,8 @@ pub struct ScenarioShrinker {
     violated: Option<String>,
     /// What all runs share.
     base: Test,
+    /// Whether the nodes are programs that speak Maelstrom's protocol.
+    runs_programs: bool,
     /// The system as the file names it.
     system: String,
     /// The comments that begin the file.
@@ -63,8 +67,8 @@ pub struct ScenarioShrinker {
     needed: u32,
     pub runs: u32,
     /// The number of runs after which the search ends.
-    budget: u32,
-    deadline: Instant,
+    most_runs: u32,
+    pub(super) budget: Budget,
     pub stop: Arc<AtomicBool>,
     /// Why the last run did not take place, if it failed.
     pub last_error: Option<HarnessError>,
@@ -154,12 +158,14 @@ impl ScenarioShrinker {
         })
     }
 
-    /// Prepares to look for a scenario in place of the `recorded` run, in the time left to its `trials`.
+    /// Prepares to look for a scenario in place of the `recorded` run, with the budget left to its `trials`.
     pub(super) fn of_trials(trials: &Trials, recorded: &RecordedRun) -> ScenarioShrinker {
-        let time = Some(trials.deadline.saturating_duration_since(Instant::now()));
-        let limits = Limits { time, stop: Arc::clone(&trials.stop), ..Limits::default() };
+        let limits = Limits { stop: Arc::clone(&trials.stop), ..Limits::default() };
         let test = trials.base.clone().with(|spec| spec.concurrency = None);
-        ScenarioShrinker::new(test, trials.wanted.clone(), recorded, &limits)
+        ScenarioShrinker {
+            budget: trials.budget,
+            ..ScenarioShrinker::new(test, trials.wanted.clone(), recorded, &limits)
+        }
     }
 
     /// Takes the steps of the first of these scenarios that shows the anomaly, and returns its name.
@@ -198,7 +204,8 @@ impl ScenarioShrinker {
     }
 
     fn new(test: Test, wanted: WantedAnomaly, recorded: &RecordedRun, limits: &Limits) -> ScenarioShrinker {
-        let (seeds, budget) = match test.spec.on.properties().cost {
+        let cost = test.spec.on.properties().cost;
+        let (seeds, most_runs) = match cost {
             Cost::Low => (20, 2_000),
             Cost::Moderate => (4, 100),
             Cost::RealTime | Cost::High => (2, 30),
@@ -211,6 +218,7 @@ impl ScenarioShrinker {
             comments: vec![format!("{} in {}", wanted.name, recorded.test.system)],
             wanted,
             violated: None,
+            runs_programs: recorded.test.workload.starts_with(workloads::maelstrom::PREFIX),
             system,
             steps: Vec::new(),
             kept: Vec::new(),
@@ -220,8 +228,8 @@ impl ScenarioShrinker {
             seeds: limits.tries.unwrap_or(seeds),
             needed: 1,
             runs: 0,
-            budget,
-            deadline: checkers::Budget::new(limits.time.unwrap_or(super::trials::TIME_BUDGET), 0).deadline,
+            most_runs,
+            budget: Budget::new(limits.time, limits.usual.unwrap_or(super::trials::USUAL_BUDGET), cost),
             stop: Arc::clone(&limits.stop),
             last_error: None,
         }
@@ -234,7 +242,7 @@ impl ScenarioShrinker {
 
     /// Returns whether no further run may begin.
     pub fn is_over(&self) -> bool {
-        self.runs >= self.budget || Instant::now() >= self.deadline || self.stop.load(Ordering::Relaxed)
+        self.runs >= self.most_runs || self.budget.is_over() || self.stop.load(Ordering::Relaxed)
     }
 
     /// Leaves out steps. Returns whether the anomaly has occurred again.
@@ -343,11 +351,16 @@ impl ScenarioShrinker {
         shown
     }
 
-    fn reports(&self, test: Test) -> Result<Vec<Report>, HarnessError> {
+    fn reports(&mut self, test: Test) -> Result<Vec<Report>, HarnessError> {
         if test.spec.on.properties().runs_without_files {
-            return Ok(test.simulate(&self.stop)?.reports);
+            let Simulated { reports, history, .. } = test.simulate(&self.stop)?;
+            let time = history.entries().last().map_or(Duration::ZERO, |last| last.time.since(Time::ZERO));
+            let weight = budget::weight(history.ops().len(), time, self.runs_programs);
+            self.budget.spend(SMALLEST_RUN * weight);
+            return Ok(reports);
         }
         let run = Executor::new(&self.stop).execute(test)?;
+        self.budget.spend(budget::work_of_servers(run.system_calls));
         let _kept = fs::remove_dir_all(&run.run_directory.path);
         Ok(run.analysis.reports)
     }

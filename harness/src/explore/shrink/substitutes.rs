@@ -17,7 +17,6 @@ use crate::spec::{TestSpec, setup};
 use history::internal::{Fault, HOLD};
 use history::{Event, FaultKind, History, Phase, Time};
 use nemesis::internal::{Registry, Step, Strike};
-use std::time::Instant;
 use systems::internal::SystemSpec;
 
 /// The number of seeds with which ordinary faults are tried.
@@ -50,12 +49,11 @@ impl Shrinker {
         self.trials.status = status;
         self.repeat_test();
 
-        // Half of the time is kept for the scenarios. The passes get what these do not use.
-        let deadline = self.trials.deadline;
-        self.trials.deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        // Half of the budget is kept for the scenarios. The passes get what these do not use.
+        let kept = self.trials.budget.take_half();
         self.minimize_with_ordinary_faults(recorded, history);
         let is_unfinished = self.trials.is_over();
-        self.trials.deadline = deadline;
+        self.trials.budget.extend(kept);
 
         if !self.is_small()
             && self.best.fault_count() > 0
@@ -113,6 +111,7 @@ impl Shrinker {
         let mut search = ScenarioShrinker::of_trials(&self.trials, recorded);
         let name = search.begin_with_any(&classics, self.trials.status);
         self.trials.runs += std::mem::take(&mut search.runs);
+        self.trials.budget = search.budget;
         let name = name?;
         (self.trials.status)(&format!("leaving out steps of {name}"));
         search.minimize();

@@ -4,9 +4,9 @@
 //! until the anomaly shows. Cheap candidates are simulated in memory, on all CPUs. Other candidates run one
 //! at a time in a run directory, of which only the last one with the anomaly is kept.
 //!
-//! The budget is a deadline and a number of runs. A large simulated run counts as several: that is its
-//! *weight*.
+//! A large simulated run counts as several of the smallest: that is its *weight*.
 
+use super::budget::{self, Budget, SMALLEST_RUN};
 use super::candidate::Candidate;
 use super::found_anomaly::{FoundAnomaly, WantedAnomaly};
 use super::occurrence::{self, Occurrence};
@@ -21,19 +21,14 @@ use history::History;
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// The default of `--time-budget`.
-pub const TIME_BUDGET: Duration = Duration::from_secs(5 * 60);
-/// The default of `--time-budget` for costly runs, such as those in virtual machines.
-const COSTLY_TIME_BUDGET: Duration = Duration::from_secs(15 * 60);
+/// The budget without `--time-budget`.
+pub const USUAL_BUDGET: Duration = Duration::from_secs(5 * 60);
+/// The same for costly runs, such as those in virtual machines.
+const COSTLY_BUDGET: Duration = Duration::from_secs(15 * 60);
 /// The default of `--tries` for runs on real clusters.
 pub const REAL_TRIES: u32 = 3;
-/// A run of Maelstrom nodes takes about so many times as long as a run of a built-in protocol.
-const COST_OF_PROGRAMS: u32 = 15;
-/// A simulated run counts once more for each so many operations and faults, and for each so many seconds.
-const STEPS_PER_WEIGHT: u32 = 25;
-const SECONDS_PER_WEIGHT: u32 = 2;
 
 /// How hard a candidate is tried before it counts as free of the anomaly. Every change affects the times of
 /// some messages, so one run without the anomaly says little. The value is the number of seeds for the
@@ -57,9 +52,8 @@ pub struct Trials {
     pub(super) runs_programs: bool,
     /// The value of `--tries`.
     tries: Option<u32>,
-    /// What is left of [`Limits::runs`].
-    pub(super) budget: u32,
-    pub(super) deadline: Instant,
+    pub(super) budget: Budget,
+    most_runs: u32,
     pub stop: Arc<AtomicBool>,
     /// Shows the progress.
     pub(super) status: fn(&str),
@@ -75,7 +69,7 @@ pub struct Trials {
 impl Trials {
     pub(super) fn new(test: Test, wanted: WantedAnomaly, runs_programs: bool, limits: Limits) -> Trials {
         let target = test.spec.on.properties();
-        let usual_time = if target.cost == Cost::High { COSTLY_TIME_BUDGET } else { TIME_BUDGET };
+        let usual = if target.cost == Cost::High { COSTLY_BUDGET } else { USUAL_BUDGET };
         let base = test.with(|spec| {
             let empty = spec.clone().following(Operations::default(), Faults::Default);
             *spec = TestSpec { allow_missing: true, strikes: Vec::new(), ..empty };
@@ -87,8 +81,8 @@ impl Trials {
             target,
             runs_programs,
             tries: limits.tries,
-            budget: limits.runs.unwrap_or(u32::MAX),
-            deadline: checkers::Budget::new(limits.time.unwrap_or(usual_time), 0).deadline,
+            budget: Budget::new(limits.time, limits.usual.unwrap_or(usual), target.cost),
+            most_runs: limits.runs.unwrap_or(u32::MAX),
             stop: limits.stop,
             status: |_| {},
             runs: 0,
@@ -100,7 +94,7 @@ impl Trials {
 
     /// Returns whether no further run may begin.
     pub fn is_over(&self) -> bool {
-        self.budget == 0 || Instant::now() >= self.deadline || self.is_interrupted()
+        self.runs >= self.most_runs || self.budget.is_over() || self.is_interrupted()
     }
 
     /// Returns whether the runs were stopped from outside.
@@ -125,7 +119,7 @@ impl Trials {
 
     /// Like [`Trials::attempt`], with a given number of seeds.
     pub(super) fn attempt_seeds(&mut self, candidate: &Candidate, tries: u32) -> Option<(u64, FoundAnomaly)> {
-        let tries = tries.min(self.budget.div_ceil(self.weight(candidate)));
+        let tries = tries.min(self.budget.runs_left(SMALLEST_RUN * self.weight(candidate)));
         let mut seeds = (0..tries).map(|number| candidate.seed.wrapping_add(u64::from(number)));
         if self.target.runs_without_files {
             return self.simulate(candidate, &seeds.collect::<Vec<_>>());
@@ -133,20 +127,16 @@ impl Trials {
         seeds.find_map(|seed| Some((seed, self.run_with_files(Candidate { seed, ..candidate.clone() })?)))
     }
 
-    /// Returns as how many runs of the budget a candidate counts.
+    /// Returns as how many of the smallest runs a candidate counts.
     fn weight(&self, candidate: &Candidate) -> u32 {
         if self.target.cost != Cost::Low {
             return 1;
         }
-        let weight = 1
-            + (candidate.operations.main.len() + candidate.faults.len()) as u32 / STEPS_PER_WEIGHT
-            + candidate.time.as_secs() as u32 / SECONDS_PER_WEIGHT;
-        if self.runs_programs { weight * COST_OF_PROGRAMS } else { weight }
-    }
-
-    fn count(&mut self, runs: u32, weight: u32) {
-        self.runs += runs;
-        self.budget = self.budget.saturating_sub(runs.saturating_mul(weight));
+        budget::weight(
+            candidate.operations.main.len() + candidate.faults.len(),
+            candidate.time,
+            self.runs_programs,
+        )
     }
 
     /// Simulates a candidate with these seeds, on all CPUs.
@@ -160,7 +150,7 @@ impl Trials {
             wanted: &self.wanted,
             occurrence: self.occurrence.as_ref(),
             is_traced: !self.runs_programs,
-            deadline: self.deadline,
+            budget: self.budget,
             stop: &self.stop,
         };
         // An error ends the search too: a run that cannot take place, such as one of too few nodes, fails
@@ -168,7 +158,8 @@ impl Trials {
         let first = parallel::find_first(Workers::Pool, seeds, |seed| simulation.run(*seed).transpose());
 
         let runs = first.as_ref().map_or(seeds.len(), |(index, _)| index + 1);
-        self.count(runs as u32, self.weight(candidate));
+        self.runs += runs as u32;
+        self.budget.spend(SMALLEST_RUN * self.weight(candidate) * runs as u32);
         self.last_error = None;
         match first? {
             (index, Ok(found)) => Some((seeds[index], found)),
@@ -193,10 +184,11 @@ impl Trials {
 
     /// Runs a test, which the progress calls `what`, and keeps its directory only if it shows the anomaly.
     pub(super) fn execute(&mut self, test: Test, what: &str) -> Option<FoundAnomaly> {
-        self.count(1, 1);
+        self.runs += 1;
         (self.status)(&format!("run {}: trying {what}", self.runs));
 
         let result = Executor::new(&self.stop).execute(test);
+        self.budget.spend(budget::work_of_servers(result.as_ref().map_or(0, |run| run.system_calls)));
         // A signal ends runs in virtual machines with an error.
         if !self.is_interrupted() {
             self.last_error = result.as_ref().err().cloned();
@@ -219,7 +211,7 @@ struct Simulation<'s> {
     wanted: &'s WantedAnomaly,
     occurrence: Option<&'s Occurrence>,
     is_traced: bool,
-    deadline: Instant,
+    budget: Budget,
     stop: &'s AtomicBool,
 }
 
@@ -228,7 +220,7 @@ impl Simulation<'_> {
     /// occurs.
     fn run(&self, seed: u64) -> Result<Option<FoundAnomaly>, HarnessError> {
         let test = self.test.clone().seed(seed);
-        if Instant::now() >= self.deadline {
+        if self.budget.is_over() {
             return Ok(None);
         }
         let Simulated { reports, history, .. } = test.simulate(self.stop)?;

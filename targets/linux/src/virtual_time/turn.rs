@@ -370,6 +370,7 @@ impl Turn<'_> {
         let row = table::row(call.number());
         if !row.is_traceless {
             thread.stops.count += 1;
+            self.machine.shared.borrow_mut().system_calls += 1;
         }
 
         if let Some(footprint) = &mut self.machine.footprint

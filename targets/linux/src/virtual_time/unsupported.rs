@@ -112,6 +112,10 @@ impl World {
 
     pub fn record(&mut self, _: std::ops::Range<u64>) {}
 
+    pub fn system_calls(&self) -> u64 {
+        match self.0 {}
+    }
+
     pub fn take_recording(&mut self) -> Option<super::recording::Recording> {
         match self.0 {}
     }

@@ -25,14 +25,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// The largest number of runs that are shrunk.
 const MAX_SHRUNK: usize = 12;
 /// The largest number of rounds. Each round shrinks one run of each finding that has no smallest run yet.
 const ROUNDS: usize = 3;
-/// The budget for shrinking one of them, as [`Limits::runs`] counts it.
-const RUNS: u32 = 12_000;
-/// The budget for shrinking a run of servers, where each attempt takes seconds.
+/// The work that shrinking one of them may do, if its runs are cheap.
+const WORK: Duration = Duration::from_secs(6);
+/// The most attempts to shrink a run of servers, where each takes seconds.
 const RUNS_OF_SERVERS: u32 = 30;
 /// The name of a power cut among faults.
 const POWER_CUT: &str = "crash";
@@ -172,13 +173,11 @@ impl Sweep {
 
 /// Returns the limits for shrinking a run of this test, which must keep this symptom.
 fn limits(spec: &TestSpec, symptom: &str, stop: &Arc<AtomicBool>) -> Limits {
-    let runs = if spec.on.properties().cost == Cost::Low { RUNS } else { RUNS_OF_SERVERS };
-    Limits {
-        runs: Some(runs),
-        time: None,
-        tries: None,
-        stop: Arc::clone(stop),
-        symptom: Some(symptom.to_owned()),
+    let limits = Limits { stop: Arc::clone(stop), symptom: Some(symptom.to_owned()), ..Limits::default() };
+    if spec.on.properties().cost == Cost::Low {
+        Limits { usual: Some(WORK), ..limits }
+    } else {
+        Limits { runs: Some(RUNS_OF_SERVERS), ..limits }
     }
 }
 

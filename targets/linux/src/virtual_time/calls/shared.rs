@@ -32,6 +32,8 @@ pub struct Shared {
     /// Draws the order in which a name lookup returns the addresses of replicas.
     pub names_rng: Rng,
     pub first_start: KillAtFirstStart,
+    /// The number of system calls that were simulated so far.
+    pub system_calls: u64,
 }
 
 /// The state of the fault that kills a node during its first start, before a chosen write, sync or rename.
@@ -52,6 +54,7 @@ impl Shared {
         let files = Files::new(rng.split("disks"));
         let crash_points = CrashPoints::new(rng.split("crash points"));
         Ok(Rc::new(RefCell::new(Shared {
+            system_calls: 0,
             network,
             files,
             crash_points,

@@ -210,6 +210,11 @@ impl World {
         Duration::from_nanos(self.now)
     }
 
+    /// Returns the number of system calls that were simulated so far.
+    pub fn system_calls(&self) -> u64 {
+        self.shared.borrow().system_calls
+    }
+
     /// Returns why another run with the same seed may differ, if it may.
     pub fn inexact(&self) -> Option<String> {
         self.inexact.clone()
