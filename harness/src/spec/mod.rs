@@ -16,6 +16,7 @@ pub(crate) mod first_start;
 pub(crate) mod guarantees;
 mod input;
 pub(crate) mod manifests;
+pub(crate) mod named_files;
 pub(crate) mod operations;
 mod operations_file;
 pub(crate) mod passwords;

@@ -8,7 +8,7 @@ use super::files;
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
 use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{Target, operations, scenario};
+use crate::spec::{Target, named_files, operations, scenario};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Component, Path};
+use std::path::Path;
 use tempfile::TempDir;
 
 /// The name of the file in a run directory.
@@ -41,12 +41,6 @@ const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binar
 
 /// The prefix of the temporary directory into which a portable file is unpacked.
 const UNPACKED: &str = "tribunal-unpacked-";
-
-/// The size of the largest file beside a definition that is packed, in bytes.
-const MAX_SCRIPT: u64 = 1 << 20;
-
-/// The permission bit that lets every user read a file.
-const READABLE_BY_ALL: u32 = 0o004;
 
 /// The contents of a portable file.
 #[derive(Serialize, Deserialize)]
@@ -204,57 +198,15 @@ fn is_file_of_run(name: &str) -> bool {
 
 /// Returns whether a path stays below its directory, and is not that of a file of the run.
 fn can_be_script(name: &str) -> bool {
-    let is_below = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-    is_below && !name.is_empty() && !is_file_of_run(name)
+    named_files::is_below(name) && !is_file_of_run(name)
 }
 
-/// Returns the words of a text that may be relative paths.
-fn names_in(text: &str) -> impl Iterator<Item = &str> {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"._-+/".contains(c)));
-    // `./kv.py`, and the end of `{{ home }}/kv.py`.
-    words.map(|word| word.trim_start_matches("./").trim_start_matches('/'))
-}
-
-/// Returns the text files below the directory `home` that the text of a definition names, and the scripts
-/// that these import. Links and files that not every user may read, such as keys, are left out.
-pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
-    let mut scripts = BTreeMap::new();
-    let mut names: Vec<String> = names_in(definition).map(str::to_owned).collect();
-    while let Some(name) = names.pop() {
-        if !can_be_script(&name) || scripts.contains_key(&name) {
-            continue;
-        }
-        if let Some(text) = read_script(home, &name) {
-            names.extend(imports(Path::new(&name), &text));
-            scripts.insert(name, text);
-        }
-    }
-    scripts
-}
-
-/// Reads a small text file below `home`, if every user may read it and no link leads to it.
-fn read_script(home: &Path, name: &str) -> Option<String> {
-    let path = home.join(name);
-    let file = fs::metadata(&path).ok()?;
-    let has_no_link = path.canonicalize().is_ok_and(|real| real == path);
-    let is_public = file.permissions().mode() & READABLE_BY_ALL != 0;
-    if has_no_link && is_public && file.is_file() && file.len() <= MAX_SCRIPT {
-        files::read_text(home, name).ok()
-    } else {
-        None
-    }
-}
-
-/// Returns the paths of the files beside a script that it may import. They have the same extension.
-fn imports(script: &Path, text: &str) -> Vec<String> {
-    let Some(extension) = script.extension() else { return Vec::new() };
-    let lines =
-        text.lines().filter(|line| ["import", "require", "from "].iter().any(|word| line.contains(word)));
-    let modules = lines.flat_map(names_in).filter(|module| !module.is_empty());
-    modules
-        .map(|module| script.with_file_name(module).with_extension(extension).display().to_string())
-        .collect()
+/// Returns the text files below the directory `home` that the text of a definition names. Files that not
+/// every user may read, such as keys, are left out.
+fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
+    let files = named_files::of(definition, home).into_iter();
+    let public = files.filter(|(name, file)| can_be_script(name) && !file.is_private);
+    public.map(|(name, file)| (name, file.text)).collect()
 }
 
 fn cannot_write_configuration(error: serde_json::Error) -> HarnessError {
@@ -325,24 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn only_public_text_files_below_the_definition_are_packed() {
-        let place = TempDir::new().unwrap();
-        let home = place.path().canonicalize().unwrap().join("project");
-        fs::create_dir_all(home.join("bin")).unwrap();
-        for name in ["kv.py", "bin/client", "run.sh", "key.pem", "notes.md", "../outside.py"] {
-            fs::write(home.join(name), "text").unwrap();
-            let mode = if name == "key.pem" { 0o600 } else { 0o644 };
-            fs::set_permissions(home.join(name), Permissions::from_mode(mode)).unwrap();
-        }
-        fs::write(home.join("server"), b"\x7fELF\xff").unwrap();
-        std::os::unix::fs::symlink("../outside.py", home.join("link.py")).unwrap();
-        let definition = "# See notes.md\nstart = ['kv.py', '{{ home }}/bin/client', './run.sh', '--key=key.pem', \
-                          'server', '../outside.py', 'link.py']";
-        assert_eq!(scripts(definition, &home).keys().collect::<Vec<_>>(), ["bin/client", "kv.py", "run.sh"]);
-        fs::write(home.join("kv.py"), "import lib\nprint('unused')").unwrap();
-        fs::write(home.join("lib.py"), "from kv import unknown").unwrap();
-        fs::write(home.join("unused.py"), "").unwrap();
-        assert_eq!(scripts("start = ['kv.py']", &home).keys().collect::<Vec<_>>(), ["kv.py", "lib.py"]);
+    fn a_script_stays_in_its_directory_and_replaces_no_file_of_the_run() {
         for name in ["../x", "/etc/x", "a/../../x", "test.json", "./test.json", ""] {
             assert!(!can_be_script(name), "{name}");
         }

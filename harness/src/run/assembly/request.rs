@@ -4,8 +4,7 @@ use super::Assembly;
 use crate::backends::Request;
 use crate::backends::interface::Details;
 use crate::spec::protocol_settings::ProtocolSettings;
-use crate::spec::{programs, setup};
-use crate::store::portable;
+use crate::spec::{named_files, programs, setup};
 use cluster::HarnessError;
 use history::{MessageKind, Rng};
 use nemesis::internal::{Effect, FaultType, Need, describe};
@@ -87,8 +86,8 @@ impl Details for Assembly {
 
     fn scripts_in(&self, directory: &Path) -> Vec<PathBuf> {
         let SystemSpec::Defined(definition) = &self.system else { return Vec::new() };
-        portable::scripts(&definition.source, directory)
-            .into_keys()
+        named_files::scripts(&definition.source, directory)
+            .into_iter()
             .map(|name| directory.join(name))
             .collect()
     }
