@@ -18,8 +18,9 @@ const WRITES: &str = "ALTER ANALYZE CALL CHECKPOINT CLUSTER COMMENT COMMIT COPY 
                       IMPORT INSERT KILL LOAD MERGE NOTIFY OPTIMIZE PREPARE REASSIGN REFRESH REINDEX RENAME REPLACE REVOKE \
                       TRUNCATE UPDATE UPSERT VACUUM XA";
 const OF_SESSIONS: &str = "DEALLOCATE DISCARD USE";
-/// What drivers set as part of their login.
-const LOGIN_SETTINGS: &str = "NAMES AUTOCOMMIT CHARACTER application_name client_encoding extra_float_digits";
+/// What drivers set as part of their login, or before each transaction.
+const DRIVER_SETTINGS: &str =
+    "NAMES AUTOCOMMIT CHARACTER TRANSACTION application_name client_encoding extra_float_digits";
 /// The words that may stand before the name of a table.
 const MODIFIERS: &str = "ONLY IGNORE LOW_PRIORITY TABLE LATERAL OUTFILE DUMPFILE TEMP TEMPORARY UNLOGGED";
 
@@ -116,7 +117,7 @@ fn purpose(verb: &str, statement: &[Token]) -> Option<Purpose> {
     let second = statement.get(1);
     let is_of_session = (is_among("SELECT", verb) && matches!(statement, [_, Token::Number]))
         || is_among(OF_SESSIONS, verb)
-        || (is_among("SET", verb) && is(second, LOGIN_SETTINGS))
+        || (is_among("SET", verb) && is(second, DRIVER_SETTINGS))
         || (is_among("PREPARE", verb) && !is(second, "TRANSACTION"));
     if is_of_session {
         return Some(Purpose::Session);
@@ -221,6 +222,7 @@ mod tests {
                 "INSERT a;b!",
             ),
             (r"UPDATE t SET a = 'it\'s; delete from secret'; COMMIT", "UPDATE t!, COMMIT!"),
+            ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; DELETE FROM t", "(SET), DELETE t!"),
             ("SET NAMES utf8mb4; SET AUTOCOMMIT = 0; SET @a = 1", "(SET), (SET), SET"),
             ("SELECT a FROM t INTO OUTFILE 'secret'", "SELECT t!"),
             (

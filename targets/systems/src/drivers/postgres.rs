@@ -4,6 +4,9 @@
 //! `[` and has no closing bracket, so that an append is a concatenation: `[1,2,3`. The elements of sets and
 //! queues are rows of the table `elements`. A standby rejects calls with a hint at its primary, except for
 //! reads with `standby_reads`.
+//!
+//! A pooler may run each transaction in another session of the server. So the driver keeps no settings and no
+//! prepared statements in a session, and each transaction names its isolation level.
 
 use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver};
@@ -61,6 +64,16 @@ pub enum Isolation {
     RepeatableRead,
     /// Transactions have the same results as if they were executed one after the other.
     Serializable,
+}
+
+impl Isolation {
+    fn sql(self) -> &'static str {
+        match self {
+            Isolation::ReadCommitted => "ISOLATION LEVEL READ COMMITTED",
+            Isolation::RepeatableRead => "ISOLATION LEVEL REPEATABLE READ",
+            Isolation::Serializable => "ISOLATION LEVEL SERIALIZABLE",
+        }
+    }
 }
 
 impl Default for Postgres {
@@ -123,6 +136,8 @@ async fn create_tables(options: Postgres, endpoint: ClientEndpoint) -> Result<bo
 struct Connection {
     client: tokio_postgres::Client,
     options: Postgres,
+    /// The isolation level of the next transactions.
+    isolation: Isolation,
     /// `None` if the server is the primary.
     standby: Option<Standby>,
     /// Whether the last call has begun a transaction, and not yet sent `COMMIT`.
@@ -173,22 +188,27 @@ impl Connection {
         let (client, connection) = config.connect(NoTls).await?;
         // It ends when the connection is closed or dropped; queries report its errors.
         tokio::spawn(connection);
-        let mut connection = Connection { client, options, standby: None, is_uncommitted: false };
-        connection.query("SET default_transaction_isolation = 'read committed'").await?;
-        let is_standby = connection.query("SELECT pg_is_in_recovery()").await?.values == ["t"];
-        let level = match connection.options.isolation {
-            Isolation::ReadCommitted => "read committed",
-            Isolation::Serializable if !is_standby => "serializable",
-            // Standbys do not support the level SERIALIZABLE.
-            Isolation::RepeatableRead | Isolation::Serializable => "repeatable read",
+        // Standbys do not support the level SERIALIZABLE, which may be the default of the server.
+        let isolation = Isolation::ReadCommitted;
+        let mut connection = Connection { client, options, isolation, standby: None, is_uncommitted: false };
+        let is_standby = connection.commit("SELECT pg_is_in_recovery()").await?.values == ["t"];
+        connection.isolation = match connection.options.isolation {
+            Isolation::Serializable if is_standby => Isolation::RepeatableRead,
+            chosen => chosen,
         };
-        connection.query(&format!("SET default_transaction_isolation = '{level}'")).await?;
         if is_standby {
-            let sender = connection.query("SELECT sender_host FROM pg_stat_wal_receiver").await?.values.pop();
+            let sender =
+                connection.commit("SELECT sender_host FROM pg_stat_wal_receiver").await?.values.pop();
             let primary = sender.and_then(|ip| endpoint.node_at(ip.parse().ok()?));
             connection.standby = Some(Standby { primary, connected: Instant::now() });
         }
         Ok(connection)
+    }
+
+    /// Executes statements as a transaction of their own.
+    async fn commit(&mut self, sql: &str) -> Result<Rows, Error> {
+        // The statements of one message are one transaction. Unlike one with BEGIN, it also ends at an error.
+        self.query(&format!("SET TRANSACTION {}; {sql}", self.isolation.sql())).await
     }
 
     async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
@@ -213,9 +233,11 @@ impl Connection {
         }
         self.is_uncommitted = matches!(call, Call::Txn { .. });
         Ok(match call {
-            Call::Read { key } => register_outcome(&self.query(&self.options.read(*key)).await?, Reply::Read),
+            Call::Read { key } => {
+                register_outcome(&self.commit(&self.options.read(*key)).await?, Reply::Read)
+            }
             Call::Count { key } => {
-                let rows = self.query(&self.options.read(*key)).await?;
+                let rows = self.commit(&self.options.read(*key)).await?;
                 register_outcome(&rows, |value| Reply::Count(value.map_or(0, |value| value.0)))
             }
             Call::Cas { key, expected: Some(expected), new } => {
@@ -223,12 +245,12 @@ impl Connection {
                 let new = new.0;
                 let old = expected.0;
                 let sql = format!("UPDATE objects SET value = '{new}' WHERE key = {key} AND value = '{old}'");
-                cas_outcome(&self.query(&sql).await?)
+                cas_outcome(&self.commit(&sql).await?)
             }
             Call::Cas { key, expected: None, new } => {
                 let values = format!("({}, '{}')", key.0, new.0);
                 let sql = format!("INSERT INTO objects VALUES {values} ON CONFLICT DO NOTHING");
-                cas_outcome(&self.query(&sql).await?)
+                cas_outcome(&self.commit(&sql).await?)
             }
             Call::Txn { mops } => return self.transaction(mops).await,
             Call::Elements { key } => {
@@ -237,18 +259,20 @@ impl Connection {
                     "SELECT value FROM (SELECT 0 AS id, value FROM objects WHERE key = {key} AND value LIKE '[%' \
                      UNION ALL SELECT id, value::text FROM elements WHERE key = {key}) AS found ORDER BY id"
                 );
-                elements_outcome(&self.query(&sql).await?)
+                elements_outcome(&self.commit(&sql).await?)
             }
             Call::Dequeue { key } => {
                 let first = format!("SELECT id FROM elements WHERE key = {} ORDER BY id LIMIT 1", key.0);
                 let sql = format!(
                     "DELETE FROM elements WHERE id = ({first} FOR UPDATE SKIP LOCKED) RETURNING value"
                 );
-                register_outcome(&self.query(&sql).await?, Reply::Read)
+                register_outcome(&self.commit(&sql).await?, Reply::Read)
             }
-            Call::NextId { .. } => register_outcome(&self.query("SELECT nextval('ids')").await?, Reply::Read),
+            Call::NextId { .. } => {
+                register_outcome(&self.commit("SELECT nextval('ids')").await?, Reply::Read)
+            }
             other => match self.options.change(other) {
-                Some(sql) => self.query(&sql).await.map(|_| Outcome::Ok(Reply::Done))?,
+                Some(sql) => self.commit(&sql).await.map(|_| Outcome::Ok(Reply::Done))?,
                 None => Outcome::Fail(FailReason::Unserved),
             },
         })
@@ -270,7 +294,7 @@ impl Connection {
 
     /// Executes a transaction up to its commit. The inner error is the reason why it cannot be committed.
     async fn uncommitted(&mut self, mops: &[Mop]) -> Result<Result<Vec<MopResult>, FailReason>, Error> {
-        self.query("BEGIN").await?;
+        self.query(&format!("BEGIN {}", self.isolation.sql())).await?;
         let mut results = Vec::new();
         for mop in mops {
             results.push(match mop {
@@ -367,10 +391,10 @@ impl Postgres {
 }
 
 /// Whether nothing was committed after an error with this code: invalid data, violated constraints, conflicts
-/// between transactions, invalid statements. Not among them: a shutdown, which may come after a local commit,
-/// and 40003, by which other databases with this protocol report an unknown outcome.
+/// between transactions, invalid or unsupported statements. Not among them: a shutdown, which may come after
+/// a local commit, and 40003, by which other databases with this protocol report an unknown outcome.
 fn had_no_effect(code: &str) -> bool {
-    code != "40003" && ["22", "23", "25", "40", "42"].iter().any(|class| code.starts_with(class))
+    code != "40003" && ["0A", "22", "23", "25", "40", "42"].iter().any(|class| code.starts_with(class))
 }
 
 fn reason(error: &Error) -> FailReason {
@@ -421,13 +445,12 @@ mod tests {
     #[tokio::test]
     async fn a_row_without_columns_is_an_error() {
         let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
-        let done = [message(b'C', b"SET\0"), message(b'Z', b"I")].concat();
         let read = Call::Read { key: Key(1) };
         for (answer, expected) in [
             (row(&["7"]), Outcome::Ok(Reply::Read(Some(Value(7))))),
             (row(&[]), Outcome::Fail(FailReason::Unreachable)),
         ] {
-            let responses = [login.clone(), done.clone(), row(&["f"]), done.clone(), answer];
+            let responses = [login.clone(), row(&["f"]), answer];
             assert_eq!(mock_server::call(&Postgres::default(), b"", &responses, &read).await, expected);
         }
     }
@@ -435,9 +458,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
-        let done = [message(b'C', b"SET\0"), message(b'Z', b"I")].concat();
         let terminated = message(b'E', b"SFATAL\0C57P01\0Mterminating connection\0\0");
-        let responses = [login, done.clone(), row(&["f"]), done, terminated];
+        let responses = [login, row(&["f"]), terminated];
         let read = Call::Read { key: Key(1) };
         let (outcome, client) =
             mock_server::call_and_keep(&Postgres::default(), b"", &responses, &read).await;
@@ -450,7 +472,7 @@ mod tests {
         let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
         let done = [message(b'C', b"SET\0"), message(b'Z', b"I")].concat();
         // The last response is never sent: the server waits for another query.
-        let responses = [login, done.clone(), row(&["t"]), done.clone(), row(&["127.0.0.1"]), done.clone()];
+        let responses = [login, row(&["t"]), row(&["127.0.0.1"]), done];
         let write = Call::Write { key: Key(1), value: Value(2) };
         let (outcome, client) =
             mock_server::call_and_keep(&Postgres::default(), b"", &responses, &write).await;
@@ -466,7 +488,7 @@ mod tests {
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         // The server answers none of the statements, or BEGIN and the write.
         for (answered, may_have_effect) in [(0, false), (2, true)] {
-            let mut responses = vec![login.clone(), done.clone(), row(&["f"]), done.clone()];
+            let mut responses = vec![login.clone(), row(&["f"])];
             responses.extend(vec![done.clone(); answered]);
             let client = mock_server::abandon(&Postgres::default(), b"", &responses, &txn).await;
             assert_eq!(client.may_have_effect(), may_have_effect);
@@ -483,7 +505,7 @@ mod tests {
 
     #[test]
     fn only_refused_statements_had_no_effect() {
-        assert!(["40001", "40P01", "23505", "25006"].into_iter().all(had_no_effect));
+        assert!(["40001", "40P01", "23505", "25006", "0A000"].into_iter().all(had_no_effect));
         assert!(!["40003", "57P01", "08006", "XX000"].into_iter().any(had_no_effect));
     }
 }
