@@ -159,6 +159,8 @@ impl Connection {
             // reached the others.
             session.query("SET SESSION wsrep_retry_autocommit = 0").await?;
         }
+        // With a server that turns it off by default, single statements would never be committed.
+        session.query("SET autocommit = 1").await?;
         let sync_wait = options.sync_wait;
         let mut connection =
             Connection { session, is_broken: false, is_uncommitted: false, membership, sync_wait };
@@ -167,6 +169,7 @@ impl Connection {
             Isolation::RepeatableRead => "REPEATABLE READ",
             Isolation::Serializable => "SERIALIZABLE",
         };
+        // START TRANSACTION cannot name a level. Proxies for MySQL restore the variables of a session instead.
         connection.query(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
         if options.sync_wait {
             // The bit mask 15 selects all kinds of statements.
@@ -357,7 +360,7 @@ mod tests {
             (b"\xfb/etc/hostname", "unknown: the server sent an invalid number"),
             (b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff", "unknown: the server sent too many columns"),
         ] {
-            let responses = [done.clone(), done.clone(), done.clone(), packet(response)];
+            let responses = [done.clone(), done.clone(), done.clone(), done.clone(), packet(response)];
             let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
             assert_eq!(outcome.to_string(), expected, "{response:?}");
         }
@@ -380,7 +383,7 @@ mod tests {
             (packet(b"\xff\xb5\x04#HY000Lock wait timeout"), "unknown: error 1213"),
         ] {
             let responses =
-                [&done, &membership(3), &done, &done, &conflict, &done, &later, &done].map(Vec::clone);
+                [&done, &membership(3), &done, &done, &done, &conflict, &done, &later, &done].map(Vec::clone);
             let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
             assert!(outcome.to_string().starts_with(expected), "{outcome}");
         }
@@ -391,7 +394,7 @@ mod tests {
         let greeting = packet(b"\x0a5.7\0");
         let done = packet(&[0, 1, 0, 2, 0]);
         let write = Call::Write { key: Key(1), value: Value(2) };
-        let responses = vec![done; 4];
+        let responses = vec![done; 5];
         let (outcome, client) =
             mock_server::call_and_keep(&MySql::default(), &greeting, &responses, &write).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
@@ -403,9 +406,9 @@ mod tests {
         let greeting = packet(b"\x0a5.7\0");
         let done = packet(&[0, 1, 0, 2, 0]);
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
-        // The server answers the three requests of a new connection, and then nothing, or START TRANSACTION
+        // The server answers the four requests of a new connection, and then nothing, or START TRANSACTION
         // and the write.
-        for (answered, may_have_effect) in [(3, false), (5, true)] {
+        for (answered, may_have_effect) in [(4, false), (6, true)] {
             let responses = vec![done.clone(); answered];
             let client = mock_server::abandon(&MySql::default(), &greeting, &responses, &txn).await;
             assert_eq!(client.may_have_effect(), may_have_effect);
@@ -420,7 +423,7 @@ mod tests {
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         for (rollback, is_usable) in [(&done, true), (&not_ready, false)] {
             // The requests of a new connection, START TRANSACTION and the write succeed, but not COMMIT.
-            let mut responses = vec![done.clone(); 5];
+            let mut responses = vec![done.clone(); 6];
             // The last response is never sent: the server waits for another statement.
             responses.extend([&not_ready, rollback, &done].map(Vec::clone));
             let (outcome, client) =
