@@ -1,8 +1,8 @@
 //! Redis and Valkey, by the protocol RESP2.
 //!
 //! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never
-//! answers for the master. In cluster mode, each call goes to the node of its client first, and from there to
-//! the node that has its key.
+//! answers a read for the master. A change that a writable replica has executed counts as on a master. In
+//! cluster mode, each call goes to the node of its client first, and from there to the node that has its key.
 
 use super::generated::{self, Generated};
 use super::value_size::{self, ValueSize};
@@ -323,9 +323,12 @@ impl Connection {
             other => return Err(io::Error::other(excerpt(&format!("EXEC returned {other:?}")))),
         };
         let role = results.remove(0);
-        let writes =
-            results.iter().any(|result| matches!(result, Resp::Error(why) if why.starts_with("READONLY")));
-        if is_replica(&role) && (writes || !self.options.replica_reads) {
+        // Before Redis 7, the error of a script begins with other words.
+        let is_read_only =
+            results.iter().any(|result| matches!(result, Resp::Error(why) if why.contains("READONLY ")));
+        let has_changed = commands.iter().zip(&results).any(|(command, result)| is_change(command, result));
+        let is_accepted = !is_read_only && (has_changed || self.options.replica_reads);
+        if is_replica(&role) && !is_accepted {
             return Ok(Err(FailReason::NotLeader { hint: self.master(&role) }));
         }
         Ok(Ok(results))
@@ -356,6 +359,16 @@ impl Connection {
 
 fn is_replica(role: &Resp) -> bool {
     matches!(role, Resp::List(parts) if parts.first() == Some(&Resp::Text("slave".to_owned())))
+}
+
+/// Returns whether a command with this result may have changed data.
+fn is_change(command: &Command, result: &Resp) -> bool {
+    match command.first().map(String::as_str) {
+        Some("GET" | "LRANGE" | "SISMEMBER" | "SMEMBERS") => false,
+        // The script has found another value than the expected one.
+        Some("EVAL") => *result != Resp::Integer(0),
+        _ => true,
+    }
 }
 
 fn command<const N: usize>(words: [&str; N]) -> Command {
@@ -625,6 +638,44 @@ mod tests {
             let response = format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n{executed}").into_bytes();
             let outcome = mock_server::call(&Redis::default(), b"", &[response], &write).await;
             assert_eq!(outcome.to_string(), expected, "{executed:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replica_refuses_a_call_only_if_it_has_changed_nothing() {
+        let key = Key(1);
+        let value = Value(2);
+        let cas = Call::Cas { key, expected: None, new: value };
+        let refused = "fail: not the leader, try n2";
+        for (call, results, expected) in [
+            (Call::Write { key, value }, &["+OK"][..], "ok"),
+            (Call::Add { key, value }, &[":1"], "ok"),
+            (Call::Remove { key, value }, &[":1"], "ok"),
+            (Call::Enqueue { key, value }, &[":1"], "ok"),
+            (Call::Increment { key, by: 1 }, &[":1"], "ok"),
+            (Call::Dequeue { key }, &["+2"], "ok"),
+            (Call::NextId { key }, &[":1"], "ok"),
+            (Call::Drain { key }, &["*1\r\n+2", ":1"], "ok"),
+            (
+                Call::Txn { mops: vec![Mop::Read { key }, Mop::Append { key, value }] },
+                &["$-1", "*0", ":1"],
+                "ok",
+            ),
+            (cas.clone(), &[":1"], "ok"),
+            (cas.clone(), &[":0"], refused),
+            (cas.clone(), &["-READONLY a replica"], refused),
+            (cas, &["-ERR Error running script: -READONLY a replica"], refused),
+            (Call::Read { key }, &["+2"], refused),
+            (Call::Contains { key, value }, &[":1"], refused),
+            (Call::Elements { key }, &["*0", "*0"], refused),
+            (Call::Txn { mops: vec![Mop::Read { key }] }, &["$-1", "*0"], refused),
+        ] {
+            let count = results.len() + 1;
+            let queued = "+QUEUED\r\n".repeat(count);
+            let results = results.join("\r\n");
+            let response = format!("+OK\r\n{queued}*{count}\r\n*2\r\n+slave\r\n+127.0.0.2\r\n{results}\r\n");
+            let outcome = mock_server::call(&Redis::default(), b"", &[response.into_bytes()], &call).await;
+            assert!(outcome.to_string().starts_with(expected), "{call} with {results:?}: {outcome}");
         }
     }
 
