@@ -35,6 +35,10 @@ data:
     name=$1
     shift
     exec redis-server "$name.conf" "$@"
+  ready: |
+    # A failover needs replicas and other Sentinels. Sentinel adds each to its configuration when it has found it.
+    case $(cat /data/sentinel.conf) in *known-replica*known-replica*) ;; *) exit 1 ;; esac
+    case $(cat /data/sentinel.conf) in *known-sentinel*known-sentinel*) ;; *) exit 1 ;; esac
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -62,7 +66,7 @@ spec:
           name: sentinel
           command: [sh, /scripts/start, sentinel, --sentinel]
           ports: [{containerPort: 26379}]
-          readinessProbe: {tcpSocket: {port: 26379}, periodSeconds: 1}
+          readinessProbe: {exec: {command: [sh, /scripts/ready]}, periodSeconds: 1}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
