@@ -41,6 +41,13 @@ impl Project {
         Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"))
     }
 
+    /// Returns an empty project in which the user of a server may run its commands.
+    pub fn open_to_all() -> Project {
+        let project = Project::empty();
+        project.shell("chmod 755 .");
+        project
+    }
+
     pub fn votes(definition: &str) -> Project {
         let project = Project::empty();
         project.write("app.toml", definition);

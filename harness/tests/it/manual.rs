@@ -5,12 +5,13 @@ use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-fn root() -> &'static Path {
+/// Returns the top directory of the repository.
+pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness is in the workspace")
 }
 
 /// Returns the text files below a folder, with their contents.
-fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
+pub fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("the folder exists").flatten() {
         let path = entry.path();
