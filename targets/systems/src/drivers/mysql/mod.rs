@@ -169,7 +169,7 @@ impl Connection {
             Isolation::RepeatableRead => "REPEATABLE READ",
             Isolation::Serializable => "SERIALIZABLE",
         };
-        // START TRANSACTION cannot name a level. Proxies for MySQL restore the variables of a session instead.
+        // START TRANSACTION cannot name a level, so a proxy must keep this variable of the session.
         connection.query(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
         if options.sync_wait {
             // The bit mask 15 selects all kinds of statements.
