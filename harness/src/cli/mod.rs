@@ -146,7 +146,7 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
 
     // A controller that was killed could not mask the secrets in its run directory, so the warden does.
     let was_killed = owner.is_none_or(|owner| owner.is_gone());
-    let is_masked = !was_killed || masking::mask(&run, &warden::secrets()).is_ok();
+    let is_masked = !was_killed || masking::mask(&run, &warden::secrets(&run)).is_ok();
     if watched.is_ok() && is_masked { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

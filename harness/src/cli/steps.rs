@@ -14,7 +14,7 @@ use crate::explore::parallel::{self, Workers};
 use crate::explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
-use crate::spec::secrets::Secrets;
+use crate::spec::secrets::{self, Secrets};
 use crate::spec::{Faults, TestSpec, setup};
 use cluster::{HarnessError, Roles};
 use serde_json::json;
@@ -80,8 +80,8 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
 
     let ways = list.split(',').map(|way| way.trim().to_owned()).collect();
     let options = options_of_runs(std::env::args().skip(2), seed.is_some());
-    let secrets = Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system);
-    let runner = Runner { options, command, seed, secrets };
+    secrets::remember(&Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system));
+    let runner = Runner { options, command, seed };
     Ok(Setting { ways, roles: system.application().roles.clone(), runner })
 }
 

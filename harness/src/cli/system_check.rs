@@ -17,7 +17,7 @@ use crate::spec::faults;
 use crate::spec::guarantees::{self, Guarantee};
 use crate::spec::passwords;
 use crate::spec::rules::{Check, Method, Rules, When};
-use crate::spec::secrets::Secrets;
+use crate::spec::secrets::{self, Secrets};
 use crate::spec::{self, compose, setup};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
 use checkers::{Budget, Verdict};
@@ -64,10 +64,9 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     }
 
     // Errors quote the logs of nodes and their responses.
-    let secrets = Secrets::of(&spec::TestSpec::new(name), &system);
-    secrets.hide_in_log_lines();
+    secrets::remember(&Secrets::of(&spec::TestSpec::new(name), &system));
     terminal::start_logging();
-    try_system(name, system, args).map_err(|error| secrets.masked_error(error))
+    try_system(name, system, args)
 }
 
 fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), HarnessError> {

@@ -137,7 +137,8 @@ fn write_page(
     let path = run.path.join(PAGE);
     let page = page(run, test).render(analysis, history);
     let page = page.map_err(|error| HarnessError::new(format!("write {}", path.display()), error))?;
-    run.write(PAGE, page.as_bytes())
+    // Its data is masked before it is compressed.
+    run.write_unmasked(PAGE, page.as_bytes())
 }
 
 /// Collects what the report page shows besides the history and the verdict. The sources are the run directory

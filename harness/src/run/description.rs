@@ -42,7 +42,7 @@ impl PreparedTest {
             faults.kinds.iter().filter(|kind| matches!(kind, Kind::Named(_))).map(Kind::to_string).collect();
 
         TestFile {
-            seal: Some(seal::seal_of_run(run, &reproduce, definition)),
+            seal: Some(seal::seal_of_run(run, &reproduce, &self.secrets.hidden_in_definition(definition))),
             version: cluster::version!().to_owned(),
             argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
             reproduce,

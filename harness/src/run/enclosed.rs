@@ -65,15 +65,16 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<Repetition, HarnessError> {
         self.becomes_latest = false;
-        let secrets = Secrets::of(self.spec(), &self.assembly.system);
         let repetition = self.run_recording(period, stop).and_then(|recording| {
-            masking::mask(&self.run_directory, &secrets)?;
             let (history, _) = analyze::read(&self.run_directory.history_path())?;
-            Ok(Repetition { history, recording, secrets: secrets.clone() })
+            self.add_tokens(&history);
+            masking::mask(&self.run_directory, &self.secrets)?;
+            let (history, _) = analyze::read(&self.run_directory.history_path())?;
+            Ok(Repetition { history, recording, secrets: self.secrets.clone() })
         });
         let _kept = fs::remove_dir_all(&self.run_directory.path);
         self.release_warden();
-        repetition.map_err(|error| secrets.masked_error(error))
+        repetition.map_err(|error| self.secrets.masked_error(error))
     }
 
     fn run_recording(&mut self, period: Range<u64>, stop: &AtomicBool) -> Result<Recording, HarnessError> {

@@ -44,7 +44,7 @@ impl PreparedTest {
             writer.commit()
         });
         written.map_err(|error| HarnessError::new("write the history", error))?;
-        self.run_directory.write("history.jsonl", &text)?;
+        self.run_directory.write_unmasked("history.jsonl", &text)?;
         Ok(EndReason::Violated)
     }
 

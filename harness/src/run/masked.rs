@@ -1,8 +1,8 @@
-//! Keeps the secrets of a test out of what its run reports.
+//! Keeps secrets out of what a run hands to its caller, which may be a program that prints by itself.
 
 use super::Reporter;
 use crate::check::tally::Tally;
-use crate::spec::secrets::Secrets;
+use crate::spec::secrets::known;
 use checkers::Report;
 use history::Time;
 use std::path::Path;
@@ -10,7 +10,6 @@ use std::path::Path;
 /// Passes everything on to another reporter, without the secrets.
 pub struct MaskedReporter<'r> {
     pub reporter: &'r mut dyn Reporter,
-    pub secrets: &'r Secrets,
 }
 
 impl Reporter for MaskedReporter<'_> {
@@ -19,15 +18,15 @@ impl Reporter for MaskedReporter<'_> {
     }
 
     fn status(&mut self, text: &str) {
-        self.reporter.status(&self.secrets.masked(text));
+        self.reporter.status(&known().masked(text));
     }
 
     fn warning(&mut self, text: &str) {
-        self.reporter.warning(&self.secrets.masked(text));
+        self.reporter.warning(&known().masked(text));
     }
 
     fn output(&mut self, line: &str) {
-        self.reporter.output(&self.secrets.masked(line));
+        self.reporter.output(&known().masked(line));
     }
 
     fn services(&mut self, environment: &[(String, String)]) {
@@ -40,7 +39,8 @@ impl Reporter for MaskedReporter<'_> {
 }
 
 /// Masks the secrets in reports that quote the output of commands or the logs of nodes.
-pub fn mask_reports(reports: &mut [Report], secrets: &Secrets) {
+pub fn mask_reports(reports: &mut [Report]) {
+    let secrets = known();
     for report in reports {
         let stories = report.anomalies.iter_mut().map(|anomaly| &mut anomaly.story);
         for text in stories.chain([&mut report.summary]) {

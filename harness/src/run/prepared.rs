@@ -25,9 +25,10 @@ use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, NEMESIS_FILE, PlannedFaults};
 use crate::spec::rules::OF_COMMAND;
-use crate::spec::secrets::Secrets;
-use crate::spec::{Faults, TestSpec, operations};
+use crate::spec::secrets::{self, Secrets};
+use crate::spec::{Faults, TestSpec, operations, passwords, scenario};
 use crate::store::history_sink::HistorySink;
+use crate::store::live_secrets::LiveSecrets;
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
 use crate::store::{masking, portable, traffic};
@@ -70,7 +71,8 @@ pub struct PreparedTest {
     /// The warden until the test runs.
     idle_warden: IdleWarden,
     pub(crate) run_directory: RunDirectory,
-    secrets: Secrets,
+    pub(super) secrets: Secrets,
+    live_secrets: Option<LiveSecrets>,
     /// Removes the run directory if the test never runs.
     _created: NewDirectories,
     pub(super) started: String,
@@ -107,7 +109,7 @@ impl PreparedTest {
             RunDirectory::create(&spec.store, &name, &started)?
         };
         let secrets = Secrets::of(spec, &assembly.system);
-        secrets.hide_in_log_lines();
+        secrets::remember(&secrets);
         let idle_warden = IdleWarden::before_probes(&spec.on, &run_directory.path, &secrets);
 
         let (deployed, faults) =
@@ -123,6 +125,7 @@ impl PreparedTest {
             sent_messages,
             place,
             secrets,
+            live_secrets: None,
             assembly,
             warden: None,
             idle_warden,
@@ -181,12 +184,7 @@ impl PreparedTest {
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) -> Result<RunResult, HarnessError> {
-        let secrets = self.secrets.clone();
-        let reporter = &mut MaskedReporter { reporter, secrets: &secrets };
-        if let Some(warning) = secrets.warning() {
-            reporter.warning(&warning);
-        }
-
+        let reporter = &mut MaskedReporter { reporter };
         let recorded = match self.take_deployed() {
             Deployed::Cluster(cluster) => self.record(cluster, reporter, stop),
             Deployed::Enclosure(enclosure) => self.record_enclosed(enclosure.as_ref(), reporter, stop),
@@ -194,17 +192,27 @@ impl PreparedTest {
         let result = recorded.and_then(|run| self.check(run, reporter, stop));
 
         result.map_err(|error| {
+            if let Ok((history, _)) = self.read_history() {
+                self.add_tokens(&history);
+            }
             self.mask_secrets(reporter);
-            let error = secrets.masked_error(error);
+            let error = self.secrets.masked_error(error);
             results::write_error(&self.run_directory, None, &error);
             error
         })
+    }
+
+    /// Adds the tokens that logins have returned to the secrets of the run.
+    pub(super) fn add_tokens(&mut self, history: &History) {
+        self.secrets = self.secrets.with_tokens(history);
+        secrets::remember(&self.secrets);
     }
 
     /// Masks the secrets in the files of the run. Returns whether its history may have changed.
     fn mask_secrets(&mut self, reporter: &mut dyn Reporter) -> bool {
         let masked = masking::mask(&self.run_directory, &self.secrets);
         self.idle_warden = IdleWarden::none();
+        self.live_secrets = None;
         masked.inspect_err(|error| reporter.warning(&error.to_string())).unwrap_or(true)
     }
 
@@ -244,19 +252,22 @@ impl PreparedTest {
             Ok(end_reason) => (end_reason == EndReason::Complete, None),
         };
 
-        // The user's checks see the secrets. All that is stored or printed comes from the files without them.
+        // All checks see the secrets, so that masking cannot change the verdict.
         let (mut history, torn) = self.read_history()?;
+        self.add_tokens(&history);
         let mut custom = self.check_rules(&history, stop);
         self.set_aside_leftovers(&mut custom, &history, reporter, stop);
         self.set_aside_usual_retries(&mut custom, reporter, stop);
-        mask_reports(&mut custom, &self.secrets);
+        mask_reports(&mut custom);
+        let built_in = with_nodes(&file.application.nodes, || self.assembly.check(&history, &self.faults));
         let torn = self.store_checks(&custom, &file, &mut history, reporter).or(torn);
         if self.mask_secrets(reporter) && self.overflow().is_none() {
             history = self.read_history()?.0;
         }
 
         let analysis = with_nodes(&file.application.nodes, || {
-            let reports = [custom, self.assembly.check(&history, &self.faults)?].concat();
+            let mut reports = [custom, built_in?].concat();
+            mask_reports(&mut reports);
             let reports = rules::with_coverage(reports, &self.run_directory, &file, &history);
             Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
         })?;
@@ -455,6 +466,10 @@ impl PreparedTest {
         }
         let sink = HistorySink::new(self.run_directory.begin(file, &self.faults.plan)?);
         self.sink = Some(sink.clone());
+        if matches!(self.assembly.system, SystemSpec::Defined(_)) && !vm::is_guest() {
+            // Only `tribunal serve` needs them, so the run can do without.
+            self.live_secrets = LiveSecrets::offer(&self.run_directory, &self.secrets).ok();
+        }
         self.copy_inputs()?;
 
         let spec = &self.assembly.test.spec;
@@ -473,10 +488,10 @@ impl PreparedTest {
         let Some(warden) = self.warden.take() else { return };
 
         // If this process is killed before it has masked the secrets, the warden does.
-        if self.secrets.is_empty() {
-            warden.stop();
-        } else {
+        if matches!(self.assembly.system, SystemSpec::Defined(_)) {
             self.idle_warden = IdleWarden::of(warden);
+        } else {
+            warden.stop();
         }
     }
 
@@ -500,17 +515,20 @@ impl PreparedTest {
         if let Faults::File { text, .. } = &spec.faults {
             self.run_directory.write(NEMESIS_FILE, text.as_bytes())?;
         }
+        // An enclosure reads its calls from these copies, so they keep their secrets until the run ends.
         if let Some(source) = &spec.scenario {
-            self.run_directory.write(crate::spec::scenario::FILE, source.text.as_bytes())?;
+            let text = self.secrets.without_pseudonyms(&passwords::hide_in_scenario(&source.text));
+            self.run_directory.write_unmasked(scenario::FILE, text.as_bytes())?;
         }
         if let Some(given) = &spec.operations {
-            self.run_directory.write(operations::FILE, given.text().as_bytes())?;
+            let text = self.secrets.without_pseudonyms(&given.text());
+            self.run_directory.write_unmasked(operations::FILE, text.as_bytes())?;
         }
         if let SystemSpec::Defined(definition) = &self.assembly.system {
             let copy = self.run_directory.path.join(DEFINITION_FILE);
             // The directory of a portable file that is being repeated will be removed.
             let scripts = portable::scripts_of_copy(Path::new(&spec.system), &definition.source);
-            fs::write(&copy, &definition.source)
+            fs::write(&copy, self.secrets.hidden_in_definition(&definition.source))
                 .and_then(|()| portable::write_scripts(&scripts, &self.run_directory.path))
                 .map_err(|error| HarnessError::new(format!("write {}", copy.display()), error))?;
         }

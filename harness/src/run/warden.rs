@@ -6,8 +6,10 @@
 
 use super::program;
 use crate::backends::Disks;
+use crate::check::analyze;
 use crate::spec::secrets::Secrets;
 use crate::spec::{STORE, Target};
+use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
 use live::warden::Warden;
 use std::env;
@@ -96,9 +98,14 @@ fn engine(on: &Target) -> Option<&str> {
     Some(&on.engine()?.command)
 }
 
-/// Returns the secrets that this process, a warden, must mask if its controller is killed.
-pub fn secrets() -> Secrets {
-    env::var(SECRETS_VARIABLE).ok().and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
+/// Returns the secrets that this process, a warden, must mask in a run if its controller is killed.
+pub fn secrets(run: &RunDirectory) -> Secrets {
+    let json = env::var(SECRETS_VARIABLE).unwrap_or_default();
+    let secrets: Secrets = serde_json::from_str(&json).unwrap_or_default();
+    match analyze::read(&run.history_path()) {
+        Ok((history, _)) => secrets.with_tokens(&history),
+        Err(_) => secrets,
+    }
 }
 
 fn start(run: &Path, engine: Option<&str>, secrets: &Secrets) -> Result<Warden, HarnessError> {

@@ -1,7 +1,7 @@
 //! The operations of a run as a file, so that another run can repeat them: which client makes which call, and
 //! when.
 
-use super::{Input, operations_file};
+use super::{Input, operations_file, secrets};
 use cluster::HarnessError;
 use history::formats::read_text;
 use history::{Event, History, NodeId, Op, Phase, Time};
@@ -107,9 +107,10 @@ impl Operations {
     ) -> Result<Operations, HarnessError> {
         let file = input.file().unwrap_or(Path::new("of the test"));
         let mut operations: Operations = match input {
-            Input::Value(operations) => operations.clone(),
+            Input::Value(operations) => operations.with_secrets(),
             Input::Text { text, .. } => {
-                operations_file::parse(text).map_err(|why| unreadable(file, why))?.operations
+                let text = secrets::known().without_pseudonyms(text);
+                operations_file::parse(&text).map_err(|why| unreadable(file, why))?.operations
             }
         };
         for calls in [&mut operations.main, &mut operations.finale] {
@@ -124,6 +125,16 @@ impl Operations {
             }
         }
         Ok(operations)
+    }
+
+    /// Returns the operations with the secrets that were masked in the history from which they come.
+    fn with_secrets(&self) -> Operations {
+        let known = secrets::known();
+        if known.is_empty() {
+            return self.clone();
+        }
+        let json = known.without_pseudonyms(&serde_json::to_string(self).unwrap_or_default());
+        serde_json::from_str(&json).unwrap_or_else(|_| self.clone())
     }
 
     /// Returns the workload with these calls instead of generated ones. Its checkers stay.

@@ -8,6 +8,7 @@ use super::environment::Environment;
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
+use super::secrets::{self, Secrets};
 use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs, suggest};
 use crate::backends::Disks;
 use cluster::internal::Retry;
@@ -15,8 +16,9 @@ use cluster::{Abilities, HarnessError};
 use history::Rng;
 use nemesis::internal::Need;
 use protocols::Bug;
+use std::sync::Arc;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::internal::{Description, SystemSpec};
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// The largest number of nodes in a cluster.
@@ -168,8 +170,11 @@ fn custom_workload(
 pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = compose::of_test(args).map_err(|error| {
         let hint = suggest::hint(&args.system, systems::names());
-        HarnessError { why: error.why + &hint, ..error }
+        HarnessError { why: secrets::masked_by_form(&error.why) + &hint, ..error }
     })?;
+    let system = with_hidden_secrets(system)?;
+    secrets::remember(&Secrets::of(args, &system));
+
     ProtocolSettings::of(args, &system)?;
     let set = if matches!(system, SystemSpec::Protocol(_)) {
         Vec::new()
@@ -184,6 +189,18 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     }
     args.on.clone().for_system(&system).backend().refuse(&system)?;
     Ok(system)
+}
+
+/// Returns a system with the secrets that were taken out of its definition, if that is the copy in a run.
+fn with_hidden_secrets(system: SystemSpec) -> Result<SystemSpec, HarnessError> {
+    let SystemSpec::Defined(copy) = &system else { return Ok(system) };
+    if !secrets::has_placeholder(&copy.source) {
+        return Ok(system);
+    }
+    let whole = secrets::revealed(&copy.source).and_then(|text| Description::parse(&text, copy.home.clone()));
+    let whole =
+        whole.map_err(|why| HarnessError::new(format!("use the stored definition of {}", copy.name), why))?;
+    Ok(SystemSpec::Defined(Arc::new(whole)))
 }
 
 /// Returns the texts of settings, with the hidden passwords that `reveal` takes from the environment.

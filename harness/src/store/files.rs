@@ -4,6 +4,7 @@
 //! function takes a `root`, which the user has named and which may be a link itself, and a `name` below it.
 //! Nothing below the root leads out of it, and only regular files are opened.
 
+use crate::spec::secrets;
 use nix::fcntl::{self, OFlag};
 use nix::sys::stat::Mode;
 use std::collections::BTreeSet;
@@ -222,8 +223,14 @@ pub fn append(root: &Path, name: impl AsRef<Path>) -> io::Result<File> {
     open_to_write(root, name.as_ref(), OFlag::O_WRONLY | OFlag::O_APPEND)
 }
 
-/// Writes a file atomically, in place of any other file or link of that name.
+/// Writes a file atomically, in place of any other file or link of that name. Secrets are masked.
 pub fn replace(root: &Path, name: impl AsRef<Path>, bytes: impl AsRef<[u8]>) -> io::Result<()> {
+    replace_unmasked(root, name, secrets::known().masked_bytes(bytes.as_ref()))
+}
+
+/// Like [`replace`], for bytes that must stay as they are: their secrets are already taken out, or a run in
+/// progress reads them. `masking.rs` masks the files of that run when it ends.
+pub fn replace_unmasked(root: &Path, name: impl AsRef<Path>, bytes: impl AsRef<[u8]>) -> io::Result<()> {
     let name = name.as_ref();
     let temporary = name.with_file_name(format!(".{}.new", name.file_name().unwrap_or_default().display()));
 

@@ -1,16 +1,17 @@
 //! Masks secrets in the files of a run. This happens after the nodes have stopped, and after the checks have
 //! read the unchanged files.
 //!
-//! Each byte of a secret is overwritten in place with `*`, so that sizes and offsets stay the same and no
-//! free disk space is needed. The changed files are listed in `masked.txt`.
+//! Each secret is overwritten in place, so that sizes and offsets stay the same and no free disk space is
+//! needed. The changed files are listed in `masked.txt`.
 
-use super::run_directory::RunDirectory;
-use super::{evidence, files};
+use super::files;
+use super::run_directory::{DEFINITION_FILE, RunDirectory};
 use crate::spec::secrets::{MASK, Secrets};
+use crate::spec::{operations, scenario};
 use cluster::HarnessError;
 use history::jsonl;
 use std::fs::{self, File, Metadata, Permissions};
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
@@ -18,15 +19,16 @@ use tempfile::NamedTempFile;
 /// The name of the file in the run directory that lists the files in which secrets were masked.
 pub const FILE: &str = "masked.txt";
 
-/// The files beside `nodes/` and the history that have output of programs.
-const OUTPUTS: [&str; 6] =
-    ["checks.json", evidence::FILE, "messages.jsonl", "console.log", "qemu.log", "warden.log"];
+/// The files with calls, which get pseudonyms as the history does. A repeated run sends the secrets again.
+const CALLS: [&str; 2] = [operations::FILE, scenario::FILE];
+
+/// The files that were written without secrets, and that the seal of the run covers.
+const SEALED: [&str; 2] = ["test.json", DEFINITION_FILE];
 
 /// The number of bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;
 
-/// Masks the secrets in the history and in all that nodes, clients and commands have written. Returns whether
-/// the history changed.
+/// Masks the secrets in all files of a run. Returns whether the history changed.
 ///
 /// # Errors
 /// If a file may still have a secret. The others are masked nevertheless.
@@ -38,15 +40,18 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
     let history = run.history_path();
     let mut files = Vec::new();
     let device = fs::metadata(&run.path).map_or(0, |directory| directory.dev());
-    for name in OUTPUTS.into_iter().chain(["nodes", "suite", "history.jsonl"]) {
-        collect(run.path.join(name), device, &mut files);
-    }
+    collect(run.path.join("."), device, &mut files);
+    files.retain(|(path, _)| !SEALED.iter().any(|name| *path == run.path.join(name)));
+    files.sort_by(|(one, _), (other, _)| one.cmp(other));
 
     let mut masked = Vec::new();
     let mut failure = None;
     for (path, found) in files {
-        let result =
-            if path == history { mask_history(&path, secrets) } else { mask_file(&path, &found, secrets) };
+        let result = if path == history {
+            mask_history(&path, secrets)
+        } else {
+            mask_file(&path, &found, secrets, CALLS.iter().any(|name| path == run.path.join(name)))
+        };
         match result {
             Ok(true) => masked.push(path),
             Ok(false) => {}
@@ -89,20 +94,29 @@ fn collect(path: PathBuf, device: u64, files: &mut Vec<(PathBuf, Metadata)>) {
     }
 }
 
-/// Masks the secrets in a file with this metadata. Returns whether it had any.
-fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<bool> {
+/// Masks the secrets in a file with this metadata, by stars unless it `has_calls`. Returns whether it had
+/// any.
+fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets, has_calls: bool) -> io::Result<bool> {
     let file = File::open(path)?;
-    let mut places = Vec::new();
-    for start in (0..found.len()).step_by(CHUNK) {
-        // The chunks overlap, so that a secret on a border is found too.
-        let length = (found.len() - start).min((CHUNK + secrets.longest()) as u64);
-        let mut bytes = vec![0; length as usize];
+    let reach = secrets.reach() as u64;
+    let mut masks = Vec::new();
+    for chunk in (0..found.len()).step_by(CHUNK) {
+        // More is read on both sides, so that a secret on a border is found too.
+        let start = chunk.saturating_sub(reach);
+        let end = found.len().min(chunk + CHUNK as u64 + reach);
+        let mut bytes = vec![0; (end - start) as usize];
         file.read_exact_at(&mut bytes, start)?;
-        for secret in secrets.find(&bytes) {
-            places.push(start + secret.start as u64..start + secret.end as u64);
+        for secret in secrets.find_named(&bytes) {
+            let offset = start + secret.place.start as u64;
+            let mask = if has_calls { secret.pseudonym() } else { Some(vec![MASK; secret.place.len()]) };
+            if let Some(mask) = mask
+                && (chunk..chunk + CHUNK as u64).contains(&offset)
+            {
+                masks.push((offset, mask));
+            }
         }
     }
-    if places.is_empty() {
+    if masks.is_empty() {
         return Ok(false);
     }
 
@@ -118,39 +132,44 @@ fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<boo
     }
 
     let file = File::options().write(true).open(path)?;
-    for place in places {
-        file.write_all_at(&vec![MASK; (place.end - place.start) as usize], place.start)?;
+    for (offset, mask) in masks {
+        file.write_all_at(&mask, offset)?;
     }
     Ok(true)
 }
 
-/// Masks only the texts of events. A password such as `partition` is also a word of the format.
+/// Puts pseudonyms into the texts of events. A password may also be a word of the format.
 fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
-    let mut lines = BufReader::new(File::open(path)?);
+    let mut source = BufReader::new(File::open(path)?);
     let file = File::options().write(true).open(path)?;
-    let mut line = Vec::new();
+    let mut lines = Vec::new();
     // The first line is the header, and no event.
-    let mut start = lines.read_until(b'\n', &mut line)? as u64;
+    let mut start = source.read_until(b'\n', &mut lines)? as u64;
     let mut has_changed = false;
 
     loop {
-        line.clear();
-        if lines.read_until(b'\n', &mut line)? == 0 {
+        lines.clear();
+        source.by_ref().take(CHUNK as u64).read_to_end(&mut lines)?;
+        source.read_until(b'\n', &mut lines)?;
+        if lines.is_empty() {
             return Ok(has_changed);
         }
 
-        for place in secrets.find(&line) {
-            let mut masked = line.clone();
-            masked[place].fill(MASK);
+        for secret in secrets.find_named(&lines) {
+            let Some(pseudonym) = secret.pseudonym() else { continue };
+            let place = secret.place;
+            let first = memchr::memrchr(b'\n', &lines[..place.start]).map_or(0, |feed| feed + 1);
+            let end = memchr::memchr(b'\n', &lines[place.end..]).map_or(lines.len(), |feed| place.end + feed);
+            let masked = [&lines[first..place.start], &pseudonym, &lines[place.end..end]].concat();
             // Mask only if the line still parses afterwards, or did not parse before: the last line of a
             // killed run may be incomplete.
-            if jsonl::entry(&masked).is_ok() || jsonl::entry(&line).is_err() {
-                file.write_all_at(&masked, start)?;
-                line = masked;
+            if jsonl::entry(&masked).is_ok() || jsonl::entry(&lines[first..end]).is_err() {
+                file.write_all_at(&pseudonym, start + place.start as u64)?;
+                lines[place].copy_from_slice(&pseudonym);
                 has_changed = true;
             }
         }
-        start += line.len() as u64;
+        start += lines.len() as u64;
     }
 }
 
@@ -160,7 +179,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     fn secrets(secret: &str) -> Secrets {
-        serde_json::from_value(serde_json::json!({"spellings": [secret]})).unwrap()
+        Secrets::of_passwords(&[secret])
     }
 
     #[test]
@@ -190,16 +209,14 @@ mod tests {
     fn a_password_that_is_a_word_of_the_format_leaves_the_history_readable() {
         let store = tempfile::tempdir().unwrap();
         let run = RunDirectory { path: store.path().to_owned() };
-        let history = |text: &str| {
-            format!(
-                "{{\"tribunal_history\":1}}\n{{\"time\":1,\"event\":{{\"phase\":\"main\"}}}}\n{{\"time\":2,\"{text}"
-            )
-        };
-        fs::write(run.history_path(), history("main")).unwrap();
+        let event = r#"{"time":1,"event":{"phase":"main"}}"#;
+        let whole = format!("{{\"tribunal_history\":1}}\n{event}\n{{\"time\":2,\"");
+        fs::write(run.history_path(), format!("{whole}password=main")).unwrap();
 
         assert_eq!(mask(&run, &secrets("main")), Ok(true));
 
-        assert_eq!(fs::read_to_string(run.history_path()).unwrap(), history("****"));
+        let masked = fs::read_to_string(run.history_path()).unwrap();
+        assert!(masked.starts_with(&format!("{whole}password=*")), "{masked}");
         assert!(has_changed_evidence(&run));
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod evidence;
 pub(crate) mod files;
 pub mod history_file;
 pub(crate) mod history_sink;
+pub(crate) mod live_secrets;
 pub(crate) mod masking;
 pub(crate) mod needed_faults;
 pub mod node_logs;

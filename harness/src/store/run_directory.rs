@@ -414,6 +414,12 @@ impl RunDirectory {
             .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))
     }
 
+    /// Like [`RunDirectory::write`], for the cases of [`files::replace_unmasked`].
+    pub(crate) fn write_unmasked(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
+        files::replace_unmasked(&self.path, name, bytes)
+            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))
+    }
+
     /// Checks the files with these names before code reads them by their paths.
     pub(crate) fn vet(&self, names: &[&str]) -> Result<(), HarnessError> {
         for name in names {

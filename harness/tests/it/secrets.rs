@@ -33,7 +33,7 @@ for op in map(json.loads, open(sys.argv[1])):
 const DEFINITION: &str = r#"
 name = "echo"
 nodes = 1
-settings = { api_token = "", database = "", report = "wrong", start = "true" }
+settings = { admin_password = "", api_token = "", database = "", report = "wrong", start = "true" }
 cluster = { start_seconds = 120 }
 
 [[process]]
@@ -151,6 +151,32 @@ fn a_command_gets_its_secret_again_from_the_environment() {
 
     again.env("TRIBUNAL_COMMAND_API_KEY", "rosebud").output().expect("the program starts");
     assert!(fs::read_to_string(arguments).expect("the suite has run").starts_with("--api-key=rosebud\n"));
+}
+
+#[test]
+#[ignore = "real: needs python3"]
+fn a_common_password_leaves_the_files_of_a_run_readable() {
+    for password in ["1", "valid", "echo"] {
+        let project = Project::new();
+        project.expect(0, &mut project.test(&format!("--time-limit 1s --set admin_password={password}")));
+        project.expect(0, &mut project.command("check store/latest"));
+        let verdict = fs::read_to_string(project.store().join("latest/verdict.json")).expect("it is checked");
+        assert!(!verdict.contains('*'), "{verdict}");
+    }
+}
+
+#[test]
+#[ignore = "real: needs python3"]
+fn a_run_without_its_definition_asks_for_the_secrets_in_it() {
+    let project = Project::new();
+    let definition = project.0.path().join("echo.toml");
+    let with_default = DEFINITION.replace("admin_password = \"\"", "admin_password = 'rosebud'");
+    fs::write(&definition, with_default).expect("the directory is ours");
+    project.expect(0, &mut project.test("--time-limit 1s"));
+    fs::remove_file(definition).expect("the directory is ours");
+
+    let ended = project.expect(255, &mut project.command("replay store/latest"));
+    assert!(ended.err.contains("TRIBUNAL_SET_ADMIN_PASSWORD"), "{}", ended.transcript());
 }
 
 #[test]

@@ -65,7 +65,9 @@ fn needs_files_in(home: &Path, text: &str) -> bool {
 
 /// Returns whether a variable passes a password to a repeated run. The controller needs such variables.
 pub fn has_password(name: &OsStr) -> bool {
-    ["TRIBUNAL_SET_", "TRIBUNAL_CLIENT_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
+    ["TRIBUNAL_SET_", "TRIBUNAL_CLIENT_", "TRIBUNAL_SECRET_"]
+        .iter()
+        .any(|prefix| name.to_string_lossy().starts_with(prefix))
 }
 
 /// Returns `variables`, plus each variable of [`FIXED`] that is not among them.

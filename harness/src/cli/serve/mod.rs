@@ -19,7 +19,9 @@ use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::explore::sweep::kept_runs;
 use crate::report::results;
+use crate::spec::secrets;
 use crate::store::files;
+use crate::store::live_secrets;
 use crate::store::run_directory::{CHECKS_FILE, HISTORY_FILE};
 use crate::store::runs::{self, ListedRun};
 use admission::{Admission, Keys};
@@ -223,11 +225,13 @@ fn admit(
         (_, Some(_)) => Ok(not_allowed("only /delete accepts POST; open other pages with GET")),
         (Route::List, None) => list(&site, query),
         (Route::Compare, None) => compare(&site, query),
-        (Route::Run { place, file }, None) => find(args, &place).map(|run| match (run, file) {
-            (Some(run), Some(file)) => run_file(&run, file),
-            (Some(run), None) => run_page(&run),
-            (None, _) => missing(),
-        }),
+        (Route::Run { place, file }, None) => {
+            find(args, &place).map(|run| match (run.inspect(remember_secrets), file) {
+                (Some(run), Some(file)) => run_file(&run, file),
+                (Some(run), None) => run_page(&run),
+                (None, _) => missing(),
+            })
+        }
         (Route::Delete | Route::Unknown, None) => Ok(missing()),
     };
     page.unwrap_or_else(|error| text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))
@@ -281,10 +285,23 @@ fn find_sweep(args: &ServeArgs, name: &str) -> Result<Option<PathBuf>, HarnessEr
     Ok(kept_runs::sweeps(&args.store)?.into_iter().find(|sweep| pages::place(sweep, args) == name))
 }
 
+/// Keeps the secrets of a run in progress out of all pages. The files of other runs are masked already.
+fn remember_secrets(run: &ListedRun) {
+    let Some(of_test) = live_secrets::of(&run.run_directory) else { return };
+    secrets::remember(&match analyze::read_recorded(&run.run_directory) {
+        Ok((history, _)) => of_test.with_tokens(&history),
+        Err(_) => of_test,
+    });
+}
+
 /// Returns a file of a run as text.
 fn run_file(run: &ListedRun, name: &str) -> PageResponse {
     match files::open_large(&run.run_directory.path, name).and_then(|file| files::read_all(&file)) {
-        Ok(bytes) => respond(StatusCode::OK, "text/plain; charset=utf-8", bytes),
+        Ok(bytes) => respond(
+            StatusCode::OK,
+            "text/plain; charset=utf-8",
+            secrets::known().masked_bytes(&bytes).into_owned(),
+        ),
         Err(error) if error.kind() == io::ErrorKind::NotFound => missing(),
         Err(error) => refused(&error),
     }

@@ -1,8 +1,8 @@
 //! Escapes text for terminals and for the logs of CI systems. Messages quote logs of nodes, responses and
 //! files of strangers, none of which may move the cursor or issue a command. The escapes are those of JSON,
-//! so a result in JSON keeps its meaning.
+//! so a result in JSON keeps its meaning. Secrets are masked here too.
 
-use crate::spec::secrets::masked_log_line;
+use crate::spec::secrets;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
@@ -31,8 +31,10 @@ pub fn without_controls(text: &str) -> String {
     escape_controls(text, &[])
 }
 
-/// Escapes control characters, except line feeds, tabs, and the `allowed` escape sequences.
+/// Masks secrets, and escapes control characters, except line feeds, tabs, and the `allowed` escape
+/// sequences.
 fn escape_controls(text: &str, allowed: &[&str]) -> String {
+    let text = secrets::known().masked(text);
     let mut safe = String::with_capacity(text.len());
     for (at, letter) in text.char_indices() {
         // The bidirectional embeddings, overrides and isolates of Unicode reorder the text around them.
@@ -55,7 +57,7 @@ pub struct EscapedStderr;
 
 impl Write for EscapedStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let line = masked_log_line(&String::from_utf8_lossy(bytes));
+        let line = String::from_utf8_lossy(bytes);
         io::stderr().write_all(escaped(&line, false).as_bytes())?;
         Ok(bytes.len())
     }

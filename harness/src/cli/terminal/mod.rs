@@ -8,6 +8,7 @@ pub mod sweep_progress;
 
 use crate::cli::exit::Exit;
 use crate::explore::Listener;
+use crate::spec::secrets;
 use cluster::HarnessError;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Write as _, stderr, stdout};
@@ -97,6 +98,7 @@ pub fn print_result(text: &str) -> Exit {
 
 /// Like [`print_result`], for a text that is meant as a command to a CI system.
 pub fn print_unescaped(text: &str) -> Exit {
+    let text = secrets::known().masked(text);
     if IS_JSON.load(Ordering::Relaxed) {
         let _ = stderr().write_all(text.as_bytes());
         return Exit::Valid;

@@ -55,9 +55,9 @@ fn read(text: &str) -> Result<Axis, String> {
     if name.is_empty() || name.contains([',', ':']) {
         return Err("it must begin with the name of one option or setting".to_owned());
     }
-    let setting = ["--set".to_owned(), format!("{name}=value")];
-    if passwords::hide(&setting) != setting {
-        return Err(format!("{name} is a secret, and the page would show its values"));
+    let mut settings = list.split(',').map(|value| ["--set".to_owned(), format!("{name}={}", value.trim())]);
+    if settings.any(|setting| passwords::hide(&setting) != setting) {
+        return Err(format!("{name} has a secret, and the page would show its values"));
     }
 
     let mut values: Vec<String> = Vec::new();
@@ -122,6 +122,7 @@ mod tests {
             ("timeout=100ms..2s", "same unit"),
             ("rate=1..8,11..18,21..28", "more than 20"),
             ("password=a,b", "secret"),
+            ("db=pg://db/a,pg://db/b?password=open", "secret"),
         ] {
             assert!(read(text).unwrap_err().contains(why), "{text}");
         }

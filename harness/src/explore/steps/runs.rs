@@ -7,11 +7,9 @@ use crate::spec::command::quote_for_shell;
 use crate::spec::faults::steps::NONE;
 use crate::spec::passwords;
 use crate::spec::rules::OF_COMMAND;
-use crate::spec::secrets::Secrets;
-use crate::store::evidence;
+use crate::store::{evidence, files};
 use cluster::HarnessError;
 use serde_json::Value;
-use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,8 +24,6 @@ pub struct Runner {
     pub command: Vec<String>,
     /// The seed of all runs in the simulator.
     pub seed: Option<u64>,
-    /// What the command may print, but no file may keep.
-    pub secrets: Secrets,
 }
 
 /// A run that has ended.
@@ -102,7 +98,7 @@ impl Runner {
             return Err(run_error(fault, "it has no run directory"));
         };
         let whole = format!("{printed}{}", String::from_utf8_lossy(&output.stderr));
-        let _only_for_reading = fs::write(run.join(OUTPUT_FILE), self.secrets.masked(&whole));
+        let _only_for_reading = files::replace(&run, OUTPUT_FILE, &whole);
         let [hits, spared, repairs] =
             ["hit", "spared", "repaired"].map(|fact| evidence::read_repairs(&run, fact));
         let count = repairs.iter().filter_map(|repair| repair["count"].as_u64()).sum::<u64>() as usize;

@@ -197,7 +197,7 @@ impl ResultsFile {
         // After an error the file may end inside a line, which a further one would damage.
         let mut unwritten = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
         let written = if unwritten.is_empty() {
-            (&self.file).write_all(&text)
+            (&self.file).write_all(&crate::spec::secrets::known().masked_bytes(&text))
         } else {
             Err(std::io::Error::other("an earlier result could not be written"))
         };

@@ -258,7 +258,7 @@ impl Columns {
             let bytes: Vec<u8> = column.iter().flat_map(|value| value.to_le_bytes()).collect();
             to.write_all(&bytes)?;
         }
-        to.write_all(self.text.as_bytes())
+        to.write_all(&crate::spec::secrets::known().masked_bytes(self.text.as_bytes()))
     }
 }
 

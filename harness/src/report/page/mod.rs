@@ -87,7 +87,8 @@ impl ReportPage {
     fn html(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
         let window = Window::of(history, &analysis.reports);
         let columns = Columns::new(history, &window, &analysis.reports, &self.observations.messages);
-        let meta = self.meta(analysis, history, &window, &columns).to_string();
+        let known = crate::spec::secrets::known();
+        let meta = known.masked(&self.meta(analysis, history, &window, &columns).to_string());
 
         // Large histories would take longer to compress than to check.
         let level = if columns.operations() > 100_000 { Compression::fast() } else { Compression::default() };
@@ -98,7 +99,7 @@ impl ReportPage {
         columns.write(&mut packed)?;
         let data = BASE64_STANDARD.encode(packed.finish()?);
 
-        let title = escaped(&self.title);
+        let title = escaped(&known.masked(&self.title));
         let page = include_str!("page.html")
             .replace("{{TITLE}}", &format!("{}: {title}", analysis.verdict))
             .replace("{{STYLE}}", include_str!("page.css"))

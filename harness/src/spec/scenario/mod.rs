@@ -63,7 +63,8 @@ impl Source {
     }
 
     pub fn parse(&self) -> Result<Scenario, HarnessError> {
-        Scenario::parse(&self.text).map_err(|mistake| self.refuse(&mistake))
+        let text = super::secrets::known().without_pseudonyms(&self.text);
+        Scenario::parse(&text).map_err(|mistake| self.refuse(&mistake))
     }
 
     /// Returns the error for a mistake in this scenario.

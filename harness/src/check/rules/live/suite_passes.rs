@@ -366,7 +366,7 @@ impl Watch {
         };
 
         files::create_directory(&self.directory, log::FOLDER).ok()?;
-        files::replace(&self.directory, name, [head, note.as_bytes(), tail].concat()).ok()?;
+        files::replace_unmasked(&self.directory, name, [head, note.as_bytes(), tail].concat()).ok()?;
         Some(name.to_owned())
     }
 }

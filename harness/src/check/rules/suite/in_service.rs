@@ -64,7 +64,7 @@ impl InService {
         let start = names.find(|name| !run.join(name).exists()).unwrap_or_default();
         let command = serde_json::to_string(&self.command).unwrap_or_default();
         files::create_directory(run, folder).map_err(|why| self.cannot_start(&why))?;
-        files::replace(run, &start, command).map_err(|why| self.cannot_start(&why))?;
+        files::replace_unmasked(run, &start, command).map_err(|why| self.cannot_start(&why))?;
 
         let begin = Instant::now();
         let exit = start.with_extension("exit");

@@ -246,7 +246,7 @@ impl Runs {
     }
 
     fn write(&self, file: &Path, text: &str) -> Result<(), Failure> {
-        files::replace(&self.run, file, text)
+        files::replace_unmasked(&self.run, file, text)
             .map_err(|why| Failure::Undecided(format!("cannot write {}: {why}", file.display())))
     }
 

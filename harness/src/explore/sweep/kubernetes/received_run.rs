@@ -49,6 +49,7 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
     let (Some(recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
     let drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
     let source = if let SystemSpec::Defined(defined) = &system { &defined.source[..] } else { "" };
+    let source = crate::spec::secrets::Secrets::of(requested, &system).hidden_in_definition(source);
 
     let is_same_system = recorded.system == drawn.system
         || Path::new(&drawn.system).canonicalize().is_ok_and(|file| file == Path::new(&recorded.system));

@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_masked_if_it_is_sent_in_parts_or_in_base64_or_names_a_file() {
-        let secrets: Secrets = serde_json::from_value(serde_json::json!({"spellings": ["sesame"]})).unwrap();
+        let secrets = Secrets::of_passwords(&["sesame"]);
         let flow = Some(Flow { connection: 1, is_of_caller: true });
         let sent = ["AUTH ses", "ame", r#"{"key":"c2VzYW1l"}"#].map(|text| RecordedPiece {
             time: 1,
