@@ -85,7 +85,8 @@ impl Budget {
     }
 }
 
-/// Returns as how many of the smallest runs a run without files counts. `steps` are its operations and faults.
+/// Returns as how many of the smallest runs a run without files counts. Its `steps` are its operations and
+/// faults.
 pub fn weight(steps: usize, time: Duration, runs_programs: bool) -> u32 {
     let weight = 1 + steps as u32 / STEPS_PER_WEIGHT + time.as_secs() as u32 / SECONDS_PER_WEIGHT;
     if runs_programs { weight * WEIGHT_OF_PROGRAMS } else { weight }
