@@ -34,6 +34,7 @@ mod trial_client;
 mod up;
 
 use crate::run::{program, warden};
+use crate::spec::secrets;
 use crate::store::masking;
 use crate::store::run_directory::RunDirectory;
 use args::commands::{self, MaelstromCommand};
@@ -64,7 +65,14 @@ pub fn main() -> ExitCode {
         Err(error) => {
             // Help and the version are errors to clap, but it prints them to standard output.
             let exit = if error.use_stderr() { Exit::Usage } else { Exit::Valid };
-            let _ = error.print();
+            // A mistyped option may have a password, and the error quotes it.
+            let text = error.render().to_string();
+            let masked = secrets::masked_by_form(&text);
+            if error.use_stderr() && masked != text {
+                terminal::continue_warning(masked.trim_end());
+            } else {
+                let _ = error.print();
+            }
             exit.into()
         }
     }

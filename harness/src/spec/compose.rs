@@ -7,7 +7,7 @@
 use super::TestSpec;
 use super::suite::InService;
 use super::toml_text::{key, quoted, relative_to};
-use super::{EngineOptions, Target, manifests};
+use super::{EngineOptions, Target, manifests, secrets};
 use crate::backends::Form;
 use crate::backends::sim_servers::compose as simulated;
 use cluster::HarnessError;
@@ -53,6 +53,11 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 /// # Errors
 /// Those of [`find`].
 pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
+    // An error quotes the faulty line, before the secrets in its file are known.
+    read_system(spec).map_err(|error| HarnessError { why: secrets::masked_by_form(&error.why), ..error })
+}
+
+fn read_system(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = &*spec.system;
     let on = &spec.on;
     // Inside the simulator, the generated definition is taken from the environment.

@@ -170,7 +170,7 @@ fn custom_workload(
 pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = compose::of_test(args).map_err(|error| {
         let hint = suggest::hint(&args.system, systems::names());
-        HarnessError { why: secrets::masked_by_form(&error.why) + &hint, ..error }
+        HarnessError { why: error.why + &hint, ..error }
     })?;
     let system = with_hidden_secrets(system)?;
     secrets::remember(&Secrets::of(args, &system));

@@ -154,6 +154,17 @@ fn a_command_gets_its_secret_again_from_the_environment() {
 }
 
 #[test]
+fn an_error_in_a_command_line_or_a_definition_quotes_no_secret() {
+    let project = Project::new();
+    let mistyped = format!("{DEFINITION}\npassword = 'rosebud' x");
+    fs::write(project.0.path().join("mistyped.toml"), mistyped).expect("the directory is ours");
+    for line in ["test echo.toml password=rosebud", "test mistyped.toml", "compare mistyped.toml"] {
+        let ended = project.expect(254, &mut project.command(line));
+        assert!(ended.err.contains("*******"), "{}", ended.transcript());
+    }
+}
+
+#[test]
 #[ignore = "real: needs python3"]
 fn a_common_password_leaves_the_files_of_a_run_readable() {
     for password in ["1", "valid", "echo"] {

@@ -291,7 +291,7 @@ impl Secret {
 }
 
 /// Returns a text with stars for all that has the form of a secret. It serves for errors that quote a file
-/// which is too faulty to collect its secrets.
+/// or a command line which is too faulty to collect its secrets.
 pub fn masked_by_form(text: &str) -> String {
     let mut masked = text.to_owned();
     for place in secrets_in("", text).into_iter().rev() {

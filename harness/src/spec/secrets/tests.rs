@@ -19,6 +19,9 @@ env = { APP_SECRET = "of-env-3", ADMIN_PASSWORD = "ledger", DB_PASS = "$OTHER" }
 [client]
 driver = "redis"
 password = "of-client-4"
+
+[guarantees]
+register = "linearizable"
 "#;
 
 const COMPOSE: &str = r#"
@@ -34,12 +37,12 @@ services:
       USER_PASSWORD: stockist
       OWN_PASSWORD: warehouse
       ROOT_PASSWORD: ${UNSET_IN_ANY_TEST:-of-default-3}
-      APP_TOKEN: ${PLAIN_NAME}
+      APP_TOKEN: ${PLAIN}
   web:
     environment: ["DATABASE_URL=postgres://app:of%2Dlist%2D4@db/shop", "MODE=production-5"]
 secrets:
   key: {file: key.txt}
-  other: {environment: ANOTHER_NAME}
+  other: {environment: ANOTHER}
 "#;
 
 /// Returns a directory with these files.
@@ -163,7 +166,7 @@ fn compose_files_give_their_secrets() {
     let home = project(&[
         ("a.toml", "name = 'shop'\ncompose = 'compose.yaml'\nroles = { web = 1 }"),
         ("compose.yaml", COMPOSE),
-        (".env", "PLAIN_NAME=of-variable-6\nANOTHER_NAME=of-secret-7"),
+        (".env", "PLAIN=of-variable-6\nANOTHER=of-secret-7"),
         ("a.env", "API_KEY=of-file-8"),
         ("b.env", "DSN=app:of-dsn-9@tcp(db)/shop"),
         ("key.txt", "of-key-10\n"),

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 const SHORTEST: usize = 6;
 
 /// What the name of a custom operation contains if it logs in.
-const LOGIN_WORDS: [&str; 5] = ["login", "logon", "signin", "auth", "session"];
+const LOGIN_WORDS: [&str; 6] = ["login", "logon", "signin", "auth", "createsession", "newsession"];
 
 /// The last words of the fields with a token in the answer to a login, besides the names of secrets.
 const TOKEN_WORDS: [&str; 7] = ["jwt", "session", "sessionid", "sid", "access", "refresh", "cookie"];

@@ -167,7 +167,7 @@ mod tests {
 
         let texts: Vec<_> =
             traffic.pieces.iter().map(|piece| String::from_utf8_lossy(&piece.bytes)).collect();
-        assert_eq!(texts[..3], ["AUTH ***", "***", r#"{"key":"******"}"#]);
+        assert_eq!(texts[..3], ["AUTH ***", "***", r#"{"key":"********"}"#]);
         assert_eq!(traffic.pieces[3].file().unwrap().name, "******.log");
     }
 }
