@@ -282,7 +282,7 @@ impl Secret {
                 continue;
             }
             all.extend(spellings::in_text(&reading));
-            if self.kind == Kind::Distinct {
+            if self.kind != Kind::Common {
                 all.extend(spellings::in_base64(&reading));
             }
         }
