@@ -5,6 +5,7 @@ mod any_api;
 mod applications;
 mod bench;
 mod bugs;
+mod canaries;
 mod check;
 mod classics;
 mod cleanup;
