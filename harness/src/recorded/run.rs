@@ -15,7 +15,7 @@ use crate::spec::{Setting, Target, TestSpec, operations, scenario};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
-use crate::store::{files, seal};
+use crate::store::{files, scripts, seal};
 use cluster::HarnessError;
 use history::{FaultKind, History};
 use linux::disk::internal::DiskModel;
@@ -53,16 +53,34 @@ pub struct RecordedRun {
     missing_definition: Option<String>,
     /// Removes the unpacked files at the end.
     unpacked: Option<TempDir>,
+    /// The directory of the definition in `spec`, if the stored copies of its files lack their secrets.
+    restored: Option<TempDir>,
 }
 
 impl RecordedRun {
     /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that
     /// `tribunal shrink` wrote. If it was not recorded there, the user must `consent` to the programs that it
-    /// names.
+    /// names. If the stored copies of the user's files will run, they then get their secrets from the
+    /// environment.
     ///
     /// # Errors
-    /// If it cannot be read, is not a run of `tribunal test`, or is not trusted.
+    /// If it cannot be read, is not a run of `tribunal test`, is not trusted, or lacks a secret.
     pub fn open(
+        path: &Path,
+        syntax: &dyn Syntax,
+        consent: &dyn Consent,
+    ) -> Result<RecordedRun, HarnessError> {
+        let mut run = RecordedRun::open_for_other_code(path, syntax, consent)?;
+        run.restored = scripts::restore(Path::new(&run.spec.system))
+            .map_err(|why| HarnessError::new(format!("repeat {}", path.display()), why))?;
+        if let Some(directory) = &run.restored {
+            run.spec.system = directory.path().join(DEFINITION_FILE).display().to_string();
+        }
+        Ok(run)
+    }
+
+    /// Like [`RecordedRun::open`], for a run that is repeated with another definition than its own.
+    pub(crate) fn open_for_other_code(
         path: &Path,
         syntax: &dyn Syntax,
         consent: &dyn Consent,
@@ -100,11 +118,13 @@ impl RecordedRun {
         let system = Path::new(&self.spec.system);
         if let Some(original) = self.missing_definition.clone() {
             let text = files::read_text(&self.run_directory.path, DEFINITION_FILE).unwrap_or_default();
-            let scripts = portable::scripts_of_copy(system, &text).into_keys();
+            let scripts = scripts::of_copy(system, &text).into_keys();
             Code::Packed {
                 original,
                 files: ["the definition".to_owned()].into_iter().chain(scripts).collect(),
             }
+        } else if self.restored.is_some() {
+            Code::Today(self.run_directory.path.join(DEFINITION_FILE))
         } else {
             Code::of(&self.spec)
         }
@@ -213,6 +233,7 @@ impl RecordedRun {
             is_moved: false,
             missing_definition,
             unpacked,
+            restored: None,
         })
     }
 }

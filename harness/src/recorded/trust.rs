@@ -4,11 +4,14 @@
 //! it uses only what is built into Tribunal. Any argument that can choose a program, an image, a host or a
 //! file needs the user's [`Consent`]. A setting that cannot do so, such as a number, is called *inert*.
 
+use crate::spec::secrets::Secrets;
 use crate::spec::{Setting, TestSpec, command, passwords};
-use crate::store::portable::{self, is_path};
+use crate::store::portable::is_path;
+use crate::store::scripts;
 use cluster::HarnessError;
 use std::fmt::Write as _;
 use std::path::Path;
+use std::sync::Arc;
 use systems::internal::{Description, SystemSpec};
 
 /// The size of the largest definition that is shown, in bytes.
@@ -131,8 +134,13 @@ fn describe(args: &TestSpec) -> String {
         && may_be_definition(file)
         && let Ok(definition) = Description::read(file)
     {
-        let scripts = portable::scripts_of_copy(file, &definition.source);
-        for (name, source) in [(&args.system, &definition.source)].into_iter().chain(&scripts) {
+        let scripts = scripts::of_copy(file, &definition.source);
+        // A copy has no secrets of the user, and all that it would run must be visible.
+        let mut source = definition.source.clone();
+        if !scripts::is_copy(file) {
+            source = Secrets::of(args, &SystemSpec::Defined(Arc::new(definition))).hidden(&source);
+        }
+        for (name, source) in [(&args.system, &source)].into_iter().chain(&scripts) {
             let _ = writeln!(text, "  {name} is:");
             for line in source.lines().filter(|line| !line.trim().is_empty()) {
                 let _ = writeln!(text, "    {line}");

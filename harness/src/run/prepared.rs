@@ -31,7 +31,7 @@ use crate::store::history_sink::HistorySink;
 use crate::store::live_secrets::LiveSecrets;
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
-use crate::store::{masking, portable, traffic};
+use crate::store::{masking, scripts, traffic};
 use checkers::{Budget, Report, Verdict};
 use cluster::HarnessError;
 use cluster::internal::Cluster;
@@ -526,11 +526,9 @@ impl PreparedTest {
         }
         if let SystemSpec::Defined(definition) = &self.assembly.system {
             let copy = self.run_directory.path.join(DEFINITION_FILE);
-            // The directory of a portable file that is being repeated will be removed.
-            let scripts = portable::scripts_of_copy(Path::new(&spec.system), &definition.source);
             fs::write(&copy, self.secrets.hidden_in_definition(&definition.source))
-                .and_then(|()| portable::write_scripts(&scripts, &self.run_directory.path))
                 .map_err(|error| HarnessError::new(format!("write {}", copy.display()), error))?;
+            scripts::copy_into_run(Path::new(&spec.system), &definition.source, &self.run_directory.path)?;
         }
         Ok(())
     }

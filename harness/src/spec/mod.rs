@@ -25,7 +25,7 @@ pub(crate) mod programs;
 pub(crate) mod protocol_settings;
 pub(crate) mod rules;
 pub(crate) mod scenario;
-mod secret_forms;
+pub(crate) mod secret_forms;
 pub(crate) mod secrets;
 pub(crate) mod setup;
 pub(crate) mod suggest;

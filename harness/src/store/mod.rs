@@ -14,5 +14,6 @@ pub mod observations;
 pub mod portable;
 pub mod run_directory;
 pub mod runs;
+pub(crate) mod scripts;
 pub mod seal;
 pub(crate) mod traffic;

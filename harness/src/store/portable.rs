@@ -1,21 +1,21 @@
 //! `bug.tribunal`: a run as one file, for a bug report.
 //!
 //! The file is JSON. It has the text of the files that are needed to repeat the run, and of the user's
-//! scripts that the definition names. Options that refer to programs of this machine are removed. Such a file
-//! may come from a stranger, so only names that stay inside the target directory are unpacked.
+//! scripts that the definition names. Secrets, and options that refer to programs of this machine, are
+//! removed. Such a file may come from a stranger, so only names that stay inside the target directory are
+//! unpacked.
 
 use super::files;
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
+use super::scripts::{self, Scripts};
 use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{Target, named_files, operations, scenario};
+use crate::spec::{Target, operations, scenario};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tempfile::TempDir;
 
@@ -40,7 +40,7 @@ const FILES: [&str; 9] = [
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
 /// The prefix of the temporary directory into which a portable file is unpacked.
-const UNPACKED: &str = "tribunal-unpacked-";
+pub(super) const UNPACKED: &str = "tribunal-unpacked-";
 
 /// The contents of a portable file.
 #[derive(Serialize, Deserialize)]
@@ -52,7 +52,7 @@ pub struct Portable {
     files: BTreeMap<String, String>,
     /// The contents of the text files that the definition names, by their path below its directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    scripts: BTreeMap<String, String>,
+    scripts: Scripts,
 }
 
 impl Portable {
@@ -80,10 +80,9 @@ impl Portable {
             *text = without_own_programs(text)?;
         }
 
-        let definition = Path::new(system).canonicalize().ok();
-        let scripts = match (files.get(DEFINITION_FILE), definition.as_deref().and_then(Path::parent)) {
-            (Some(text), Some(home)) => scripts(text, home),
-            _ => BTreeMap::new(),
+        let scripts = match files.get(DEFINITION_FILE) {
+            Some(text) => scripts::without_secrets(Path::new(system), text),
+            None => Scripts::new(),
         };
         Ok(Portable { version: 1, files, scripts })
     }
@@ -139,9 +138,9 @@ impl Portable {
         let directory = TempDir::with_prefix(UNPACKED)?;
         // Other names could lead out of the directory.
         for (name, text) in self.files.iter().filter(|(name, _)| is_file_of_run(name)) {
-            files::replace(directory.path(), name, text)?;
+            files::replace_unmasked(directory.path(), name, text)?;
         }
-        write_scripts(&self.scripts, directory.path())?;
+        scripts::write(&self.scripts, directory.path())?;
         Ok(directory)
     }
 }
@@ -150,31 +149,6 @@ impl Portable {
 pub fn is_unpacked(definition: &Path) -> bool {
     let directory = definition.parent().and_then(Path::file_name).unwrap_or_default();
     definition.ends_with(DEFINITION_FILE) && directory.to_string_lossy().starts_with(UNPACKED)
-}
-
-/// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is
-/// its text.
-pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String> {
-    let is_copy = definition.ends_with(DEFINITION_FILE) && definition.with_file_name("test.json").is_file();
-    match definition.with_file_name(".").canonicalize() {
-        Ok(home) if is_copy => scripts(text, &home),
-        _ => BTreeMap::new(),
-    }
-}
-
-/// Writes the files that a definition names into a directory.
-///
-/// # Errors
-/// If they cannot be written.
-pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io::Result<()> {
-    for (name, text) in scripts.iter().filter(|(name, _)| can_be_script(name)) {
-        files::create_directory(directory, Path::new(name).parent().unwrap_or(Path::new("")))?;
-        files::replace(directory, name, text)?;
-        if text.starts_with("#!") {
-            fs::set_permissions(directory.join(name), Permissions::from_mode(0o755))?;
-        }
-    }
-    Ok(())
 }
 
 /// Returns why no other machine could repeat a run on this target; `None` if one could.
@@ -192,21 +166,9 @@ pub fn is_path(system: &str) -> bool {
     systems::names().all(|known| known != name)
 }
 
-fn is_file_of_run(name: &str) -> bool {
+/// Returns whether a portable file has a file of this name among those of its run.
+pub(super) fn is_file_of_run(name: &str) -> bool {
     FILES.contains(&name) || name == DEFINITION_FILE
-}
-
-/// Returns whether a path stays below its directory, and is not that of a file of the run.
-fn can_be_script(name: &str) -> bool {
-    named_files::is_below(name) && !is_file_of_run(name)
-}
-
-/// Returns the text files below the directory `home` that the text of a definition names. Files that not
-/// every user may read, such as keys, are left out.
-fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
-    let files = named_files::of(definition, home).into_iter();
-    let public = files.filter(|(name, file)| can_be_script(name) && !file.is_private);
-    public.map(|(name, file)| (name, file.text)).collect()
 }
 
 fn cannot_write_configuration(error: serde_json::Error) -> HarnessError {
@@ -274,12 +236,5 @@ mod tests {
         let value = |text: &str| serde_json::from_str::<Value>(text).unwrap();
         assert_eq!(value(&without_own_programs(text).unwrap()), value(expected));
         assert_eq!(value(&without_own_programs(expected).unwrap()), value(expected));
-    }
-
-    #[test]
-    fn a_script_stays_in_its_directory_and_replaces_no_file_of_the_run() {
-        for name in ["../x", "/etc/x", "a/../../x", "test.json", "./test.json", ""] {
-            assert!(!can_be_script(name), "{name}");
-        }
     }
 }

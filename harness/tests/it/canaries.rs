@@ -11,7 +11,8 @@ use crate::system_targets::PythonImage;
 use crate::test_program::{terminate, wait_until};
 use project::{Project, with_canaries};
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 /// Settings with secrets: the name, and the text before the secret, of the secret, and after it.
@@ -261,6 +262,25 @@ fn containers_of_a_compose_file_leak_no_canary() {
     let faults = "--on sim --seed 1 --nemesis kill:app --nemesis-interval 1s --time-limit 5s";
     project.test("invalid test", 1, &format!("test --compose compose.yaml {faults} {suite}"));
     project.start_servers("shrink", 1, &mut project.command("shrink store/latest"));
+
+    let mut other = with_portable_file_of(&project);
+    other.write("suite.py", &fs::read_to_string(project.path("suite.py")).unwrap());
+    other.export("SIGNATURE", "<compose_secret_variable>");
+    let variables = requested_variables(
+        &mut other,
+        &[
+            ("DB_PASSWORD", "compose_environment"),
+            ("DATABASE_URL", "compose_url"),
+            ("SMTP_PASSWORD", "compose_default"),
+            ("ROOT_PASSWORD", "compose_list"),
+            ("API_TOKEN", "compose_dotenv"),
+            ("QUEUE_PASSWORD", "compose_env_file"),
+            ("OF_FILE", "compose_secret_file"),
+        ],
+    );
+    let mut replay = other.command("replay bug.tribunal --trust");
+    other.start_servers("replay elsewhere", 1, replay.envs(variables));
+
     project.test(
         "steps",
         1,
@@ -269,5 +289,73 @@ fn containers_of_a_compose_file_leak_no_canary() {
     project.run("init", 0, &mut project.command("init --compose compose.yaml"));
     project.run("doctor", 0, &mut project.command("doctor tribunal.toml --on docker"));
     look_at_store(&mut project);
+    project.assert_no_leak();
+    other.assert_no_leak();
+}
+
+/// Returns a project that has nothing but the portable file of the latest run of another.
+fn with_portable_file_of(author: &Project) -> Project {
+    let mut project = Project::knowing(author);
+    let file = fs::read_to_string(author.path("store/latest/bug.tribunal")).expect("shrink writes it");
+    project.write("bug.tribunal", &file);
+    project
+}
+
+/// Returns the variables that a replay of `bug.tribunal` asks for, each with the canary that it stands for.
+/// `sources` has the ends of their names, with the sources of these canaries.
+fn requested_variables(project: &mut Project, sources: &[(&str, &str)]) -> Vec<(String, String)> {
+    let refused =
+        project.run("replay without variables", 254, &mut project.command("replay bug.tribunal --trust"));
+    let words: Vec<&str> = refused.err.split([' ', ',']).collect();
+    let mut variables = Vec::new();
+    for (ending, source) in sources {
+        let name = words.iter().find(|word| word.ends_with(ending));
+        let name = name.unwrap_or_else(|| panic!("{ending} is not named: {}", refused.err));
+        variables.push(((*name).to_owned(), search::canary_of(source)));
+    }
+    variables
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_portable_file_shows_its_bug_elsewhere_once_it_has_its_secrets() {
+    let mut author = kv();
+    author.plant("token", "<private_file>\n");
+    fs::set_permissions(author.path("token"), Permissions::from_mode(0o600)).unwrap();
+    author.test("test", 1, "test kv.toml --on sim --seed 1 --workload atomic --scenario lost.scenario");
+    author.start_servers("shrink", 1, &mut author.command("shrink store/latest"));
+
+    let mut project = with_portable_file_of(&author);
+    let variables = requested_variables(
+        &mut project,
+        &[
+            ("TRIBUNAL_SET_ADMIN_PASSWORD", "default_password"),
+            ("TRIBUNAL_SET_CACHE_URL", "default_url"),
+            ("DB_PASSWORD", "dotenv"),
+            ("API_TOKEN", "dotenv_export"),
+            ("QUEUE", "dotenv_url"),
+            ("REPLICA_PASSWORD", "named_file"),
+            ("TRIBUNAL_FILE_TOKEN", "private_file"),
+        ],
+    );
+    let mut untrusted = project.command("replay bug.tribunal");
+    project.run("replay without trust", 254, untrusted.envs(variables.clone()));
+
+    // Each further command uses the copies that the one before it has stored.
+    for line in [
+        "replay bug.tribunal",
+        "replay store/latest",
+        "shrink store/latest",
+        "replay store/latest/bug.tribunal",
+    ] {
+        let mut command = project.command(&format!("{line} --trust"));
+        let ended = project.start_servers(line, 1, command.envs(variables.clone()));
+        assert!(ended.out.contains("stale read"), "{}", ended.transcript());
+    }
+
+    let mut test = project.command("test store/latest/system.toml --on sim --workload atomic");
+    let refused = project.run("test of a copy", 255, test.envs(variables));
+    assert!(refused.err.contains("the copy of .env beside it lacks its secrets"), "{}", refused.err);
+    author.assert_no_leak();
     project.assert_no_leak();
 }

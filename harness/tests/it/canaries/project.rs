@@ -66,6 +66,11 @@ impl Project {
         project
     }
 
+    /// Creates an empty project, in which the latest test of another is repeated.
+    pub fn knowing(other: &Project) -> Project {
+        Project { current: other.current.clone(), planted: other.planted.clone(), ..Project::with(&[]) }
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.place.path().join(name)
     }

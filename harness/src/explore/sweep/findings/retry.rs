@@ -56,7 +56,7 @@ impl Sweep {
 
     fn retry_one(&self, entry: &Entry, syntax: &dyn Syntax, stop: &AtomicBool) -> Result<State, String> {
         let path = entry.run.as_deref().ok_or("it has no `run` to try again")?;
-        let stored = RecordedRun::open(path, syntax, &OnlyReading).map_err(not_tried)?;
+        let stored = RecordedRun::open_for_other_code(path, syntax, &OnlyReading).map_err(not_tried)?;
 
         // The run is tried with the system of one of these tests, if possible of one with the same planted
         // bug.
