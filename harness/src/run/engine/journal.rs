@@ -1,5 +1,6 @@
 //! Stores and counts the events of a run.
 
+use super::large_results::LargeResults;
 use crate::check::tally::Tally;
 use cluster::HarnessError;
 use history::jsonl::Writer;
@@ -56,11 +57,12 @@ impl EventStore for History {
 pub struct Journal<'r> {
     pub events: &'r mut dyn EventStore,
     pub tally: Tally,
+    pub large_results: LargeResults,
 }
 
 impl<'r> Journal<'r> {
     pub fn new(events: &'r mut dyn EventStore) -> Journal<'r> {
-        Journal { events, tally: Tally::default() }
+        Journal { events, tally: Tally::default(), large_results: LargeResults::default() }
     }
 
     pub fn add(&mut self, now: Time, event: Event) -> Result<(), HarnessError> {
@@ -70,6 +72,8 @@ impl<'r> Journal<'r> {
 }
 
 pub fn history_write_error(error: std::io::Error) -> HarnessError {
-    HarnessError::new("write the history to the run directory", error)
-        .advise("The events recorded so far are kept; check them with `tribunal check`. Is the disk full?")
+    let error = HarnessError::new("write the history to the run directory", error);
+    let kept = "The events recorded so far are kept; check them with `tribunal check`.";
+    let advice = error.advice.as_ref().map_or_else(|| kept.to_owned(), |remedy| format!("{kept} {remedy}"));
+    error.advise(advice)
 }

@@ -263,7 +263,13 @@ impl Engine<'_> {
         }
     }
 
-    fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
+    fn handle_completion(&mut self, process: ProcessId, mut outcome: Outcome) -> Result<(), HarnessError> {
+        if let Outcome::Ok(reply) = &outcome
+            && let Some(why) = self.state.journal.large_results.refusal(reply)
+        {
+            outcome = Outcome::Unknown(UnknownReason::Other(why));
+            self.state.cluster.retire(process);
+        }
         let timed_out = self.state.clients.late.complete(process);
         let is_late = timed_out.is_some();
         let name = match timed_out {

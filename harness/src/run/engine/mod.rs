@@ -11,6 +11,7 @@ mod clients;
 mod config;
 mod faults;
 mod journal;
+mod large_results;
 mod late_calls;
 mod main_loop;
 mod part;

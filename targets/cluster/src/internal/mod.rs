@@ -52,3 +52,6 @@ mod tests {
         }
     }
 }
+
+/// How the reason begins for which a response was refused, if it has exceeded a limit.
+pub const TOO_LARGE: &str = "the response is too large";

@@ -1,9 +1,11 @@
 //! One HTTP connection, which is never opened again on its own.
 
+use super::ClientEndpoint;
+use super::budget::{Budget, check_tree, too_large};
+use super::http_framing::{Counted, Framing};
 use super::tls::Tls;
-use super::{ClientEndpoint, MAX_RESPONSE};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::Method;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -65,6 +67,9 @@ impl Response {
 pub struct HttpConnection {
     address: SocketAddr,
     requests: SendRequest<Full<Bytes>>,
+    framing: Framing,
+    /// Whether a response was not read to its end.
+    is_broken: bool,
 }
 
 impl HttpConnection {
@@ -87,17 +92,20 @@ impl HttpConnection {
     }
 
     async fn over(stream: Box<dyn Stream>, address: SocketAddr) -> io::Result<HttpConnection> {
+        let framing = Framing::default();
+        let stream = Counted { stream, framing: framing.clone() };
         let (requests, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         // The task ends when the connection is closed or dropped; requests report its errors.
         tokio::spawn(connection);
-        Ok(HttpConnection { address, requests })
+        Ok(HttpConnection { address, requests, framing, is_broken: false })
     }
 
     /// Sends a request, and returns the response.
     ///
     /// # Errors
     /// `NotConnected` if the connection was closed before: then nothing was sent. If the connection fails
-    /// later, or the response is longer than 64 MiB, the server may have executed the request.
+    /// later, the server may have executed the request. So it may with `InvalidData`, which means that the
+    /// response exceeds a limit.
     pub async fn send(&mut self, request: Request) -> io::Result<Response> {
         self.requests.ready().await.map_err(|error| io::Error::new(io::ErrorKind::NotConnected, error))?;
         let Request { method, path, headers, body } = request;
@@ -106,18 +114,58 @@ impl HttpConnection {
         let request = request.header(CONTENT_TYPE, "application/json").body(Full::new(body));
         let mut request = request.map_err(io::Error::other)?;
         request.headers_mut().extend(headers);
-        let (head, body) = self.requests.send_request(request).await.map_err(io::Error::other)?.into_parts();
+
+        self.is_broken = true;
+        self.framing.follow(&mut request);
+        let response = self.requests.send_request(request).await;
+        let (head, body) = response.map_err(|error| self.failure(error))?.into_parts();
         let has_length = body.size_hint().exact().is_some() || head.headers.contains_key(TRANSFER_ENCODING);
-        let body = read_body(body, has_length).await?;
+        let body = self.read_body(body, has_length).await?;
+        self.is_broken = false;
         // Some servers close the connection after each response. Then `is_open` must not return true any
         // more.
         let _closed = self.requests.ready().await;
+        check_tree(&body)?;
         Ok(Response::new(head.status.as_u16(), headers_by_name(&head.headers), &body, has_length))
     }
 
     /// Returns whether the server has kept the connection open for another request.
     pub fn is_open(&self) -> bool {
-        !self.requests.is_closed()
+        !self.is_broken && !self.requests.is_closed()
+    }
+
+    /// Reads a body. A body without a length ends with the connection, even if the server does not end TLS
+    /// first.
+    async fn read_body(&self, mut body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
+        let mut budget = Budget::default();
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let data = match frame {
+                Ok(frame) => frame.into_data().unwrap_or_default(),
+                Err(error) if !has_length && is_end_of_connection(&error) => break,
+                Err(error) => return Err(self.failure(error)),
+            };
+            self.framing.note_body(data.len());
+            self.framing.check()?;
+            budget.take(data.len())?;
+            bytes.extend_from_slice(&data);
+        }
+        Ok(bytes)
+    }
+
+    /// Converts an error of `hyper`, and names the limit if the response has exceeded one.
+    fn failure(&self, error: hyper::Error) -> io::Error {
+        if let Err(exceeded) = self.framing.check() {
+            return exceeded;
+        }
+        if error.is_parse_too_large() {
+            return too_large("it has more than 100 headers, or 408 KiB of them");
+        }
+        // The limits of trailers and of the extensions of chunks have no kinds of their own.
+        match error.source().map(ToString::to_string) {
+            Some(cause) if cause.ends_with("over limit") || cause.ends_with("overflow") => too_large(cause),
+            _ => io::Error::other(error),
+        }
     }
 }
 
@@ -154,18 +202,4 @@ fn headers_by_name(received: &HeaderMap) -> BTreeMap<String, String> {
 fn is_end_of_connection(error: &(dyn Error + 'static)) -> bool {
     let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
     cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
-}
-
-/// Reads a body. A body without a length ends with the connection, even if the server does not end TLS first.
-async fn read_body(body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
-    let mut body = Limited::new(body, MAX_RESPONSE);
-    let mut bytes = Vec::new();
-    while let Some(frame) = body.frame().await {
-        match frame {
-            Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            Err(error) if !has_length && is_end_of_connection(&*error) => break,
-            Err(error) => return Err(io::Error::other(error)),
-        }
-    }
-    Ok(bytes)
 }

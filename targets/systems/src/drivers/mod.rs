@@ -5,10 +5,12 @@
 //! done" is a failure, and any other leaves the outcome unknown and is quoted in its reason. A driver never
 //! sends a request again that may have been executed: that would hide an unknown outcome.
 
+mod budget;
 pub(crate) mod etcd;
 mod generated;
 mod http;
 mod http_connection;
+mod http_framing;
 #[cfg(test)]
 mod mock_server;
 mod mysql;
@@ -42,9 +44,6 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpStream;
-
-/// The size of the longest response that is accepted from a server, in bytes: a list of some million numbers.
-const MAX_RESPONSE: usize = 64 << 20;
 
 /// How many characters of a response or an error message are quoted.
 const MAX_EXCERPT: usize = 300;

@@ -6,7 +6,8 @@
 //! the latest messages. So each read first requests the number of messages from the leader of the stream, and
 //! waits until the replica has as many.
 
-use super::{ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login};
+use super::budget::{Budget, ITEM, check_tree};
+use super::{ClientEndpoint, Driver, connection_failure, excerpt, is_open, refused_login};
 use crate::typed;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, Key, Outcome, Reply, UnknownReason, Value};
@@ -181,7 +182,7 @@ impl Connection {
     async fn add(&mut self, key: Key, value: Value) -> io::Result<Outcome> {
         let id = if self.message_ids { Some(format!("{}.{}", key.0, value.0)) } else { None };
         self.publish(&format!("set.{}", key.0), id.as_deref(), value.0.to_string().as_bytes()).await?;
-        let stored = self.response().await?;
+        let stored = self.response(&mut Budget::default()).await?;
         if stored.status == Some(503) {
             return Ok(Outcome::Fail(FailReason::Other("no node accepts messages".to_owned())));
         }
@@ -247,26 +248,28 @@ impl Connection {
         if count == 0 {
             return Ok(elements);
         }
+        let mut budget = Budget::default();
         let batch = json!({"batch": count, "expires": CATCH_UP_NS}).to_string();
         let mut message =
             self.request(&format!("$JS.API.CONSUMER.MSG.NEXT.{STREAM}.{name}"), batch.as_bytes()).await?;
         loop {
             let text = String::from_utf8_lossy(&message.payload);
             let element = text.parse().map_err(|_| {
+                let text = excerpt(&text);
                 io::Error::other(format!("a message has the status {:?} and holds {text:?}", message.status))
             })?;
             elements.push(Value(element));
             if elements.len() as u64 == count {
                 return Ok(elements);
             }
-            message = self.response().await?;
+            message = self.response(&mut budget).await?;
         }
     }
 
     /// Publishes a message and returns the first response.
     async fn request(&mut self, subject: &str, payload: &[u8]) -> io::Result<Message> {
         self.publish(subject, None, payload).await?;
-        self.response().await
+        self.response(&mut Budget::default()).await
     }
 
     /// Publishes a message as the next request.
@@ -277,10 +280,10 @@ impl Connection {
     }
 
     /// Reads the next message of the response to the last request.
-    async fn response(&mut self) -> io::Result<Message> {
+    async fn response(&mut self, budget: &mut Budget) -> io::Result<Message> {
         let inbox = format!("{}.{}", self.inbox, self.requests);
         loop {
-            let message = self.next().await?;
+            let message = self.next(budget).await?;
             // The rest of an earlier request's response is of no interest. Messages of the stream keep their
             // subject.
             if !message.subject.starts_with(&self.inbox) || message.subject == inbox {
@@ -290,23 +293,24 @@ impl Connection {
     }
 
     /// Reads the next message.
-    async fn next(&mut self) -> io::Result<Message> {
+    async fn next(&mut self, budget: &mut Budget) -> io::Result<Message> {
         loop {
             let mut line = String::new();
             (&mut self.stream).take(MAX_LINE).read_line(&mut line).await?;
             if !line.is_empty() && !line.ends_with('\n') {
                 return Err(unexpected(&line));
             }
+            budget.take(ITEM + line.len())?;
             let words: Vec<&str> = line.split_whitespace().collect();
             match words.first() {
                 None => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Some(&"PING") => self.stream.write_all(b"PONG\r\n").await?,
                 Some(&("INFO" | "PONG" | "+OK")) => {}
-                Some(&"MSG") => return self.message(&words, 0).await,
+                Some(&"MSG") => return self.message(&words, 0, budget).await,
                 Some(&"HMSG") => {
                     // The line ends with the length of the headers and the total length.
                     let headers = words.iter().nth_back(1).and_then(|length| length.parse().ok());
-                    return self.message(&words, headers.ok_or_else(|| unexpected(&line))?).await;
+                    return self.message(&words, headers.ok_or_else(|| unexpected(&line))?, budget).await;
                 }
                 Some(&"-ERR") if line.contains("Authorization Violation") => {
                     return Err(refused_login(&line));
@@ -317,10 +321,11 @@ impl Connection {
     }
 
     /// Reads the content of a message, which begins with this many bytes of headers.
-    async fn message(&mut self, words: &[&str], headers: usize) -> io::Result<Message> {
+    async fn message(&mut self, words: &[&str], headers: usize, budget: &mut Budget) -> io::Result<Message> {
         let length = words.last().and_then(|length| length.parse::<usize>().ok());
-        let length = length.filter(|length| (headers..=MAX_RESPONSE).contains(length));
+        let length = length.filter(|length| *length >= headers);
         let length = length.ok_or_else(|| unexpected(&words.join(" ")))?;
+        budget.take(length)?;
         // The content is followed by CR LF.
         let mut payload = vec![0; length + 2];
         self.stream.read_exact(&mut payload).await?;
@@ -345,7 +350,7 @@ fn publication(subject: &str, inbox: &str, id: Option<&str>, payload: &[u8]) -> 
 }
 
 fn missing_field(field: &str, response: &Json) -> io::Error {
-    io::Error::other(format!("the response has no {field}: {response}"))
+    io::Error::other(format!("the response has no {field}: {}", excerpt(&response.to_string())))
 }
 
 fn unexpected(line: &str) -> io::Error {
@@ -358,6 +363,7 @@ impl Message {
     /// # Errors
     /// If it reports one.
     fn json(&self) -> io::Result<Json> {
+        check_tree(&self.payload)?;
         let json: Json = serde_json::from_slice(&self.payload).unwrap_or_default();
         match &json["error"]["description"] {
             Json::String(why) => Err(io::Error::other(excerpt(why))),
@@ -383,7 +389,7 @@ mod tests {
         let (mut server, _) = listener.accept().await.unwrap();
         server.write_all(output).await.unwrap();
         drop(server);
-        Connection::new(client, false).next().await
+        Connection::new(client, false).next(&mut Budget::default()).await
     }
 
     #[tokio::test]

@@ -4,11 +4,10 @@
 //! answers a read for the master. A change that a writable replica has executed counts as on a master. In
 //! cluster mode, each call goes to the node of its client first, and from there to the node that has its key.
 
+use super::budget::{Budget, ITEM, too_large};
 use super::generated::{self, Generated};
 use super::value_size::{self, ValueSize};
-use super::{
-    ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login, try_login,
-};
+use super::{ClientEndpoint, Driver, connection_failure, excerpt, is_open, refused_login, try_login};
 use crate::typed;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{
@@ -29,6 +28,8 @@ const COMPARE_AND_SET: &str = "local found = redis.call('GET', KEYS[1]) or '' \
 
 /// How deeply lists may be nested in a response. `COMMAND DOCS` nests them most.
 const MAX_DEPTH: u32 = 24;
+/// The size of the longest line, in bytes. Long texts are bulk strings, which are no lines.
+const MAX_LINE: u64 = 1 << 20;
 
 /// The errors with which a cluster discards a transaction before it executes any of its commands.
 const CLUSTER_REFUSALS: [&str; 5] = ["MOVED ", "ASK ", "CROSSSLOT ", "TRYAGAIN ", "CLUSTERDOWN "];
@@ -344,7 +345,7 @@ impl Connection {
 
     /// Reads the next value from the server.
     async fn receive(&mut self) -> io::Result<Resp> {
-        read(&mut (&mut self.stream).take(MAX_RESPONSE as u64), MAX_DEPTH).await
+        read(&mut self.stream, &mut Budget::default(), MAX_DEPTH).await
     }
 
     fn master(&self, role: &Resp) -> Option<NodeId> {
@@ -387,11 +388,15 @@ fn unexpected_line(line: &str) -> io::Error {
 /// Reads one value, in which lists may be nested as often as `depth` says.
 fn read<'a, S: AsyncBufRead + Unpin + Send>(
     stream: &'a mut S,
+    budget: &'a mut Budget,
     depth: u32,
 ) -> Pin<Box<dyn Future<Output = io::Result<Resp>> + Send + 'a>> {
     Box::pin(async move {
         let mut line = String::new();
-        stream.read_line(&mut line).await?;
+        if (&mut *stream).take(MAX_LINE).read_line(&mut line).await? as u64 == MAX_LINE {
+            return Err(too_large("it has a line of more than 1 MiB"));
+        }
+        budget.take(ITEM + line.len())?;
         if line.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -414,7 +419,8 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
             b':' => Ok(Resp::Integer(number)),
             b'$' | b'*' if number < 0 => Ok(Resp::Nil),
             // A bulk string, which is followed by CR LF.
-            b'$' if number <= MAX_RESPONSE as i64 => {
+            b'$' => {
+                budget.take(number as usize)?;
                 let mut text = vec![0; number as usize + 2];
                 stream.read_exact(&mut text).await?;
                 text.truncate(text.len() - 2);
@@ -426,7 +432,7 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
                 let length = if is_map { number.saturating_mul(2) } else { number };
                 let mut list = Vec::new();
                 for _ in 0..length {
-                    list.push(read(stream, depth - 1).await?);
+                    list.push(read(stream, budget, depth - 1).await?);
                 }
                 Ok(if is_map { Resp::Map(list) } else { Resp::List(list) })
             }
@@ -567,7 +573,7 @@ mod tests {
 
     fn parse(mut bytes: &[u8]) -> io::Result<Resp> {
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-        runtime.block_on(read(&mut bytes, MAX_DEPTH))
+        runtime.block_on(read(&mut bytes, &mut Budget::default(), MAX_DEPTH))
     }
 
     #[test]

@@ -9,6 +9,7 @@
 //! In this file, a node is a znode. A client that reconnects sends the last transaction id (zxid) that it has
 //! seen, as ZooKeeper's own clients do, so that it never reads an older state.
 
+use super::budget::Budget;
 use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, connection_failure, is_open};
 use cluster::{Client, Connecting};
@@ -25,8 +26,6 @@ use tokio::net::TcpStream;
 
 /// How long a server should keep the session of a silent client.
 const SESSION: Duration = Duration::from_secs(10);
-/// The length of the longest response that is accepted: more than a server sends by default.
-const MAX_LENGTH: i32 = 64 << 20;
 /// How often a node is created or changed if the server reports in turn that it exists and that it does not.
 const ATTEMPTS: usize = 10;
 /// The version that stands for any version.
@@ -371,9 +370,11 @@ impl Connection {
 
     async fn read(&mut self) -> io::Result<Fields> {
         let length = self.stream.read_i32().await?;
-        if !(0..=MAX_LENGTH).contains(&length) {
+        if length < 0 {
             return Err(invalid(&format!("the server sent a response with the invalid length {length}")));
         }
+        let mut budget = Budget::default();
+        budget.take(length as usize)?;
         let mut bytes = vec![0; length as usize];
         self.stream.read_exact(&mut bytes).await?;
         Ok(Fields { bytes, at: 0 })

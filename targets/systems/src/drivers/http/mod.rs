@@ -395,6 +395,9 @@ impl Connection {
         for _ in 0..=MAX_REDIRECTS {
             let mut response = match self.http.send(request.clone()).await {
                 Ok(response) => response,
+                Err(error) if call.is_read() && error.kind() == io::ErrorKind::InvalidData => {
+                    return Err(failed(error.to_string()));
+                }
                 Err(error) if call.is_read() || error.kind() == io::ErrorKind::NotConnected => {
                     return Err(Outcome::Fail(FailReason::Unreachable));
                 }

@@ -6,8 +6,9 @@
 //! result set continues with a packet for each column, an EOF packet, a packet for each row, and another EOF
 //! packet.
 
+use crate::drivers::budget::{Budget, ITEM};
 use crate::drivers::sql::Rows;
-use crate::drivers::{MAX_RESPONSE, is_open, refused_login};
+use crate::drivers::{is_open, refused_login};
 use sha1::{Digest, Sha1};
 use std::fmt;
 use std::io;
@@ -48,8 +49,6 @@ pub struct Session {
     stream: BufReader<TcpStream>,
     /// The number of the next packet.
     sequence: u8,
-    /// How many more bytes the response may have.
-    left: usize,
 }
 
 /// The reason why a statement has no result.
@@ -91,8 +90,9 @@ impl Session {
     pub async fn open(address: SocketAddr, user: &str, password: &str) -> Result<Session, Error> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let mut session = Session { stream: BufReader::new(stream), sequence: 0, left: MAX_RESPONSE };
-        let greeting = session.receive().await?;
+        let mut session = Session { stream: BufReader::new(stream), sequence: 0 };
+        let mut budget = Budget::default();
+        let greeting = session.receive(&mut budget).await?;
         check_error(&greeting)?;
         // HandshakeResponse41: capabilities, maximum packet size, character set, 23 reserved bytes, the user
         // with a final NUL, the password proof after its length, and the name of the method.
@@ -106,7 +106,7 @@ impl Session {
         login.extend(proof);
         login.extend(METHOD);
         session.send(&login).await?;
-        let mut answer = session.receive().await?;
+        let mut answer = session.receive(&mut budget).await?;
         if let Some(switch) = answer.strip_prefix(&[AUTH_SWITCH]) {
             // An empty password is empty in other methods as well.
             let challenge = switch.strip_prefix(METHOD).and_then(|rest| rest.get(..20));
@@ -117,7 +117,7 @@ impl Session {
                 return Err(refused_login(&why).into());
             }
             session.send(&prove(password, challenge.unwrap_or_default())).await?;
-            answer = session.receive().await?;
+            answer = session.receive(&mut budget).await?;
         }
         check_error(&answer)?;
         Ok(session)
@@ -136,7 +136,8 @@ impl Session {
     pub async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
         self.sequence = 0;
         self.send(&[&[COM_QUERY], sql.as_bytes()].concat()).await?;
-        let first = self.receive().await?;
+        let mut budget = Budget::default();
+        let first = self.receive(&mut budget).await?;
         check_error(&first)?;
         let mut rest = &first[1..];
         if first[0] == OK_PACKET {
@@ -148,11 +149,11 @@ impl Session {
         }
         // Skip the definitions of the columns and the EOF packet after them.
         for _ in 0..=columns {
-            self.receive().await?;
+            self.receive(&mut budget).await?;
         }
         let mut rows = Rows::default();
         loop {
-            let row = self.receive().await?;
+            let row = self.receive(&mut budget).await?;
             check_error(&row)?;
             // A row can begin with the same byte, but then a length of 8 bytes follows.
             if row[0] == EOF_PACKET && row.len() < 9 {
@@ -176,20 +177,18 @@ impl Session {
         let [a, b, c, ..] = (content.len() as u64).to_le_bytes();
         let packet = [&[a, b, c, self.sequence], content].concat();
         self.sequence = self.sequence.wrapping_add(1);
-        self.left = MAX_RESPONSE;
         self.stream.write_all(&packet).await
     }
 
     /// Reads a message, which may consist of several packets. It is not empty.
-    async fn receive(&mut self) -> io::Result<Vec<u8>> {
+    async fn receive(&mut self, budget: &mut Budget) -> io::Result<Vec<u8>> {
         let mut content = Vec::new();
         loop {
             let [a, b, c, sequence] = self.stream.read_u32().await?.to_be_bytes();
             self.sequence = sequence.wrapping_add(1);
             let length = u32::from_le_bytes([a, b, c, 0]) as usize;
             let begin = content.len();
-            self.left =
-                self.left.checked_sub(length).ok_or_else(|| unexpected("a response that is too long"))?;
+            budget.take(ITEM + length)?;
             content.resize(begin + length, 0);
             self.stream.read_exact(&mut content[begin..]).await?;
             if length < MAX_PACKET {

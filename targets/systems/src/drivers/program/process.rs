@@ -4,7 +4,8 @@
 //! standard output (see `json_lines`). Request 0 is the setup. A timeout cancels the future of a call at any
 //! await point, so the [`State`] is set before each one to what holds if the future is dropped there.
 
-use crate::drivers::{ClientEndpoint, MAX_RESPONSE, RunFacts, excerpt};
+use crate::drivers::budget::{Budget, check_tree};
+use crate::drivers::{ClientEndpoint, RunFacts, excerpt};
 use crate::json_lines;
 use crate::node_state::Reporter;
 use crate::variables::Variables;
@@ -18,7 +19,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 /// How much of the end of `client.log` is searched for the last message of a program, in bytes.
@@ -34,6 +35,8 @@ pub struct Program {
     responses: BufReader<ChildStdout>,
     /// The part of the next line that was read so far.
     line: Vec<u8>,
+    /// What that part has taken.
+    budget: Budget,
     /// The file with its standard error.
     log: File,
     /// The length that this file had before the program started.
@@ -102,6 +105,7 @@ impl Program {
             responses: BufReader::new(responses),
             child,
             line: Vec::new(),
+            budget: Budget::default(),
             log,
             log_begin,
             id: 0,
@@ -193,19 +197,35 @@ impl Program {
     /// Reads the response to the last request. If the future is cancelled, the next call continues with the
     /// same line.
     pub async fn response(&mut self) -> io::Result<String> {
-        let left = MAX_RESPONSE.saturating_sub(self.line.len()) as u64;
-        let read = (&mut self.responses).take(left).read_until(b'\n', &mut self.line).await;
+        let read = self.read_line().await;
         self.state = State::Spent;
+        self.budget = Budget::default();
+        let line = std::mem::take(&mut self.line);
         read?;
-        if self.line.is_empty() {
+        check_tree(&line)?;
+        if line.is_empty() {
             return Err(self.exit_error(io::ErrorKind::Other).await);
         }
-        let line = String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned();
+        let line = String::from_utf8_lossy(&line).into_owned();
         // After any other line, responses and requests would be out of step.
         if line.ends_with('\n') && json_lines::answers(self.id, &line) {
             self.state = State::Idle;
         }
         Ok(line)
+    }
+
+    /// Reads until `line` is whole, or the output ends.
+    async fn read_line(&mut self) -> io::Result<()> {
+        while !self.line.ends_with(b"\n") {
+            let mut received = self.responses.fill_buf().await?;
+            let length = io::BufRead::read_until(&mut received, b'\n', &mut self.line)?;
+            if length == 0 {
+                break;
+            }
+            self.responses.consume(length);
+            self.budget.take(length)?;
+        }
+        Ok(())
     }
 
     /// Waits until the program has exited, and says why it did.
