@@ -15,11 +15,13 @@ use cluster::internal::without_colours;
 use history::{NodeId, Time};
 use jiff::civil;
 use jiff::tz::{Offset, TimeZone};
+use linux::log_file;
 use regex::{Captures, Regex};
 use sizes::{LogSizes, WriteTimes};
 use stack_traces::Kind;
 use std::collections::VecDeque;
-use std::io::{BufRead, BufReader, Read};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -31,6 +33,11 @@ const LOG: &str = "node.log";
 const DELAY_OF_SAMPLES: Duration = Duration::from_millis(100);
 /// The largest number of lines of one node.
 const MAX_LINES: usize = 2_000;
+/// How many lines are read from the beginning of a log, and of a log that has exceeded its limit. Of the rest
+/// only the last bytes are read, so that a flood does not delay the report by minutes.
+const FIRST_LINES: usize = 500_000;
+const FIRST_LINES_OF_FLOOD: usize = 20_000;
+const LAST_BYTES: u64 = 256 << 10;
 /// The largest number of bytes of a line.
 const MAX_BYTES: u64 = 64 << 10;
 /// The largest number of characters of a line that are shown.
@@ -160,29 +167,49 @@ fn read_log(
 /// Returns the lines of a file in the directory of a node; none if it has no such file.
 fn lines_of(run: &Path, node: NodeId, name: &str) -> impl Iterator<Item = Line> + use<> {
     let file = files::optional(files::open(run, sizes::folder(node).join(name)));
-    file.map(BufReader::new).into_iter().flat_map(lines)
+    file.into_iter().flat_map(lines_without_flood)
+}
+
+/// Returns the lines of a log. Of one with too many, it returns only the first and the last.
+fn lines_without_flood(file: File) -> impl Iterator<Item = Line> {
+    let length = file.metadata().map_or(0, |file| file.len());
+    let mut log = BufReader::new(file);
+    let mut left = if log_file::was_shortened(log.get_ref()) { FIRST_LINES_OF_FLOOD } else { FIRST_LINES };
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        if left == 0 && end + LAST_BYTES < length {
+            end = log.seek(SeekFrom::Start(length - LAST_BYTES)).ok()?;
+            let _rest_of_a_line = next_line(&mut log, &mut end);
+        }
+        left = left.saturating_sub(1);
+        next_line(&mut log, &mut end)
+    })
 }
 
 /// Returns the lines of a log. A very long line counts as several.
 pub fn lines(mut log: impl BufRead) -> impl Iterator<Item = Line> {
-    let mut bytes = Vec::new();
     let mut end = 0;
-    std::iter::from_fn(move || {
-        bytes.clear();
-        let length = log.by_ref().take(MAX_BYTES).read_until(b'\n', &mut bytes).ok()?;
-        if length == 0 {
-            return None;
-        }
-        let offset = end;
-        end += length as u64;
+    std::iter::from_fn(move || next_line(&mut log, &mut end))
+}
 
-        let mut text: String =
-            String::from_utf8_lossy(&bytes).trim_end().chars().take(MAX_SEARCHED).collect();
-        if text.contains('\x1b') {
-            text = without_colours(&text);
-        }
-        Some(Line { offset, text })
-    })
+/// Reads the line that begins at the offset `end`, and moves that behind it.
+fn next_line(log: &mut impl BufRead, end: &mut u64) -> Option<Line> {
+    let mut bytes = Vec::new();
+    let length = log.take(MAX_BYTES).read_until(b'\n', &mut bytes).ok()?;
+    if length == 0 {
+        return None;
+    }
+    let offset = *end;
+    *end += length as u64;
+
+    let mut text = String::from_utf8_lossy(&bytes).trim_end().to_owned();
+    if text.len() > MAX_SEARCHED {
+        text = text.chars().take(MAX_SEARCHED).collect();
+    }
+    if text.contains('\x1b') {
+        text = without_colours(&text);
+    }
+    Some(Line { offset, text })
 }
 
 /// Gives times to the lines of one log, in their order.

@@ -5,17 +5,18 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// The line that replaces the middle of a log that became too large.
 pub const LOG_GAP: &str = "\n[tribunal: this log became too large, so lines are missing here]\n";
 
 /// The size in bytes above which a log is shortened.
-const LIMIT: u64 = 256 << 20;
+pub const LIMIT: u64 = 256 << 20;
 /// The number of bytes that remain of its beginning.
 pub const HEAD: u64 = 64 << 20;
 /// The number of bytes that remain of its end.
-const TAIL: u64 = 16 << 20;
+pub const TAIL: u64 = 16 << 20;
 
 /// Returns the end of a file, at most this number of bytes.
 ///
@@ -34,6 +35,12 @@ pub fn is_too_large(log: &Path) -> bool {
     fs::metadata(log).is_ok_and(|file| file.len() > LIMIT)
 }
 
+/// Returns whether the middle of a log was cut out.
+pub fn was_shortened(log: &File) -> bool {
+    let mut gap = [0; LOG_GAP.len()];
+    log.read_exact_at(&mut gap, HEAD).is_ok() && gap == LOG_GAP.as_bytes()
+}
+
 /// Replaces the middle of a log by [`LOG_GAP`]. Lines that are written meanwhile may be lost.
 ///
 /// # Errors
@@ -45,8 +52,10 @@ pub fn shorten(log: &Path) -> io::Result<()> {
 fn keep_ends(log: &Path, head: u64, end: u64) -> io::Result<()> {
     let end = tail(log, end)?;
     let mut file = File::options().append(true).open(log)?;
-    file.set_len(head)?;
-    file.write_all(&[LOG_GAP.as_bytes(), &end].concat())
+    // The gap is written in place, so that no line of a program that logs meanwhile comes before it.
+    File::options().write(true).open(log)?.write_all_at(LOG_GAP.as_bytes(), head)?;
+    file.set_len(head + LOG_GAP.len() as u64)?;
+    file.write_all(&end)
 }
 
 #[cfg(test)]

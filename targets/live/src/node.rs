@@ -54,6 +54,8 @@ const SIMULATED_STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// The status of a pod passes through the API server, which is slow and may be far away.
 const DISTANT_STATUS_INTERVAL: Duration = Duration::from_millis(300);
 const DISTANT_STATUS_DELAY: Duration = Duration::from_secs(1);
+/// How often the sizes of logs are checked. A program can write some tens of megabytes in this time.
+const LOG_INTERVAL: Duration = Duration::from_millis(25);
 /// How much of the end of a log is searched for the message of a panic.
 const TRACE_BYTES: u64 = 1 << 20;
 /// How long a container engine may take to report that a container has exited, after its process has ended.
@@ -657,11 +659,13 @@ impl Node {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Polls and records the node's status until the task is cancelled. Also limits the size of the node's
-    /// log and of the log of its client programs.
+    /// Polls and records the node's status until the task is cancelled. Also has its logs limited.
     pub async fn poll_status(self: Arc<Self>, calm: Calm) {
+        // The simulator limits the logs itself, at each write.
+        if self.hosts.simulation().is_none() {
+            drop(tokio::spawn(Arc::clone(&self).limit_logs()));
+        }
         let mut last_leads = None;
-        let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
         loop {
             let running =
                 self.state(|state| Some((state.process.as_ref()?.pid, state.serving.as_ref()?.control)));
@@ -684,15 +688,23 @@ impl Node {
                 calm.end();
             }
 
+            calm.await_interval(self.status_interval()).await;
+            if self.hosts.simulation().is_some() {
+                calm.pause().await;
+            }
+        }
+    }
+
+    /// Limits the size of the node's log and of the log of its client programs, until the runtime ends.
+    async fn limit_logs(self: Arc<Self>) {
+        let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
+        loop {
             for log in logs.clone().into_iter().filter(|log| log_file::is_too_large(log)) {
                 if let Err(error) = self.run_blocking(move |_| log_file::shorten(&log)).await {
                     tracing::debug!("cannot shorten a log of {}: {error}", self.id());
                 }
             }
-            calm.await_interval(self.status_interval()).await;
-            if self.hosts.simulation().is_some() {
-                calm.pause().await;
-            }
+            sleep(LOG_INTERVAL).await;
         }
     }
 

@@ -19,11 +19,21 @@ const IN_USE: [&str; 8] =
     ["total_rss", "total_shmem", "anon", "shmem", "kernel_stack", "pagetables", "slab_unreclaimable", "sock"];
 
 /// Returns the number of bytes that this process can still use without swapping: what the machine has
-/// available, or what is left in one of its cgroups if that is less. Returns `None` if the kernel does
-/// not report it.
+/// available, or what is left in one of its cgroups, or half of its address space, whichever is least.
+/// Returns `None` if the kernel does not report it.
 pub fn available_memory() -> Option<u64> {
     let machine = available(&fs::read_to_string("/proc/meminfo").ok()?)?;
-    Some(MemoryLimits::of_this_process().left().map_or(machine, |left| machine.min(left)))
+    // Stacks, code and the reserves of the allocator take much of a limited address space.
+    let addressable = address_space().map_or(u64::MAX, |limit| limit / 2);
+    let own = machine.min(addressable);
+    Some(MemoryLimits::of_this_process().left().map_or(own, |left| own.min(left)))
+}
+
+/// Returns the limit that `ulimit -v` sets, in bytes; `None` if there is none.
+fn address_space() -> Option<u64> {
+    let limits = fs::read_to_string("/proc/self/limits").ok()?;
+    let line = limits.lines().find_map(|line| line.strip_prefix("Max address space"))?;
+    line.split_whitespace().next()?.parse().ok()
 }
 
 /// Parses the available memory in the text of `/proc/meminfo`.

@@ -5,6 +5,7 @@
 //! made to:
 //!
 //! * After [`MAX_STOPS`] stops at one virtual instant, it is *throttled*: it waits for [`PAUSE`].
+//! * If it floods its log, it waits until that is paid for (`schedule/printing.rs`).
 //! * If it runs without any stop, it is *examined*: single-stepped to find a spin loop (`trace/spins.rs`). A
 //!   thread that spins is preempted at a point that the seed chooses.
 //! * If no loop is found, it is finally preempted at an arbitrary point. The run is then *inexact*: its seed
@@ -16,6 +17,7 @@ use super::places::{Passage, Program};
 use super::schedule::Scheduler;
 use super::schedule::clock::SECOND;
 use super::schedule::order::Interruption;
+use super::schedule::printing;
 use super::schedule::thread::{Stops, Thread};
 use super::table::{self, Policy};
 use super::trace::instructions;
@@ -105,8 +107,14 @@ impl Turn<'_> {
     }
 
     fn step(&mut self) -> Next {
-        if self.thread.stops.count > MAX_STOPS && self.thread.waiting.is_none() && self.thread.signal == 0 {
-            return self.pause(PAUSE);
+        if self.thread.waiting.is_none() && self.thread.signal == 0 {
+            if let Some(time) = self.thread.printing.wait(self.scheduler.clocks.monotonic) {
+                self.machine.differences.insert(printing::SLOWED.to_owned());
+                return self.pause(time.max(PAUSE));
+            }
+            if self.thread.stops.count > MAX_STOPS {
+                return self.pause(PAUSE);
+            }
         }
         if !self.attempt() || self.scheduler.obstacle.is_some() {
             return Next::Waits;

@@ -5,8 +5,11 @@
 //! bytes through its copy of the descriptor whenever there is room.
 
 use super::files::changes::{self, FileWrite};
+use super::files::paths::path_of;
 use super::transfer::{Transfer, without_blocking};
 use super::{Call, Outcome, Step, number_of, require, signal_files, sockets, terminals};
+use crate::log_file;
+use crate::virtual_time::requests::CONTROLLER;
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::schedule::timers::TimerId;
@@ -71,6 +74,7 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
         return Ok(Step::Wait(Waiting::Printing));
     }
     call.waited.take_if(|waited| matches!(waited, Waiting::Printing));
+    limit_printing(call, transfer)?;
 
     let file = &*transfer.descriptor;
     match file.kind {
@@ -107,6 +111,33 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
         }
         Kind::Device | Kind::Pipe | Kind::Other => write_stream(call, transfer),
     }
+}
+
+/// Charges a thread of a world for a write to its standard streams or to a pipe. The log of client programs
+/// is a file that they write themselves, so it is shortened here.
+fn limit_printing(call: &mut Call<'_>, transfer: &Transfer) -> Result<(), i32> {
+    /// What a write that may not wait is taken to move, at most.
+    const PIPE_CAPACITY: usize = 64 << 10;
+
+    let file = &*transfer.descriptor;
+    let is_standard_stream = [libc::STDOUT_FILENO, libc::STDERR_FILENO].contains(&transfer.number);
+    let is_printing = file.kind == Kind::Pipe || (is_standard_stream && file.kind != Kind::Socket);
+    // The first process of a machine is Tribunal's own.
+    let is_tribunal = call.thread.leader == call.scheduler.first;
+    if !is_printing || is_tribunal || !call.machine.profile.has_network || call.waited.is_some() {
+        return Ok(());
+    }
+    let length = transfer.length();
+    let moved = if length <= PIPE_CAPACITY || transfer.may_wait() { length } else { PIPE_CAPACITY };
+    call.thread.printing.charge(call.scheduler.clocks.monotonic, moved);
+
+    if call.machine.host == CONTROLLER && file.kind == Kind::File {
+        let path = path_of(&file.file);
+        if log_file::is_too_large(&path) && path.read_link().is_ok_and(|name| name.ends_with("client.log")) {
+            log_file::shorten(&path).map_err(|error| call.give_up("shorten client.log", &error))?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes to a pipe, a socket or the like. The kernel takes what fits, with the control messages, and the

@@ -10,6 +10,7 @@ pub mod descriptors;
 mod lifecycle;
 mod monitors;
 pub mod order;
+pub mod printing;
 pub mod signals;
 pub mod thread;
 pub mod timers;

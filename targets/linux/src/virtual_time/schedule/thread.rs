@@ -1,6 +1,7 @@
 //! The threads and processes of a sandbox, and what they wait for.
 
 use super::descriptors::Watched;
+use super::printing::Printing;
 use crate::disk::internal::{FileId, PendingSync};
 use crate::virtual_time::NEVER;
 use crate::virtual_time::places::Program;
@@ -73,6 +74,7 @@ pub struct Thread {
     /// How often it has polled, yielded or spun in vain since it last waited.
     pub idle_calls: u32,
     pub stops: Stops,
+    pub printing: Printing,
     /// Whether the thread is busy, and waits only so that virtual time passes.
     pub is_throttled: bool,
     /// At how many instants in a row the thread has been throttled.
@@ -198,6 +200,7 @@ impl Thread {
             idle_calls: 0,
             stops: Stops::default(),
             spins_in: None,
+            printing: Default::default(),
             is_throttled: false,
             throttled_turns: 0,
         }

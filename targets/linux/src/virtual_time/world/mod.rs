@@ -160,8 +160,8 @@ impl World {
                 continue;
             }
             let directory = self.layout.run.join(&container.directory);
-            let log =
-                std::fs::create_dir_all(&directory).and_then(|()| File::create(directory.join("output.log")));
+            let log = std::fs::create_dir_all(&directory)
+                .and_then(|()| File::options().append(true).create(true).open(directory.join("output.log")));
             let log = log.map_err(|error| format!("cannot create the log of {}: {error}", container.name))?;
 
             if container.is_job {

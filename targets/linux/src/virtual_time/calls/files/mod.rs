@@ -9,6 +9,6 @@ pub mod mappings;
 mod named_pipes;
 pub mod names;
 pub mod opening;
-mod paths;
+pub mod paths;
 pub mod status;
 pub mod syncs;
