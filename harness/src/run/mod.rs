@@ -11,6 +11,7 @@ mod enclosed;
 mod engine;
 mod executor;
 mod first_start;
+mod floods;
 mod launch;
 mod masked;
 mod online_check;

@@ -30,6 +30,7 @@ use crate::spec::{Faults, TestSpec, operations, passwords, scenario};
 use crate::store::history_sink::HistorySink;
 use crate::store::live_secrets::LiveSecrets;
 use crate::store::observations::{Observations, Observer};
+use crate::store::reserve::Reserve;
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
 use crate::store::{masking, scripts, traffic};
 use checkers::{Budget, Report, Verdict};
@@ -185,10 +186,16 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<RunResult, HarnessError> {
         let reporter = &mut MaskedReporter { reporter };
-        let recorded = match self.take_deployed() {
+        // Only the servers of a definition can write without bounds.
+        let is_defined = matches!(self.assembly.system, SystemSpec::Defined(_));
+        let reserve = if is_defined { Some(Reserve::take(&self.run_directory.path)) } else { None };
+        let mut recorded = match self.take_deployed() {
             Deployed::Cluster(cluster) => self.record(cluster, reporter, stop),
             Deployed::Enclosure(enclosure) => self.record_enclosed(enclosure.as_ref(), reporter, stop),
         };
+        if let Some(advice) = reserve.and_then(Reserve::release) {
+            self.blame_full_disk(&mut recorded, advice);
+        }
         let result = recorded.and_then(|run| self.check(run, reporter, stop));
 
         result.map_err(|error| {
@@ -206,6 +213,20 @@ impl PreparedTest {
     pub(super) fn add_tokens(&mut self, history: &History) {
         self.secrets = self.secrets.with_tokens(history);
         secrets::remember(&self.secrets);
+    }
+
+    /// Gives the error of a run the advice for a full disk. A run without one gets one, since its nodes could
+    /// not write either.
+    fn blame_full_disk(&mut self, recorded: &mut Result<UncheckedRun, HarnessError>, advice: String) {
+        match recorded {
+            Err(error) | Ok(UncheckedRun { end: Err(error) | Ok(EndReason::Failed(error)), .. }) => {
+                error.advice = Some(advice);
+            }
+            Ok(_) => {
+                let error = HarnessError::new("store all files of the run", "No space left on device");
+                self.store_error = Some(error.advise(advice));
+            }
+        }
     }
 
     /// Masks the secrets in the files of the run. Returns whether its history may have changed.
@@ -290,6 +311,9 @@ impl PreparedTest {
             for warning in unused.into_iter().chain(environment.missed_shares(self.assembly.concurrency)) {
                 reporter.warning(&warning);
             }
+        }
+        for warning in super::floods::warnings(&self.run_directory.path, &history) {
+            reporter.warning(&warning);
         }
         if let Some(remark) = self.spec().operations.as_ref().and_then(|given| given.remark()) {
             reporter.warning(remark);

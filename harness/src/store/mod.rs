@@ -12,6 +12,7 @@ pub(crate) mod needed_faults;
 pub mod node_logs;
 pub mod observations;
 pub mod portable;
+pub(crate) mod reserve;
 pub mod run_directory;
 pub mod runs;
 pub(crate) mod scripts;

@@ -30,6 +30,7 @@ mod fault_plan;
 mod faults;
 mod findings;
 mod first_server;
+mod floods;
 mod formats;
 mod golden;
 mod images;

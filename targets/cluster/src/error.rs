@@ -2,6 +2,11 @@
 
 use std::fmt;
 
+/// How the errors of a full disk and of an exceeded quota end.
+const FULL_DISK_ERRORS: [&str; 2] = ["(os error 28)", "(os error 122)"];
+const FULL_DISK: &str = "The disk is full. Make room on it. If it has the store, delete runs with `tribunal runs --delete`, \
+    or choose a larger disk with --store.";
+
 /// An error of the harness itself. It is never counted against the system under test: it is no outcome, no
 /// fault result and no verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,9 +21,12 @@ pub struct HarnessError {
 
 impl HarnessError {
     /// Creates the error `cannot {doing}: {why}`, where `doing` is what the harness failed to do, such as
-    /// "start node n3".
+    /// "start node n3". An error of a full disk gets its advice.
     pub fn new(doing: impl Into<String>, why: impl fmt::Display) -> HarnessError {
-        HarnessError { doing: doing.into(), why: why.to_string(), advice: None }
+        let why = why.to_string();
+        let is_full = FULL_DISK_ERRORS.iter().any(|error| why.ends_with(error));
+        let advice = if is_full { Some(FULL_DISK.to_owned()) } else { None };
+        HarnessError { doing: doing.into(), why, advice }
     }
 
     /// Adds a sentence that says what the user can do about the error. It is printed on a line of its own.

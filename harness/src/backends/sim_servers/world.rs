@@ -222,6 +222,12 @@ fn failed(why: String) -> HarnessError {
     HarnessError::new("run the test in the simulator", why)
 }
 
+/// Returns the error of a world that cannot go on. The simulator is to blame, unless the disk is full.
+fn cannot_follow(why: String) -> HarnessError {
+    let error = failed(why);
+    if error.advice.is_some() { error } else { error.advise(OTHER_TARGETS) }
+}
+
 /// A world with its test.
 struct Loaded {
     layout: Layout,
@@ -271,7 +277,7 @@ impl Guest for Loaded {
         let mut stopped = None;
         let mut output = Output::default();
         let status = loop {
-            let status = world.advance(&mut output).map_err(|why| failed(why).advise(OTHER_TARGETS))?;
+            let status = world.advance(&mut output).map_err(cannot_follow)?;
             if let Some(status) = status {
                 break status;
             }

@@ -215,10 +215,15 @@ fn a_violation_is_reported_and_kept_if_the_store_fills_up_or_vanishes() {
     for damage in [&format!("{fill}; true"), &record_more, "rm -r store/*"] {
         let project = Project::votes(&format!("{IDLE}{OVERSOLD}"));
         let steps = format!("touch sold; until test -e seen; do sleep 0.1; done; {damage}");
-        let ended = with_small_store(&project, &format!("$0 up app.toml --on local -- sh -c '{steps}' $0"));
+        let up = format!("$0 up app.toml --on local -- sh -c '{steps}' $0");
+        let script = format!("{up} || code=$?; cp -r store/latest/. stored || true; exit $code");
+        let ended = with_small_store(&project, &script);
         assert!(ended.code == Some(1) && ended.out.contains("oversold by 3"), "{}", ended.transcript());
 
-        let copy = ended.out.split("the whole history is in ").nth(1).unwrap().lines().next().unwrap();
+        // If no event was lost, the room that the run has held back is enough for the rest.
+        let rescued = ended.out.split("the whole history is in ").nth(1).and_then(|rest| rest.lines().next());
+        assert!(rescued.is_some() || damage.ends_with("filler; true"), "{}", ended.transcript());
+        let copy = rescued.unwrap_or("stored");
         assert!(project.expect(1, &format!("check {copy}")).out.contains("oversold by 3"));
     }
 }
