@@ -11,7 +11,7 @@ use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
-use crate::spec::{Setting, Target, TestSpec, operations, scenario};
+use crate::spec::{Setting, Target, TestSpec, operations, passwords, scenario};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
@@ -147,7 +147,7 @@ impl RecordedRun {
     /// start only what that test could start.
     pub fn stays_within(&self, own: &TestSpec) -> bool {
         let Ok(system) = crate::spec::setup::system(own) else { return false };
-        let mut spec = self.spec.clone();
+        let mut spec = self.with_secrets_of(own);
 
         spec.files().iter().all(|(file, name)| **file == self.run_directory.path.join(name))
             && (spec.system == own.system || self.test.system == system.name())
@@ -155,6 +155,23 @@ impl RecordedRun {
             && spec.on.properties().replays_exactly == own.on.properties().replays_exactly
             && are_allowed(&spec.set, &own.set, &system)
             && are_allowed(&spec.client_option, &own.client_option, &system)
+    }
+
+    /// Returns the test that repeats the run, with the secrets of those options that the user's `own` test
+    /// has too.
+    pub(crate) fn with_secrets_of(&self, own: &TestSpec) -> TestSpec {
+        let mut spec = self.spec.clone();
+        for (stored, given) in [(&mut spec.set, &own.set), (&mut spec.client_option, &own.client_option)] {
+            for setting in stored {
+                if let Some(whole) = given.iter().find(|given| given.shown() == setting.0) {
+                    setting.clone_from(whole);
+                }
+            }
+        }
+        if spec.command == passwords::hide_in_command(&own.command) {
+            spec.command.clone_from(&own.command);
+        }
+        spec
     }
 
     /// Lets the run be repeated in the simulator, wherever it was recorded.

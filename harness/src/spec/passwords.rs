@@ -39,7 +39,7 @@ impl Setting {
     }
 
     /// Returns the text with a secret hidden.
-    fn shown(&self) -> String {
+    pub(crate) fn shown(&self) -> String {
         hide(&["--set".to_owned(), self.0.clone()]).swap_remove(1)
     }
 }

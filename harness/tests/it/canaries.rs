@@ -359,3 +359,22 @@ fn a_portable_file_shows_its_bug_elsewhere_once_it_has_its_secrets() {
     author.assert_no_leak();
     project.assert_no_leak();
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_sweep_shrinks_a_finding_and_tries_it_again_with_the_secrets_of_its_options() {
+    let mut project = kv();
+    let sweep = format!("sweep kv.toml {} --on sim --seeds 1 {LOAD}", options());
+    let found = project.test("sweep", 1, &format!("{sweep} --nemesis crash:lost --nemesis-interval 500ms"));
+    let entries = found.out.split_whitespace().find(|word| word.ends_with("new-findings.toml"));
+    let entries = fs::read_to_string(project.path(entries.expect("the sweep names the file"))).unwrap();
+    let entries = entries.replace("reason = \"\"", "reason = \"no sync\"");
+    let (entry, example) = entries.split_once("# run = ").expect("the finding was shrunk");
+    let file = example.split('"').nth(3).expect("the comment names the portable file");
+    project.write("known-findings.toml", &format!("{entry}run = {file:?}\n"));
+
+    let mut calm = project.new_test(&format!("{sweep} --nemesis none"), "");
+    let ended = project.run("sweep with a known finding", 0, &mut calm);
+    assert!(ended.out.contains("still there"), "{}", ended.transcript());
+    project.assert_no_leak();
+}

@@ -68,7 +68,7 @@ impl Sweep {
         let system = current.system.clone();
         let bug = current.bug.clone();
         let store = self.directory.join(kept_runs::SMALLEST);
-        let spec = TestSpec { system, on, bug, store, ..stored.spec.clone() }
+        let spec = TestSpec { system, on, bug, store, ..stored.with_secrets_of(current) }
             .with_files_read()
             .map_err(not_tried)?;
 

@@ -108,7 +108,10 @@ impl Sweep {
             if !files::contains(&self.directory.join(kept_runs::TESTS), path) {
                 return None;
             }
-            let run = open(path).ok()?;
+            let mut run = open(path).ok()?;
+            if let Ok(own) = self.spec(0, &line.test) {
+                run.spec = run.with_secrets_of(&own);
+            }
             let _page_has_nearby_faults = run.find_needed_faults(Arc::clone(stop));
             Shrinker::of_recorded(&run, path, store, limits(&run.spec, &symptom, stop)).ok()?
         } else {
