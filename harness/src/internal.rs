@@ -2,7 +2,7 @@
 
 use crate::explore::compare::Axis;
 pub use crate::report::sequence::readable;
-use crate::spec::environment::Environment;
+use crate::spec::environment::{Environment, without_replaced};
 use crate::spec::scenario::Scenario;
 use crate::spec::{TestSpec, setup};
 use crate::store::node_logs::{self, stack_traces};
@@ -16,8 +16,13 @@ pub fn line_of_mistake_in_scenario(text: &str) -> Option<usize> {
 
 /// Reads a text as an environment and as an axis. Returns the zones that have one of five nodes, and the
 /// values of the axis.
+///
+/// # Panics
+/// If the environment changes when its replaced items are left out.
 pub fn zones_and_values(text: &str) -> (Vec<String>, Vec<String>) {
     let environment = Environment::parse(text).ok().flatten().unwrap_or_default();
+    let shortened = Environment::parse(&without_replaced(text)).ok().flatten().unwrap_or_default();
+    assert!(environment == Environment::default() || environment == shortened, "{text:?} has changed");
     (environment.zones_with_nodes(5), Axis::parse(text).map(|axis| axis.values).unwrap_or_default())
 }
 

@@ -7,9 +7,9 @@ use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, signals};
 use crate::explore::compare::plan::{CompareOptions, ComparePlan};
 use crate::explore::compare::{Comparison, baseline, output};
+use crate::store::result_folder::{COMPARISON, ResultFolder};
 use cluster::HarnessError;
 use serde_json::json;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 
 fn options(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>) -> CompareOptions {
@@ -32,11 +32,22 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
+    let folder = match ResultFolder::create(&args.store, COMPARISON) {
+        Ok(folder) => folder,
+        Err(error) => return terminal::fail(&error, Exit::Harness),
+    };
+    let exit = run(plan, baseline.as_ref(), &folder, jobs);
+    folder.remove_if_empty();
+    exit
+}
+
+/// Executes a plan, and prints its result. Only a complete comparison is stored in `folder`.
+fn run(plan: ComparePlan, baseline: Option<&Comparison>, folder: &ResultFolder, jobs: Option<u16>) -> Exit {
     let stop = match signals::stop_flag() {
         Ok(stop) => stop,
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    let (comparison, conclusion) = Comparison::run(plan, jobs, &stop, &SweepProgress::new());
+    let (comparison, conclusion) = Comparison::run(plan, folder, jobs, &stop, &SweepProgress::new());
     let exit = Exit::of(conclusion);
 
     terminal::print(&output::text(&comparison));
@@ -47,7 +58,7 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>,
     if comparison.is_empty() {
         return exit.combine(Exit::Unknown);
     }
-    exit.combine(publish(&comparison, baseline.as_ref(), &args.store))
+    exit.combine(publish(&comparison, baseline, folder))
 }
 
 /// Returns the plan of the runs and the baseline, and warns where the plan differs from the baseline's.
@@ -56,7 +67,7 @@ fn prepare(
     mut request: CompareOptions,
 ) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
     let baseline = match &args.baseline {
-        Some(path) => Some(baseline::read(path, &args.store)?),
+        Some(path) => Some(baseline::read(path)?),
         None => None,
     };
     if let Some(baseline) = &baseline {
@@ -73,7 +84,7 @@ fn prepare(
 }
 
 /// Prints what is worse than in the baseline, and stores a complete comparison.
-fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path) -> Exit {
+fn publish(comparison: &Comparison, baseline: Option<&Comparison>, folder: &ResultFolder) -> Exit {
     let regressions =
         baseline.map(|baseline| baseline::regressions(baseline, comparison)).unwrap_or_default();
     for line in &regressions {
@@ -88,9 +99,11 @@ fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path)
     }
     let exit = if regressions.is_empty() { Exit::from(claims.verdict()) } else { Exit::Invalid };
 
-    match output::write(comparison, store) {
-        Ok((page, data)) => {
+    match output::write(comparison, folder) {
+        Ok(()) => {
+            let [page, data] = ["compare.html", "compare.json"].map(|name| folder.store().join(name));
             terminal::print(&format!("\nstored in {} and {}\n", page.display(), data.display()));
+            terminal::print(&format!("kept in {}\n", folder.path.display()));
             exit
         }
         Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),

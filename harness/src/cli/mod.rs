@@ -79,6 +79,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> ExitCode {
+    crate::store::in_use::begin_command();
     if command.wants_json() {
         terminal::use_json();
     }

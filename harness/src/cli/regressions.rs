@@ -14,8 +14,8 @@ use crate::report::junit::{self, Case, Layout, Suite};
 use crate::report::results;
 use crate::run::RunResult;
 use crate::spec::TestSpec;
-use crate::store::files;
 use crate::store::history_file::HistoryFile;
+use crate::store::result_folder::{REGRESSIONS, ResultFolder};
 use cluster::HarnessError;
 use serde::Serialize;
 use serde_json::json;
@@ -24,8 +24,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// The file for CI systems, in the store.
-const JUNIT: &str = "regressions.xml";
 /// Why runs of the old scripts in a portable file decide nothing.
 const OUTDATED: &str = "the anomaly did not occur, but today's code was not run";
 
@@ -215,7 +213,7 @@ pub fn run_all(
         "\n{}: {fixed} fixed, {failed} failed, {undecided} undecided, {}\njunit:      {}\n",
         counted(bugs.len(), "bug", "bugs"),
         counted(errors, "error", "errors"),
-        store.join(JUNIT).display()
+        store.join(REGRESSIONS.files[0]).display()
     );
     terminal::print(&summary);
     github::publish_groups(
@@ -227,10 +225,8 @@ pub fn run_all(
     let seconds = cases.iter().map(|case| case.seconds).sum();
     let suite = Suite { name: "regressions".to_owned(), seconds, cases };
     let document = junit::document(&[suite], Layout::LinePerCase);
-    match fs::create_dir_all(store).and_then(|()| files::replace(store, JUNIT, document)) {
+    match ResultFolder::create(store, REGRESSIONS).and_then(|folder| folder.publish(&[document])) {
         Ok(()) => exit,
-        Err(why) => {
-            exit.combine(terminal::fail(&HarnessError::new(format!("write {JUNIT}"), why), Exit::Harness))
-        }
+        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
     }
 }

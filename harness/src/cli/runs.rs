@@ -4,6 +4,7 @@ use crate::cli::args::RunsArgs;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::explore::sweep::kept_runs;
+use crate::store::result_folder::ResultFolder;
 use crate::store::run_directory::TestFile;
 use crate::store::runs::{ListedRun, all, unreadable};
 use cluster::HarnessError;
@@ -22,18 +23,19 @@ pub fn runs(args: &RunsArgs) -> Exit {
 
 fn list_or_delete(args: &RunsArgs) -> Result<Exit, HarnessError> {
     let runs = find(args)?;
+    let folders = find_folders(args)?;
     if args.delete {
-        return Ok(delete(&runs));
+        return Ok(delete(&runs).combine(delete_folders(&folders)));
     }
     for run in &runs {
         print_data(run);
     }
     let sweeps = if args.sweeps.is_empty() { sweep_table(args)? } else { String::new() };
-    Ok(terminal::print_result(&(table(&runs) + &sweeps)))
+    Ok(terminal::print_result(&(table(&runs) + &sweeps + &folder_table(&folders))))
 }
 
-/// Returns the runs that `args` selects: those of the given sweeps, or else those in the store that belong to
-/// no sweep.
+/// Returns the runs that `args` selects: those of the given sweeps and comparisons, or else those in the
+/// store that belong to no sweep.
 fn find(args: &RunsArgs) -> Result<Vec<ListedRun>, HarnessError> {
     let mut runs = Vec::new();
     if args.sweeps.is_empty() {
@@ -41,11 +43,31 @@ fn find(args: &RunsArgs) -> Result<Vec<ListedRun>, HarnessError> {
         fs::metadata(&args.store).map_err(|error| unreadable(&args.store, error))?;
         runs = all(&args.store)?;
     }
-    for sweep in &args.sweeps {
-        runs.extend(kept_runs::of_sweep(sweep)?);
+    for directory in &args.sweeps {
+        if let Some(folder) = ResultFolder::at(directory) {
+            let of_store = all(folder.store())?.into_iter();
+            runs.extend(of_store.filter(|run| folder.has_claimed(&run.run_directory.path)));
+        } else {
+            runs.extend(kept_runs::of_sweep(directory)?);
+        }
     }
     runs.retain(|run| is_selected(run, args));
     Ok(runs)
+}
+
+/// Returns the results of comparisons and regression tests that `args` selects.
+fn find_folders(args: &RunsArgs) -> Result<Vec<ResultFolder>, HarnessError> {
+    // They have no single verdict or system.
+    if args.verdict.is_some() || args.system.is_some() {
+        return Ok(Vec::new());
+    }
+    let mut folders = if args.sweeps.is_empty() {
+        ResultFolder::all(&args.store)?
+    } else {
+        args.sweeps.iter().filter_map(|directory| ResultFolder::at(directory)).collect()
+    };
+    folders.retain(|folder| args.older_than.is_none_or(|age| folder.age() > age));
+    Ok(folders)
 }
 
 fn is_selected(run: &ListedRun, args: &RunsArgs) -> bool {
@@ -93,6 +115,14 @@ fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
     Ok(if page.is_empty() { page } else { format!("{title}{page}") })
 }
 
+fn folder_table(folders: &[ResultFolder]) -> String {
+    let mut page = String::new();
+    for folder in folders {
+        let _ = writeln!(page, "  {}", folder.path.display());
+    }
+    if page.is_empty() { page } else { format!("\nResults of comparisons and regression tests:\n{page}") }
+}
+
 /// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.
 pub fn count_states(runs: &[ListedRun]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -128,5 +158,17 @@ fn delete(runs: &[ListedRun]) -> Exit {
         }
     }
     terminal::print(&format!("deleted {}, {}\n", count(deleted), megabytes(bytes)));
+    exit
+}
+
+/// Deletes these results, except those of commands in progress.
+fn delete_folders(folders: &[ResultFolder]) -> Exit {
+    let mut exit = Exit::Valid;
+    for folder in folders {
+        match folder.delete() {
+            Ok(()) => terminal::print(&format!("deleted {}\n", folder.path.display())),
+            Err(error) => exit = terminal::fail(&error, Exit::Harness),
+        }
+    }
     exit
 }

@@ -8,8 +8,8 @@ use crate::report::junit::{self, Case, Layout, Suite};
 use crate::spec::scenario::Scenario;
 use crate::spec::scenario::classics::{self, Classic};
 use crate::spec::{TestSpec, command, passwords, setup};
-use crate::store::files;
 use crate::store::run_directory::create_numbered;
+use crate::store::{files, in_use};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Serialize;
@@ -118,6 +118,7 @@ impl Classics {
             .map_err(|why| {
                 HarnessError::new(format!("create a directory in {}", spec.store.display()), why)
             })?;
+        in_use::hold(&directory);
         let seed = spec.seed.unwrap_or_else(crate::run::random_seed);
         Ok(Classics { spec, seed, directory, scenarios })
     }

@@ -9,6 +9,7 @@ use super::code::{self, Code};
 use super::trust::{self, Consent};
 use crate::backends::Disks;
 use crate::check::analyze;
+use crate::spec::environment;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
 use crate::spec::{Setting, Target, TestSpec, operations, passwords, scenario};
@@ -238,6 +239,9 @@ impl RecordedRun {
         if test.simulated_servers && spec.on.name() == test.target {
             spec.processors.get_or_insert(test.processors.unwrap_or(1));
         }
+
+        let has_spares = test.nemesis.contains(&FaultKind::Members);
+        environment::fit(&mut spec, test.nodes, test.concurrency, has_spares);
 
         let verdict = files::optional(files::read(&run.path, "verdict.json"));
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());

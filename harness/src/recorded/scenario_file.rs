@@ -5,11 +5,16 @@
 use super::code;
 use super::trust::{self, Consent};
 use crate::spec::TestSpec;
+use crate::spec::environment;
 use crate::spec::scenario::{EXTENSION, Source};
 use crate::spec::syntax::Syntax;
 use crate::store::{files, portable};
 use cluster::HarnessError;
 use std::path::{Path, PathBuf};
+
+/// The comment in each scenario that shrinking has written.
+pub const SHRUNK_COMMENT: &str =
+    "# `tribunal replay FILE` runs this file with several seeds, as the next line says.";
 
 /// Returns whether a path has the extension of scenarios.
 pub fn is_scenario(path: &Path) -> bool {
@@ -30,7 +35,8 @@ pub fn open(
     // This refuses a pipe or a device, which might never end.
     files::open_named(path).map_err(|why| HarnessError::new(&doing, why))?;
     let source = Source::read(path)?;
-    let Some(words) = source.parse()?.test else {
+    let scenario = source.parse()?;
+    let Some(words) = scenario.test else {
         return Err(HarnessError::new(doing, "it does not name its system").advise(
             "Add a line such as `test raft --on sim` before all steps, or use `tribunal test SYSTEM --scenario FILE`.",
         ));
@@ -49,6 +55,17 @@ pub fn open(
         let found = if beside.exists() { Some(beside) } else { code::find(Path::new(&spec.system), path) };
         if let Some(found) = found {
             spec.system = found.display().to_string();
+        }
+    }
+    if let Some(nodes) = scenario.nodes
+        && source.text.contains(SHRUNK_COMMENT)
+    {
+        // 0.3.0 has written the list of the whole cluster for a shrunk one.
+        let stated = spec.environment.as_deref().map(environment::without_replaced);
+        environment::fit(&mut spec, nodes, u32::MAX, false);
+        if spec.environment != stated {
+            let items = spec.environment.as_deref().unwrap_or_default();
+            tracing::warn!("{} is written for {nodes} nodes, so its environment is {items}", path.display());
         }
     }
     spec.store = store;

@@ -308,7 +308,8 @@ impl PreparedTest {
         }
         if let Some(environment) = &self.assembly.environment {
             let unused = environment.without_effect(self.spec(), &self.assembly.system);
-            for warning in unused.into_iter().chain(environment.missed_shares(self.assembly.concurrency)) {
+            let unused = unused.into_iter().chain(environment.unused_zones(self.assembly.nodes));
+            for warning in unused.chain(environment.missed_shares(self.assembly.concurrency)) {
                 reporter.warning(&warning);
             }
         }

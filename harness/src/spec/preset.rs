@@ -4,6 +4,7 @@
 //! For a single test, [`draw`] lets the seed choose from these ranges whatever the user has left open. For a
 //! sweep, [`for_sweep`] selects the scenarios that can run on this machine.
 
+use super::environment::nodes_in_place_of;
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Setting, TestSpec, TxnLength, setup};
 use cluster::HarnessError;
 use history::{Rng, typed};
@@ -92,7 +93,11 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
     }
 
     match &*typed::name(option) {
-        "nodes" => set_if_open(&mut spec.nodes, number(text)?),
+        "nodes" => {
+            let drawn = number(text)?;
+            let nodes = nodes_in_place_of(spec, drawn).unwrap_or(drawn);
+            set_if_open(&mut spec.nodes, nodes);
+        }
         "workload" => set_if_open(&mut spec.workload, text.to_owned()),
         "expect" => set_if_open(&mut spec.expect, text.to_owned()),
         "concurrency" => set_if_open(&mut spec.concurrency, text.to_owned()),

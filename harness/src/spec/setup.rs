@@ -4,7 +4,7 @@
 //! clients. The code calls a consistency model a *level*. A system is either a built-in protocol or is
 //! described by a definition, a TOML file that also lists the guarantees that the system documents.
 
-use super::environment::Environment;
+use super::environment::{Environment, nodes_in_place_of};
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
@@ -23,6 +23,8 @@ use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// The largest number of nodes in a cluster.
 pub const MAX_NODES: u16 = 99;
+/// The fewest nodes with which a system is assumed to replicate.
+const FEWEST_REPLICAS: u16 = 3;
 
 /// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can
 /// extend the main phase.
@@ -304,7 +306,8 @@ pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
     serves_calls && documented_level(system, workload).is_ok()
 }
 
-/// Returns the number of nodes that is given: by the test, by its target, or by the system's definition.
+/// Returns the number of nodes that is given: by the test, its target, its environment, or the system's
+/// definition.
 ///
 /// # Errors
 /// If they contradict each other, or the target cannot count its hosts.
@@ -318,10 +321,17 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
     // With `--swarm`, the seed chooses three nodes or more. A definition with fewer nodes keeps its number:
     // the system may not replicate at all, and additional nodes would then seem to lose data.
     let of_definition = match system {
-        SystemSpec::Defined(definition) if !args.swarm || definition.nodes < 3 => Some(definition.nodes),
+        SystemSpec::Defined(definition) if !args.swarm || definition.nodes < FEWEST_REPLICAS => {
+            Some(definition.nodes)
+        }
         _ => None,
     };
-    Ok(backend.default_nodes()?.or(of_definition))
+    let usual = backend.default_nodes()?.or(of_definition);
+    if matches!(system, SystemSpec::Defined(definition) if definition.nodes < FEWEST_REPLICAS) {
+        return Ok(usual);
+    }
+    let fewest = usual.unwrap_or(if args.swarm { FEWEST_REPLICAS } else { super::faults::DEFAULT_NODES });
+    Ok(nodes_in_place_of(args, fewest).or(usual))
 }
 
 /// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of

@@ -5,7 +5,7 @@
 //! files: `test.json` (the configuration, see [`TestFile`]), `plan.json` (the planned faults) and
 //! `history.jsonl`. The run directory is locked while its test is in progress.
 
-use super::files;
+use super::{files, in_use};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{TestSpec, TxnLength, command};
 use cluster::HarnessError;
@@ -31,6 +31,10 @@ pub(crate) const HISTORY_FILE: &str = "history.jsonl";
 
 /// The pattern of the start time in the name of a run directory, with 0 for each digit.
 const START_SHAPE: &str = "00000000T000000.000";
+
+/// How often the creation of a run directory is tried. Another command removes the directories above it if it
+/// finds them empty.
+const CREATION_ATTEMPTS: u32 = 10;
 
 /// What a run takes from the roles, workloads and checks of its definition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -326,8 +330,8 @@ impl RunDirectory {
         let group = root.join(name);
         let missing = group.ancestors().take_while(|directory| !directory.exists());
         let mut created = NewDirectories { paths: missing.map(Path::to_owned).collect(), lock: None };
-        files::create_directory(root, name).map_err(failed)?;
-        let path = create_numbered(&group, started).map_err(failed)?;
+        let path = create_in_group(root, name, started).map_err(failed)?;
+        in_use::hold(&path);
         created.paths.insert(0, path.clone());
         // Not every file system has locks.
         created.lock = files::open_named(&path).ok().filter(|directory| directory.lock_shared().is_ok());
@@ -456,6 +460,19 @@ impl RunDirectory {
     }
 }
 
+/// Creates the directory `root/<name>/<started>` and those above it.
+fn create_in_group(root: &Path, name: &str, started: &str) -> io::Result<PathBuf> {
+    let mut attempts = 1;
+    loop {
+        match files::create_directory(root, name).and_then(|group| create_numbered(&group, started)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && attempts < CREATION_ATTEMPTS => {
+                attempts += 1
+            }
+            created => return created,
+        }
+    }
+}
+
 /// Creates the directory `name` in `parent`. If it exists already, because two runs can start in the same
 /// millisecond, `-2` or a higher number is appended.
 ///
@@ -486,10 +503,7 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
     let Some(name) = to.file_name().and_then(|name| name.to_str()) else { return false };
 
     // The run may have been deleted, so a name such as 20260314T092653.589 suffices.
-    if let Some(start) = name.get(..START_SHAPE.len())
-        && start.replace(|letter: char| letter.is_ascii_digit(), "0") == START_SHAPE
-        && is_named_after(name, start)
-    {
+    if is_start(name) {
         return true;
     }
 
@@ -497,6 +511,19 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
     let test = at.parent().and_then(|directory| files::read(directory, to.join("test.json")).ok());
     let test = test.and_then(|bytes| serde_json::from_slice::<TestFile>(&bytes).ok());
     test.is_some_and(|test| is_named_after(name, &test.started))
+}
+
+/// Returns a time as the names of directories have it, such as `20260314T092653.589`.
+pub(super) fn format_start(time: &jiff::Zoned) -> String {
+    time.strftime("%Y%m%dT%H%M%S%.3f").to_string()
+}
+
+/// Returns whether a name is such a time, perhaps with a number from [`create_numbered`].
+pub(super) fn is_start(name: &str) -> bool {
+    name.get(..START_SHAPE.len()).is_some_and(|start| {
+        start.replace(|letter: char| letter.is_ascii_digit(), "0") == START_SHAPE
+            && is_named_after(name, start)
+    })
 }
 
 /// Returns whether [`create_numbered`] could have given this name to a run with this start.

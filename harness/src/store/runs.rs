@@ -1,7 +1,7 @@
 //! Finds and deletes the recorded runs of a store.
 
-use super::files;
 use super::run_directory::{HISTORY_FILE, RunDirectory, TestFile, is_link_to_run};
+use super::{files, in_use};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
@@ -127,11 +127,12 @@ impl ListedRun {
     /// Deletes the run directory, and directories above it that are empty then.
     ///
     /// # Errors
-    /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot
-    /// be deleted.
+    /// If its command is in progress or may be (the run has no verdict and is less than a day old), or a file
+    /// cannot be deleted.
     pub fn delete(&self) -> Result<(), HarnessError> {
         let path = &self.run_directory.path;
         let doing = format!("delete {}", path.display());
+        refuse_if_held(path)?;
         if self.verdict.is_none() && self.age < UNFINISHED && !self.run_directory.has_ended_without_events() {
             let why = "it has no verdict yet and may still be running";
             let advice = "If it was killed, `tribunal check` gives it a verdict.";
@@ -144,6 +145,19 @@ impl ListedRun {
         }
         Ok(())
     }
+}
+
+/// Checks that a directory may be deleted.
+///
+/// # Errors
+/// If it belongs to a command in progress.
+pub(super) fn refuse_if_held(directory: &Path) -> Result<(), HarnessError> {
+    if in_use::is_held(directory) {
+        let error =
+            HarnessError::new(format!("delete {}", directory.display()), "its command is still running");
+        return Err(error.advise("Wait until that command has ended, or end it."));
+    }
+    Ok(())
 }
 
 /// Cleans up a directory from which runs were deleted: removes the link `latest` if it points to one of them,

@@ -92,10 +92,6 @@ fn raft_behaves_under_partial_connectivity_as_published() {
     };
     assert_eq!(Vec::from_iter(chained.iter().map(is_deposed)), [false, true, false]);
     assert_eq!(lasts(chained, "unavailable_ms"), [false; 3]);
-    assert!(
-        !store.path().join(rows[0][0]["run"].as_str().unwrap()).exists(),
-        "the runs of the first comparison are deleted"
-    );
 }
 
 #[test]

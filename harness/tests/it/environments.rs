@@ -213,9 +213,12 @@ fn each_zone_gets_its_share_of_the_clients_or_the_run_says_that_it_has_not() {
     assert!(!project.expect(0, &test).err.contains("shares"));
     assert!(project.read("store/latest/test.json").contains("\"concurrency\": 7"));
 
-    let warning = "but 6 in oregon, 0 in ireland; use --concurrency 7";
-    assert!(project.expect(0, &format!("{test} --concurrency 6")).err.contains(warning));
-    let compare = format!("compare {options} --scenarios no-fault --runs 1 --concurrency 6");
+    let refusal = "lists the zones of 7 clients, but the test has 6";
+    assert!(project.expect(254, &format!("{test} --concurrency 6")).err.contains(refusal));
+
+    let warning = "but 12 in oregon, 1 in ireland; use --concurrency 14";
+    assert!(project.expect(0, &format!("{test} --concurrency 13")).err.contains(warning));
+    let compare = format!("compare {options} --scenarios no-fault --runs 1 --concurrency 13");
     let said = project.expect(0, &compare).out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains(warning), "{said}");
 }
@@ -235,6 +238,11 @@ fn a_mistake_in_an_environment_or_a_setting_is_refused() {
     let store = TempDir::new().unwrap();
     for (options, why) in [
         ("raft --environment three-regions,leader=ireland --nodes 2", "none of the 2 nodes is in ireland"),
+        ("raft --environment a/b=9ms,nodes=a+a+b+b+b+b+b --nodes 5", "of 7 nodes, but the test has 5"),
+        ("raft --environment a/b=9ms,nodes=a+a+b --nodes 5", "of 3 nodes, but the test has 5"),
+        ("raft --environment a/b=9ms,a/c=9ms,b/c=9ms --nodes 2", "no client is in c; run 3 nodes"),
+        ("raft --environment a/b=9ms,b/a=90ms", "one pair is given twice"),
+        ("raft --environment sync=1ms,sync=2ms", "one item is given twice"),
         ("raft --environment a/n2=1ms", "cannot name a zone"),
         ("raft --environment a/leader=1ms", "cannot name a zone"),
         ("raft --set write_quorum=2", "a setting of multipaxos"),
@@ -246,4 +254,88 @@ fn a_mistake_in_an_environment_or_a_setting_is_refused() {
         let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
         assert!(ended.code == Some(254) && ended.err.contains(why), "{}", ended.transcript());
     }
+}
+
+const SEVEN_NODES: &str = "east/west=8ms,nodes=east+east+east+west+west+west+west";
+
+#[test]
+fn the_environment_gives_the_number_of_nodes_unless_the_user_does() {
+    let mut six_zones = Vec::new();
+    for one in 1..=6 {
+        six_zones.extend((one + 1..=6).map(|other| format!("z{one}/z{other}=2ms")));
+    }
+    let project = Project::empty();
+    let test = "test raft --on sim --seed 1 --time-limit 2s --rate 20 --nemesis none --environment";
+    for (options, sizes) in [
+        (SEVEN_NODES, vec![3, 4]),
+        (&format!("{SEVEN_NODES} --swarm"), vec![3, 4]),
+        ("a/b=2ms,nodes=a+b+b", vec![1, 2]),
+        ("a/b=2ms,nodes=a+b+b --nodes 6", vec![2, 4]),
+        ("a/b=2ms,nodes=a,clients=b", vec![5]),
+        ("a/b=2ms --environment b/a=3ms", vec![3, 2]),
+        (&six_zones.join(","), vec![1; 6]),
+    ] {
+        let ended = project.expect(0, &format!("{test} {options}"));
+        assert!(!ended.err.contains("zone"), "{}", ended.transcript());
+        let zones = json_file(&project.path("store/latest/zones.json"));
+        let members = zones.as_object().unwrap().values().map(|nodes| nodes.as_array().unwrap().len());
+        assert_eq!(members.collect::<Vec<_>>(), sizes, "{options}");
+    }
+
+    let unused = project.expect(0, &format!("{test} three-regions,nodes=oregon+oregon+ireland"));
+    assert!(unused.err.contains("no node and no client in the zone virginia"), "{}", unused.err);
+
+    let compare = format!("compare raft --scenarios no-fault --runs 1 --rate 5 --environment {SEVEN_NODES}");
+    assert!(project.expect(0, &compare).out.contains("7 nodes"));
+    assert!(project.expect(254, &format!("{compare} --axis nodes=5,7")).err.contains("the test has 5"));
+}
+
+#[test]
+fn a_run_that_has_left_out_entries_is_repeated_with_its_own_nodes() {
+    let project = Project::empty();
+    let five = "east/west=8ms,nodes=east+east+east+west+west";
+    project.expect(
+        0,
+        &format!("test raft --on sim --seed 1 --time-limit 1s --nemesis none --environment {five}"),
+    );
+    // 0.3.0 has stored such items.
+    let stored = format!("west/east=1ms,{SEVEN_NODES}");
+    project.write("store/latest/test.json", &project.read("store/latest/test.json").replace(five, &stored));
+
+    let replayed = project.expect(0, "replay store/latest");
+    assert!(replayed.out.contains("the history is the same"), "{}", replayed.transcript());
+}
+
+#[test]
+fn only_a_shrunk_scenario_may_have_fewer_nodes_than_its_environment() {
+    let project = Project::empty();
+    let steps = format!(
+        "test raft --on sim --environment {SEVEN_NODES}\nnodes 4\nold = leader\nold: write x 1 -> ok"
+    );
+    project.write("own.scenario", &steps);
+    assert!(project.expect(255, "replay own.scenario").out.contains("of 7 nodes, but the test has 4"));
+
+    let comment = "# `tribunal replay FILE` runs this file with several seeds, as the next line says.";
+    project.write("bug.scenario", &format!("{comment}\n{steps}"));
+    assert!(project.expect(0, "replay bug.scenario").err.contains("nodes=east+east+east+west\n"));
+}
+
+#[test]
+fn shrinking_shortens_the_lists_with_the_cluster() {
+    let project = Project::empty();
+    let zones = "a/b=1ms,nodes=a+a+b+b+b,clients=a+b+a+b+a";
+    let test = "test raft --on sim --seed 1 --bug reads-without-quorum --nemesis partition --time-limit 20s --rate 50";
+    project.expect(1, &format!("{test} --environment {zones}"));
+    project.expect(1, "shrink store/latest");
+
+    let smallest = json_file(&project.path("store/latest/test.json"));
+    assert!(smallest["nodes"].as_u64() < Some(5) && smallest["concurrency"].as_u64() < Some(5), "{smallest}");
+    let words = smallest["again"].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
+    project.expect(1, &words.collect::<Vec<_>>().join(" "));
+}
+
+#[test]
+fn hardware_that_is_too_slow_for_an_election_is_named_as_the_cause() {
+    let ended = Project::empty().expect(255, "test raft --on sim --seed 1 --environment a/b=10s,sync=10s");
+    assert!(ended.err.contains("a vote takes 10.0s") && !ended.err.contains("bug"), "{}", ended.err);
 }

@@ -52,6 +52,7 @@ mod model_histories;
 mod netns;
 mod outside_files;
 mod own_protocols;
+mod ownership;
 mod packages;
 mod page;
 mod presets;

@@ -457,26 +457,6 @@ fn a_directory_is_refused_as_a_baseline() {
 }
 
 #[test]
-fn a_comparison_does_not_replace_its_baseline() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let compared = run(
-        &["compare", "raft", "--scenarios", "random", "--runs", "1", "--", "--time-limit", "3s"],
-        store.path(),
-    );
-    assert_eq!(compared.code, Some(0), "{}", compared.transcript());
-    let baseline = store.path().join("compare.json");
-    let path = baseline.to_str().expect("it is text");
-    let before = fs::read(&baseline).expect("it was written");
-    let options = ["--runs", "1", "--baseline", path, "--", "--time-limit", "3s"];
-    let refused = run(&[&["compare", "raft"], &options[..]].concat(), store.path());
-    let advice = "Copy the file, or choose another directory";
-    assert!(refused.code == Some(254) && refused.err.contains(advice), "{}", refused.transcript());
-    assert!(fs::read(&baseline).expect("it stays") == before);
-    let elsewhere = run(&[&["compare", "raft"], &options[..]].concat(), &store.path().join("new"));
-    assert_eq!(elsewhere.code, Some(0), "{}", elsewhere.transcript());
-}
-
-#[test]
 fn a_comparison_leaves_the_links_to_the_latest_run() {
     let store = TempDir::new().expect("there is a temporary directory");
     let test = ["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "1"];

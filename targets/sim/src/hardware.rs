@@ -32,6 +32,20 @@ pub struct Hardware {
 }
 
 impl Hardware {
+    /// Explains why no leader is elected, if this hardware is slow enough to be the cause.
+    pub(crate) fn why_no_election(&self) -> Option<String> {
+        const QUICK: Duration = Duration::from_millis(5);
+        // The request and the reply are each sent and received.
+        let vote = self.round_trip + self.sync + 4 * self.cpu;
+        if vote <= QUICK {
+            return None;
+        }
+        Some(format!(
+            "a vote takes {vote:.1?} in this environment, which is too slow for the election timeout. Lower \
+             sync, round_trip or cpu in --environment, or raise --set election_timeout"
+        ))
+    }
+
     /// Returns how much longer a message takes between a zone and a node than within a zone.
     fn detour(&self, zone: Zone, node: NodeId) -> Duration {
         let Some(zones) = &self.zones else { return Duration::ZERO };

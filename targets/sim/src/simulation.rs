@@ -678,10 +678,10 @@ impl<P: Protocol> Cluster for Simulation<P> {
         let limit = Time::from_secs(60);
         while self.primaries().is_empty() && !self.violated {
             let Some((time, event)) = self.events.next(limit) else {
-                return Err(HarnessError::new(
-                    "start the cluster",
-                    "no leader was elected within 60 virtual seconds; without --bug, please report this bug",
-                ));
+                let hint = self.hardware.as_ref().and_then(|hardware| hardware.why_no_election());
+                let hint = hint.as_deref().unwrap_or("without --bug, please report this bug");
+                let why = format!("no leader was elected within 60 virtual seconds; {hint}");
+                return Err(HarnessError::new("start the cluster", why));
             };
             self.advance_to(time);
             self.take_up(event);

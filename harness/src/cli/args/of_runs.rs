@@ -24,7 +24,7 @@ pub struct CompareArgs {
     /// Number of runs of each system in each scenario, with consecutive seeds
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
-    /// Report values that are worse than in this copy of the compare.json of an earlier comparison
+    /// Report values that are worse than in this compare.json of an earlier comparison
     #[arg(long, value_name = "FILE")]
     pub baseline: Option<PathBuf>,
     /// Directory for the result and its runs
@@ -302,7 +302,7 @@ pub struct ServeArgs {
   tribunal runs store/sweep-* --older-than 30d --delete
       runs that sweeps have kept; the results of the sweeps remain")]
 pub struct RunsArgs {
-    /// Sweeps whose runs to list or delete, such as store/sweep-20260314T092653.589 [default: all runs
+    /// Sweeps or comparisons to list or delete, such as store/sweep-20260314T092653.589 [default: all runs
     /// outside of sweeps]
     #[arg(value_name = "DIR")]
     pub sweeps: Vec<PathBuf>,

@@ -37,6 +37,9 @@ impl TestArgs {
     /// Returns the test, with the contents of the files that the options name.
     pub(crate) fn spec(&self) -> Result<TestSpec, HarnessError> {
         self.refuse_ignored()?;
+        for values in &self.environment {
+            crate::spec::environment::refuse_repeated(values)?;
+        }
         self.outline().with_files_read()
     }
 

@@ -9,15 +9,14 @@ use super::output::number;
 use super::plan::{CompareOptions, ComparePlan};
 use super::recorded_options::{choose_faults, has_option, in_one_spelling, value_of};
 use super::scenario::{self, NO_FAULT, RANDOM};
-use super::{Cell, Comparison, DATA, Row, SystemMeasurement};
+use super::{Cell, Comparison, Row, SystemMeasurement};
 use crate::check::claims::Claims;
 use crate::spec::command::quote_for_shell;
-use crate::spec::environment::{DRAWN, Environment, ONE_ZONE};
+use crate::spec::environment::{DRAWN, Environment, ONE_ZONE, without_replaced};
 use crate::spec::syntax::Syntax;
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::formats::read_text;
-use std::fs;
 use std::path::Path;
 
 /// The share by which a value may be worse than the baseline before it counts.
@@ -70,7 +69,7 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
         && environment != ONE_ZONE
         && Environment::parse(environment).is_ok()
     {
-        options.push(format!("--environment={environment}"));
+        options.push(format!("--environment={}", without_replaced(environment)));
     }
 
     // The first releases recorded the workload only with each system.
@@ -111,22 +110,11 @@ fn common_workload(comparison: &Comparison) -> Option<&str> {
     if columns.iter().all(|column| column.workload() == first) { Some(first) } else { None }
 }
 
-/// Reads the baseline of a comparison that will be stored in `store`.
+/// Reads the baseline of a comparison.
 ///
 /// # Errors
-/// If it cannot be read, or the result would replace it: a value that became worse would then be reported
-/// only once.
-pub fn read(path: &Path, store: &Path) -> Result<Comparison, HarnessError> {
-    let result = fs::canonicalize(store.join(DATA));
-    let is_result = fs::canonicalize(path).is_ok_and(|path| result.is_ok_and(|result| result == path));
-    if is_result {
-        let why = "the result of this comparison would replace it";
-        let error = HarnessError::new(format!("use the baseline {}", path.display()), why);
-        return Err(
-            error.advise("Copy the file, or choose another directory for the result with --store DIR.")
-        );
-    }
-
+/// If it cannot be read.
+pub fn read(path: &Path) -> Result<Comparison, HarnessError> {
     let baseline =
         read_text(path).and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string()));
     baseline.map_err(|why| HarnessError::new(format!("read the baseline {}", path.display()), why))

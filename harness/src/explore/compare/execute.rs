@@ -15,17 +15,13 @@ use crate::explore::{Conclusion, Listener};
 use crate::run::{Executor, RunResult};
 use crate::spec::TestSpec;
 use crate::spec::command::quote_for_shell;
-use crate::store::{files, runs};
+use crate::store::result_folder::ResultFolder;
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::{Outcome, Phase};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::{fs, iter};
-
-/// An empty file in each run that is kept only for the page. The next comparison in its store deletes such
-/// runs.
-const MARK: &str = "kept-for-comparison";
 
 /// The width of the progress bar.
 const BAR: usize = 30;
@@ -66,9 +62,10 @@ impl Comparison {
     /// harness failed: verdicts are part of the measurements.
     ///
     /// `jobs` is the number of cells that are measured at the same time; `None` to choose it by their
-    /// targets.
+    /// targets. The runs that are kept belong to `folder`.
     pub fn run(
         plan: ComparePlan,
+        folder: &ResultFolder,
         jobs: Option<u16>,
         stop: &AtomicBool,
         listener: &dyn Listener,
@@ -88,7 +85,7 @@ impl Comparison {
             .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(iter::repeat(name.as_str())));
         let has_failed = AtomicBool::new(false);
         parallel::run_each(workers, cells.zip(tests), |((cell, row), tests)| {
-            let conclusion = cell.measure(tests, row, stop, listener, |spec| {
+            let conclusion = cell.measure(tests, row, folder, stop, listener, |spec| {
                 listener.status(&progress.begin_run());
                 Executor { measures_resources: true, ..Executor::new(stop) }.execute(spec)
             });
@@ -105,18 +102,6 @@ impl Comparison {
         let conclusion = if has_failed.into_inner() { Conclusion::Error } else { Conclusion::Valid };
         (comparison, conclusion)
     }
-
-    /// Deletes the runs that only earlier comparisons in this store have kept.
-    pub(super) fn delete_earlier_runs(&self, store: &Path) -> Result<(), HarnessError> {
-        let kept: Vec<_> = self.cells().filter_map(|cell| Some(store.join(cell.run.as_ref()?))).collect();
-        for run in &runs::all(store)? {
-            let path = &run.run_directory.path;
-            if files::metadata(path, MARK).is_ok() && !kept.contains(path) {
-                run.delete()?;
-            }
-        }
-        Ok(())
-    }
 }
 
 impl Cell {
@@ -127,6 +112,7 @@ impl Cell {
         &mut self,
         tests: Vec<TestSpec>,
         row: &str,
+        folder: &ResultFolder,
         stop: &AtomicBool,
         listener: &dyn Listener,
         run: impl Fn(TestSpec) -> Result<RunResult, HarnessError>,
@@ -198,7 +184,7 @@ impl Cell {
             }
 
             // After a failed cleanup, the directory may contain a mount.
-            if let Err(error) = keep_or_delete(result, is_invalid || failure.is_some(), is_example) {
+            if let Err(error) = keep_or_delete(result, folder, is_invalid || failure.is_some(), is_example) {
                 listener.warning(&error.to_string());
             }
         }
@@ -262,12 +248,20 @@ impl Cell {
 }
 
 /// Writes the results of a run that has failed or that its cell links to, and deletes any other run.
-fn keep_or_delete(mut result: RunResult, has_failed: bool, is_example: bool) -> Result<(), HarnessError> {
+fn keep_or_delete(
+    mut result: RunResult,
+    folder: &ResultFolder,
+    has_failed: bool,
+    is_example: bool,
+) -> Result<(), HarnessError> {
     if has_failed {
-        return result.write().and(result.run_directory.link_latest());
+        return result
+            .write()
+            .and(folder.claim(&result.run_directory))
+            .and(result.run_directory.link_latest());
     }
     if is_example {
-        return result.write().and(result.run_directory.write(MARK, b""));
+        return result.write().and(folder.claim(&result.run_directory));
     }
     let _ = fs::remove_dir_all(&result.run_directory.path);
     Ok(())
@@ -277,6 +271,7 @@ fn keep_or_delete(mut result: RunResult, has_failed: bool, is_example: bool) -> 
 mod tests {
     use super::*;
     use crate::run::Silent;
+    use crate::store::result_folder::COMPARISON;
     use history::History;
 
     #[test]
@@ -308,13 +303,14 @@ mod tests {
             Ok(result)
         };
         let stop = AtomicBool::new(false);
+        let folder = ResultFolder::create(store.path(), COMPARISON).unwrap();
         for (seeds, measured, conclusion) in [
             (&[1, 2, 3, 4][..], 2, Conclusion::Error),
             (&[1, 2], 0, Conclusion::Error),
             (&[3, 4], 2, Conclusion::Valid),
         ] {
             let mut cell = Cell::default();
-            let ended = cell.measure(runs(seeds), RANDOM, &stop, &Silent, run);
+            let ended = cell.measure(runs(seeds), RANDOM, &folder, &stop, &Silent, run);
             assert_eq!(
                 (cell.measured.values(Metric::OkPerSecond).len(), ended),
                 (measured, conclusion),

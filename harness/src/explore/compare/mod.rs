@@ -28,9 +28,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use timeline::Timeline;
 
-/// The file with the measurements, in the store.
-const DATA: &str = "compare.json";
-
 /// The result of `tribunal compare`: the measurements of all systems, as in `compare.json`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {

@@ -237,6 +237,7 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
     for PreparedColumn { column, spec, file, .. } in columns {
         if let Ok(Some(environment)) = Environment::of(spec) {
             unmet.extend(environment.without_effect(spec, &column.system));
+            unmet.extend(environment.unused_zones(file.nodes));
             unmet.extend(environment.missed_shares(file.concurrency));
         }
     }

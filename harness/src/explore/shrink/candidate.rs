@@ -7,6 +7,7 @@
 
 use crate::report::count::counted;
 use crate::run::{Test, extension};
+use crate::spec::environment;
 use crate::spec::operations::Operations;
 use crate::spec::{Faults, Input, TestSpec, faults};
 use crate::store::run_directory::TestFile;
@@ -84,6 +85,7 @@ impl Candidate {
             spec.strikes = self.strikes.iter().map(ToString::to_string).collect();
             spec.operations = Some(Input::Value(self.operations.clone()));
             spec.set_snapshot_every(self.snapshot_every);
+            environment::fit(spec, self.nodes, self.clients, self.needs(Need::Spares));
         })
     }
 

@@ -14,6 +14,7 @@ use crate::backends::Cost;
 use crate::check::{self, rules};
 use crate::recorded::code::Code;
 use crate::recorded::run::RecordedRun;
+use crate::recorded::scenario_file::SHRUNK_COMMENT;
 use crate::report::count::counted;
 use crate::run::{Executor, RunResult, Simulated, Test};
 use crate::spec::scenario::{Line, Scenario, Source, Step};
@@ -396,7 +397,7 @@ impl ScenarioShrinker {
         for comment in &self.comments {
             text += &format!("# {}\n", comment.replace('\n', " "));
         }
-        text += "# `tribunal replay FILE` runs this file with several seeds, as the next line says.\n";
+        text += &format!("{SHRUNK_COMMENT}\n");
         text += &format!("{test}\n");
         if let Some(nodes) = self.base.spec.nodes {
             text += &format!("nodes {nodes}\n");

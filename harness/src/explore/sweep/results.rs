@@ -7,7 +7,7 @@ use crate::check::signs::Signs;
 use crate::explore::Conclusion;
 use crate::explore::search::Record;
 use crate::spec::command;
-use crate::store::files;
+use crate::store::{files, in_use};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -177,6 +177,7 @@ impl ResultsFile {
             let error = HarnessError::new(doing, "it is in progress in another process");
             return Err(error.advise("Wait until that process has ended, or end it."));
         }
+        in_use::hold(sweep);
         // The last line is incomplete if the sweep was killed while writing it.
         let written = files::read(sweep, FILE).map_err(|error| unreadable(&path, &error))?;
         if written.last().is_some_and(|last| *last != b'\n') {

@@ -7,7 +7,7 @@ use crate::check::scenario::Course;
 use crate::report::results;
 use crate::run::engine::places::Places;
 use crate::run::test::Test;
-use crate::spec::environment::Environment;
+use crate::spec::environment::{Counts, Environment};
 use crate::spec::faults::{self, RequestedFaults, strikes};
 use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::rules::{Check, Method, Rules};
@@ -38,6 +38,7 @@ impl Assembly {
         let system = find_system(&test)?;
         resolve_options(&mut test.spec, &system)?;
         let given = given_variant(&test.spec);
+        let has_given_clients = test.spec.concurrency.is_some();
 
         let scenario = follow_scenario(&mut test.spec, &system)?;
 
@@ -64,8 +65,11 @@ impl Assembly {
         setup::check_retry(spec, &system)?;
         ProtocolSettings::of(spec, &system)?.check_quorums(nodes)?;
         let environment = Environment::of(spec)?;
+        // A number of clients that the seed has drawn must be enough for the listed zones.
+        let listed_clients = environment.as_ref().map_or(0, Environment::client_entries);
+        let has_drawn_too_few = !has_given_clients && listed_clients > concurrency as usize;
         if let Some(environment) = &environment
-            && spec.concurrency.is_none()
+            && (spec.concurrency.is_none() || has_drawn_too_few)
         {
             concurrency = environment.clients_for_shares(concurrency);
         }
@@ -79,6 +83,9 @@ impl Assembly {
         let (workload, level) = choose_workload(&test, &system, &rng)?;
         let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
         let spares = setup::spares(spec, &system, nodes, &requested)?;
+        if let Some(environment) = &environment {
+            environment.check_counts(Counts { nodes, spares, clients: concurrency })?;
+        }
         if let (Some(scenario), Some(source)) = (&scenario, &spec.scenario) {
             scenario.check_calls(&workload, &system).map_err(|mistake| source.refuse(&mistake))?;
         }
@@ -96,6 +103,9 @@ impl Assembly {
         // The choices become part of the test, so that it can be repeated.
         test.spec.seed = Some(seed);
         test.spec.nodes = Some(nodes);
+        if has_drawn_too_few && test.spec.concurrency.is_some() {
+            test.spec.concurrency = Some(concurrency.to_string());
+        }
         test.spec.processors = test.spec.processors.or(test.spec.drawn_processors());
         test.spec.first_start = first_start::choose(&test.spec, &system, &requested, &rng)?;
 

@@ -1,14 +1,17 @@
 //! The stated environment of a test: its zones, and the speed of its network, disks and processors.
 //!
 //! `--environment` takes *items*, which `items.rs` reads from files and from the command line. A test keeps
-//! them as one line, so that a command repeats it without any file. `parse.rs` gives them their meaning.
+//! them as one line, so that a command repeats it without any file. `parse.rs` gives them their meaning,
+//! and `counts.rs` relates their lists to the size of the cluster.
 
+mod counts;
 mod items;
 mod parse;
 #[cfg(test)]
 mod tests;
 
-pub use items::{DRAWN, ONE_ZONE, with_files_read};
+pub use counts::{Counts, fit, nodes_in_place_of};
+pub use items::{DRAWN, ONE_ZONE, refuse_repeated, with_files_read, without_replaced};
 pub use parse::SETTINGS;
 
 use super::TestSpec;
@@ -32,6 +35,8 @@ const SHARE_TOLERANCE: f64 = 0.05;
 pub struct Environment {
     /// `None` if all nodes are in one zone.
     pub layout: Option<Layout>,
+    /// Whether the item `nodes` places the nodes.
+    lists_nodes: bool,
     round_trip: Option<Duration>,
     sync: Option<Duration>,
     cpu: Option<Duration>,

@@ -44,6 +44,11 @@ pub(super) fn environment(text: &str) -> Result<Option<Environment>, String> {
     stated.finish().map(Some)
 }
 
+/// Returns whether `three-regions` has a zone with this name.
+pub(super) fn is_region(name: &str) -> bool {
+    REGIONS.split(['/', '=', ',']).any(|word| word.trim() == name)
+}
+
 impl Stated {
     fn add_all(&mut self, text: &str) -> Result<(), String> {
         for item in items::split(text) {
@@ -72,7 +77,7 @@ impl Stated {
         }
         let zones = || value.split('+').map(|zone| zone.trim().to_owned()).collect();
         let any_time = Duration::ZERO..=LONGEST_TIME;
-        match typed::name(name).replace('_', "-").as_str() {
+        match items::key(name).as_str() {
             "nodes" => self.nodes = zones(),
             "clients" => self.clients = zones(),
             "leader" => self.leader = Some(value.to_owned()),
@@ -109,6 +114,16 @@ impl Stated {
         if let Ok(zone) = self.zone(name) {
             return Ok(zone);
         }
+        if let Some(letter) =
+            name.chars().find(|letter| !letter.is_ascii_alphanumeric() && !"-_".contains(*letter))
+        {
+            return Err(format!(
+                "{name:?} cannot name a zone because of {letter:?}; use only the letters a to z, digits, - and _"
+            ));
+        }
+        if !name.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
+            return Err(format!("{name:?} cannot name a zone; begin the name with a letter"));
+        }
         if self.layout.names.len() == MAX_ZONES {
             return Err(format!("there can be at most {MAX_ZONES} zones"));
         }
@@ -137,6 +152,7 @@ impl Stated {
         if names.is_empty() {
             return Ok(self.environment);
         }
+        self.environment.lists_nodes = !nodes.is_empty();
         if nodes.is_empty() {
             nodes.extend(0..names.len());
         }

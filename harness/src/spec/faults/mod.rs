@@ -35,7 +35,7 @@ pub const NEMESIS_FILE: &str = "nemesis.toml";
 pub const PLAN_FILE: &str = "plan.json";
 
 /// The default number of nodes.
-const DEFAULT_NODES: u16 = 5;
+pub(super) const DEFAULT_NODES: u16 = 5;
 
 /// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
 pub fn number_of_nodes(args: &TestSpec, rng: &Rng) -> u16 {

@@ -5,6 +5,7 @@ use super::classics::{Classic, Family};
 use super::faults::{fault_step, with_nodes_and_times};
 use super::fit::{has_guarantee, shows_records};
 use super::{ALL, Nodes, Pick, Scenario, Step};
+use crate::spec::environment::nodes_in_place_of;
 use crate::spec::faults::{has_elected_leaders, number_of_nodes, promise, registry};
 use crate::spec::{TestSpec, preset, setup};
 use history::{FaultKind, NodeId, Rng};
@@ -95,7 +96,8 @@ fn nodes_of(scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result
     }
     let Some(needed) = scenario.nodes else { return Ok(usual) };
 
-    let resized = TestSpec { nodes: spec.nodes.or(Some(needed)), ..spec.clone() };
+    let stated = spec.nodes.or(nodes_in_place_of(spec, needed));
+    let resized = TestSpec { nodes: stated.or(Some(needed)), ..spec.clone() };
     match setup::given_nodes(&resized, system) {
         Ok(Some(nodes)) if nodes == needed => Ok(nodes),
         _ => Err(format!("written for {needed} nodes, and the test has {usual}")),

@@ -9,17 +9,13 @@ mod table;
 
 pub(super) use table::number;
 
+use super::Comparison;
 use super::measure::Spread;
 use super::scenario::{NO_FAULT, RANDOM};
-use super::{Comparison, DATA};
-use crate::store::files;
+use crate::store::result_folder::ResultFolder;
 use cluster::HarnessError;
 use matrix::Summary;
-use std::io;
-use std::path::{Path, PathBuf};
 
-const PAGE: &str = "compare.html";
-const CSV: &str = "compare.csv";
 /// The width at which notes are wrapped.
 const NOTE_WIDTH: usize = 130;
 
@@ -73,26 +69,15 @@ pub fn text(comparison: &Comparison) -> String {
     parts.join("\n")
 }
 
-/// Writes a comparison into `store`, in place of an earlier one. Returns the paths of its page and of its
-/// data.
+/// Writes a comparison into its folder, and makes it the latest of the store.
 ///
 /// # Errors
-/// If they cannot be written.
-pub fn write(comparison: &Comparison, store: &Path) -> Result<(PathBuf, PathBuf), HarnessError> {
-    write_files(comparison, store).map_err(|error| {
-        HarnessError::new(format!("write the comparison into {}", store.display()), error)
-    })?;
-    comparison.delete_earlier_runs(store)?;
-    Ok((store.join(PAGE), store.join(DATA)))
-}
-
-fn write_files(comparison: &Comparison, store: &Path) -> io::Result<()> {
-    let json = serde_json::to_vec_pretty(comparison)?;
+/// If it cannot be written.
+pub fn write(comparison: &Comparison, folder: &ResultFolder) -> Result<(), HarnessError> {
+    let json = serde_json::to_string_pretty(comparison)
+        .map_err(|error| HarnessError::new("write the comparison", error))?;
     let csv = csv(comparison);
-    files::create_directory(store, "")?;
-    files::replace(store, DATA, json)?;
-    files::replace(store, PAGE, page::html(comparison, &csv))?;
-    files::replace(store, CSV, csv)
+    folder.publish(&[json, page::html(comparison, &csv), csv])
 }
 
 /// Returns a text as a field of CSV.
