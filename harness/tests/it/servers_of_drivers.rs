@@ -50,6 +50,23 @@ fn each_transaction_has_its_isolation_level_behind_pgbouncer() {
 }
 
 #[test]
+#[ignore = "real: needs root, PostgreSQL, ptrace and namespaces"]
+fn a_response_of_postgres_with_a_billion_bytes_is_refused() {
+    let project = Project::open_to_all();
+    let read = "SELECT repeat('1', 100000) FROM generate_series(1, 10000) WHERE :key IS NOT NULL";
+    let definition = format!(
+        "name = 'huge'\nnodes = 1\nclient = {{ driver = 'postgres', read = \"{read}\" }}\n\
+         guarantees = {{ register = 'linearizable' }}\n[[process]]\nuse = 'postgres'"
+    );
+    project.write("huge.toml", &definition);
+    project.write("read.scenario", "n1: write x 1 -> ok\nn1: read x -> ok");
+
+    let ended = project.expect(2, "test huge.toml --on sim --seed 1 --scenario read.scenario");
+
+    assert!(ended.err.contains("more than 64 MiB"), "{}", ended.transcript());
+}
+
+#[test]
 #[ignore = "real: needs Redis, ptrace and namespaces"]
 fn a_change_on_a_writable_replica_of_redis_is_ok() {
     let project = Project::open_to_all();

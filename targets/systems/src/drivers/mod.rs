@@ -11,6 +11,7 @@ mod generated;
 mod http;
 mod http_connection;
 mod http_framing;
+mod limited_stream;
 #[cfg(test)]
 mod mock_server;
 mod mysql;

@@ -8,6 +8,7 @@
 //! A pooler may run each transaction in another session of the server. So the driver keeps no settings and no
 //! prepared statements in a session, and each transaction names its isolation level.
 
+use super::limited_stream::LimitedStream;
 use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver};
 use crate::typed;
@@ -19,7 +20,9 @@ use serde::Deserialize;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, Error, NoTls, SimpleQueryMessage};
 
@@ -102,7 +105,7 @@ impl Driver for Postgres {
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let options = self.clone();
         Box::pin(async move {
-            let connection = Connection::open(options, endpoint).await.map_err(io::Error::other)?;
+            let connection = Connection::open(options, endpoint).await?;
             Ok(Box::new(connection) as Box<dyn Client>)
         })
     }
@@ -115,7 +118,7 @@ impl Driver for Postgres {
                 match create_tables(options.clone(), endpoint).await {
                     Ok(true) => return Ok(()),
                     Ok(false) => {}
-                    Err(error) => return Err(format!("{node}: {}", describe(&error))),
+                    Err(error) => return Err(format!("{node}: {error}")),
                 }
             }
             Err("no node is the primary: all are standbys, which refuse changes".to_owned())
@@ -124,13 +127,17 @@ impl Driver for Postgres {
 }
 
 /// Creates the tables if the node is the primary, and returns whether it is.
-async fn create_tables(options: Postgres, endpoint: ClientEndpoint) -> Result<bool, Error> {
+async fn create_tables(options: Postgres, endpoint: ClientEndpoint) -> io::Result<bool> {
     let mut connection = Connection::open(options, endpoint).await?;
     if connection.standby.is_some() {
         return Ok(false);
     }
-    connection.query(SCHEMA).await?;
+    connection.query(SCHEMA).await.map_err(described)?;
     Ok(true)
+}
+
+fn described(error: Error) -> io::Error {
+    io::Error::other(describe(&error))
 }
 
 struct Connection {
@@ -142,6 +149,8 @@ struct Connection {
     standby: Option<Standby>,
     /// Whether the last call has begun a transaction, and not yet sent `COMMIT`.
     is_uncommitted: bool,
+    /// Why the connection was closed, if a response was too large.
+    refusal: Arc<OnceLock<String>>,
 }
 
 /// What a standby reported when the client connected. It is not queried again before each change: if it did
@@ -156,9 +165,11 @@ impl Client for Connection {
     fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
         let call = call.clone();
         Box::pin(async move {
-            match self.execute(&call).await {
-                Ok(outcome) => outcome,
-                Err(error) => failure(&call, &error),
+            let outcome = self.execute(&call).await.unwrap_or_else(|error| failure(&call, &error));
+            match (outcome, self.refusal.get().cloned()) {
+                (Outcome::Fail(_), Some(why)) => Outcome::Fail(FailReason::Other(why)),
+                (Outcome::Unknown(_), Some(why)) => Outcome::Unknown(UnknownReason::Other(why)),
+                (outcome, _) => outcome,
             }
         })
     }
@@ -178,19 +189,30 @@ impl Client for Connection {
 }
 
 impl Connection {
-    async fn open(options: Postgres, endpoint: ClientEndpoint) -> Result<Connection, Error> {
+    async fn open(options: Postgres, endpoint: ClientEndpoint) -> io::Result<Connection> {
+        let stream = TcpStream::connect(endpoint.address).await?;
+        stream.set_nodelay(true)?;
+        Connection::log_in(options, &endpoint, LimitedStream::new(stream)).await.map_err(described)
+    }
+
+    async fn log_in(
+        options: Postgres,
+        endpoint: &ClientEndpoint,
+        stream: LimitedStream,
+    ) -> Result<Connection, Error> {
+        let refusal = Arc::clone(&stream.refusal);
         let mut config = Config::new();
-        config.host(endpoint.address.ip().to_string()).port(endpoint.address.port());
         config.user(&options.user).dbname(&options.database);
         if let Some(password) = &options.password {
             config.password(password);
         }
-        let (client, connection) = config.connect(NoTls).await?;
+        let (client, connection) = config.connect_raw(stream, NoTls).await?;
         // It ends when the connection is closed or dropped; queries report its errors.
         tokio::spawn(connection);
         // Standbys do not support the level SERIALIZABLE, which may be the default of the server.
         let isolation = Isolation::ReadCommitted;
-        let mut connection = Connection { client, options, isolation, standby: None, is_uncommitted: false };
+        let mut connection =
+            Connection { client, options, isolation, standby: None, is_uncommitted: false, refusal };
         let is_standby = connection.commit("SELECT pg_is_in_recovery()").await?.values == ["t"];
         connection.isolation = match connection.options.isolation {
             Isolation::Serializable if is_standby => Isolation::RepeatableRead,
