@@ -32,7 +32,7 @@ impl Machine {
             cores: available_parallelism().map_or(1, usize::from),
             memory_gib: kib.div_ceil(1 << 20),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
-            tribunal: format!("{} ({build})", cluster::version!()),
+            tribunal: format!("{} ({build})", env!("CARGO_PKG_VERSION")),
             load: read("/proc/loadavg").split(' ').next().and_then(|load| load.parse().ok()).unwrap_or(0.0),
         }
     }

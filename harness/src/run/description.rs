@@ -43,7 +43,7 @@ impl PreparedTest {
 
         TestFile {
             seal: Some(seal::seal_of_run(run, &reproduce, &self.secrets.hidden_in_definition(definition))),
-            version: cluster::version!().to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
             reproduce,
             spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),

@@ -14,7 +14,7 @@ use std::fs;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const IMAGE: &str = concat!("tribunal:", ::cluster::version!());
+const IMAGE: &str = concat!("tribunal:", env!("CARGO_PKG_VERSION"));
 
 impl Cluster {
     /// Returns the directory of the only sweep in a store, once it exists.

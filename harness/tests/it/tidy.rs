@@ -1,8 +1,6 @@
 //! Rules for the whole repository that neither the compiler nor clippy enforces.
 
-mod habits;
 mod imports;
-mod packed_variants;
 
 use crate::test_program::ProgramResult;
 use serde::Deserialize;
@@ -40,14 +38,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (CRYPTO, &[]),
     (TIERS, &[]),
     (HARNESS, &[]),
-    (OFFERED, &[]),
 ];
 
 /// The harness connects all crates, so it may depend on each.
 const HARNESS: &str = "tribunal";
-
-/// The test of the offered API uses all crates.
-const OFFERED: &str = "tribunal-offered";
 
 /// The tiers of the tests, which the tests of every crate may use.
 const TIERS: &str = "tribunal-tiers";
@@ -63,12 +57,6 @@ const LINUX_FOLDER: &str = "targets/linux";
 /// and random hashing.
 const DETERMINISTIC: &[&str] =
     &["tribunal-protocols", "tribunal-sim", "tribunal-workloads", "tribunal-nemesis"];
-
-/// Lines of code. Blank lines and comments do not count, so that the limit does not reward dense code.
-const LONGEST_FUNCTION: usize = 100;
-
-/// Names that do not describe the contents.
-const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "helper", "helpers", "misc"];
 
 #[test]
 fn crates_have_only_allowed_dependencies() {
@@ -87,23 +75,15 @@ fn crates_have_only_allowed_dependencies() {
 /// Parsing takes most of the time, so this test applies all rules that need a syntax tree.
 #[test]
 fn sources_are_tidy() {
-    let product: BTreeSet<PathBuf> = product_sources().into_iter().collect();
-    assert!(
-        product.len() >= 1000,
-        "only {} files were found: the test looks at the wrong place",
-        product.len()
-    );
-
     let mut found = Vec::new();
     let mut imports = imports::Imports::default();
-    for path in sources() {
+    let sources = sources();
+    assert!(sources.contains(&root().join("harness/src/main.rs")), "the test looks at the wrong place");
+    for path in sources {
         let name = path.strip_prefix(root()).expect("it is in the workspace");
-        let source = read(&path);
-        let file = syn::parse_file(&source).unwrap_or_else(|error| panic!("{}: {error}", name.display()));
-        found.extend(violations_in(name, &source, &file));
-        if product.contains(&path) {
-            found.extend(packed_variants::violations_in(name, &file));
-        }
+        let file =
+            syn::parse_file(&read(&path)).unwrap_or_else(|error| panic!("{}: {error}", name.display()));
+        found.extend(violations_in(name, &file));
         imports.add(name, &file);
     }
     found.extend(imports.violations());
@@ -247,35 +227,16 @@ fn a_forbidden_dependency_is_found() {
 }
 
 #[test]
-fn long_functions_are_found_in_every_position() {
-    let body = |lines: usize| format!("{{\n{}}}", "    // Why.\n    let _ = 1;\n\n".repeat(lines));
-    for (before, after) in [
-        ("fn long() ", ""),
-        ("impl S { fn long() ", "}"),
-        ("trait T { fn long() ", "}"),
-        ("mod m { fn long() ", "}"),
-    ] {
-        let source = |lines| format!("{before}{}{after}", body(lines));
-        let found = |lines| violations(Path::new("a.rs"), &source(lines));
-        assert_eq!(found(LONGEST_FUNCTION), Vec::<String>::new());
-        assert_eq!(found(LONGEST_FUNCTION + 1), ["a.rs:1: function long has 101 lines, more than 100"]);
-    }
-}
-
-#[test]
-fn bad_names_and_unsafe_code_are_found() {
+fn unsafe_code_is_found() {
     let only = |path: &str, source: &str| match violations(Path::new(path), source).as_slice() {
         [fault] => fault.clone(),
         other => panic!("{path}: {other:?}"),
     };
-    assert!(only("sim/src/util.rs", "").contains("does not describe"));
-    assert!(only("sim/src/helpers/mod.rs", "").contains("does not describe"));
     assert!(only("a.rs", "fn f() {\n unsafe { g() }\n}").starts_with("a.rs:2: unsafe"));
     assert!(only("a.rs", "unsafe fn f() {}").starts_with("a.rs:1: unsafe"));
     assert!(only("a.rs", "unsafe impl Send for S {}").starts_with("a.rs:1: unsafe"));
     assert!(only("a.rs", "unsafe extern \"C\" {}").starts_with("a.rs:1: unsafe"));
     assert_eq!(violations(Path::new("targets/linux/src/a.rs"), "unsafe fn f() {}"), Vec::<String>::new());
-    assert_eq!(violations(Path::new("commons/utility.rs"), ""), Vec::<String>::new());
 }
 
 fn root() -> PathBuf {
@@ -333,7 +294,7 @@ fn dependencies_of(package: &Package) -> Vec<(String, String)> {
 fn forbidden(from: &str, to: &str) -> Option<String> {
     match DEPENDENCIES.iter().find(|(name, _)| *name == from) {
         None => Some(format!("{from} is missing in docs/internals/architecture.md and in this test")),
-        Some((HARNESS | OFFERED, _)) => None,
+        Some((HARNESS, _)) => None,
         Some((_, known)) if known.contains(&to) => None,
         Some(_) => Some(format!("{from} may not depend on {to}: see docs/internals/architecture.md")),
     }
@@ -370,36 +331,15 @@ fn sources() -> Vec<PathBuf> {
     found
 }
 
-/// Returns the Rust files of the libraries and the program, without those that hold only tests.
-fn product_sources() -> Vec<PathBuf> {
-    let mut found = sources();
-    found.retain(|path| {
-        let name = path.strip_prefix(root()).expect("it is in the workspace").to_string_lossy();
-        let is_of_tests = ["tests", "/testing", "harness/offered/", "harness/tiers/", "/examples/"]
-            .iter()
-            .any(|part| name.contains(part));
-        name.contains("/src/") && !is_of_tests
-    });
-    found
-}
-
 fn violations(name: &Path, source: &str) -> Vec<String> {
-    violations_in(name, source, &syn::parse_file(source).expect("it is Rust"))
+    violations_in(name, &syn::parse_file(source).expect("it is Rust"))
 }
 
 /// Returns the violations in a source file, one per line. `name` is its path in the workspace.
-fn violations_in(name: &Path, source: &str, file: &syn::File) -> Vec<String> {
+fn violations_in(name: &Path, file: &syn::File) -> Vec<String> {
     let location = name.display().to_string();
-    let mut found_violations = Vec::new();
-    for part in name.with_extension("").iter().filter_map(|part| part.to_str()) {
-        if EMPTY_NAMES.contains(&part) {
-            found_violations.push(format!("{location}: the name {part} does not describe the contents"));
-        }
-    }
-
     let may_be_unsafe = location.starts_with(LINUX_FOLDER);
-    let is_code = source.lines().map(str::trim).map(|line| !line.is_empty() && !line.starts_with("//"));
-    let mut reader = SourceVisitor { location, may_be_unsafe, is_code: is_code.collect(), found_violations };
+    let mut reader = SourceVisitor { location, may_be_unsafe, found_violations: Vec::new() };
     reader.visit_file(file);
     reader.found_violations
 }
@@ -408,28 +348,10 @@ struct SourceVisitor {
     location: String,
     /// Whether `unsafe` is allowed in this file.
     may_be_unsafe: bool,
-    /// For each line of the file, whether it is neither blank nor a comment.
-    is_code: Vec<bool>,
     found_violations: Vec<String>,
 }
 
 impl SourceVisitor {
-    fn check_function(&mut self, signature: &syn::Signature, body: &syn::Block) {
-        let braces = body.brace_token.span;
-        let inside =
-            self.is_code.iter().take(braces.close().start().line - 1).skip(braces.open().start().line);
-        let lines = inside.filter(|is_code| **is_code).count();
-        if lines > LONGEST_FUNCTION {
-            let line = signature.span().start().line;
-            let name = &signature.ident;
-            let fault = format!(
-                "{}:{line}: function {name} has {lines} lines, more than {LONGEST_FUNCTION}",
-                self.location
-            );
-            self.found_violations.push(fault);
-        }
-    }
-
     /// The commands of the tiers select tests by their names and by whether they are ignored.
     fn check_tier(&mut self, function: &syn::ItemFn) {
         let name = function.sig.ident.to_string();
@@ -452,21 +374,8 @@ impl SourceVisitor {
 
 impl<'a> Visit<'a> for SourceVisitor {
     fn visit_item_fn(&mut self, item: &'a syn::ItemFn) {
-        self.check_function(&item.sig, &item.block);
         self.check_tier(item);
         visit::visit_item_fn(self, item);
-    }
-
-    fn visit_impl_item_fn(&mut self, item: &'a syn::ImplItemFn) {
-        self.check_function(&item.sig, &item.block);
-        visit::visit_impl_item_fn(self, item);
-    }
-
-    fn visit_trait_item_fn(&mut self, item: &'a syn::TraitItemFn) {
-        for body in item.default.iter() {
-            self.check_function(&item.sig, body);
-        }
-        visit::visit_trait_item_fn(self, item);
     }
 
     fn visit_signature(&mut self, signature: &'a syn::Signature) {

@@ -7,7 +7,7 @@ use std::env;
 use std::path::PathBuf;
 
 /// The image that `scripts/package` makes.
-pub const IMAGE: &str = concat!("tribunal:", cluster::version!());
+pub const IMAGE: &str = concat!("tribunal:", env!("CARGO_PKG_VERSION"));
 
 /// The environment variable for `--tribunal-image`.
 pub const IMAGE_VARIABLE: &str = "TRIBUNAL_IMAGE";

@@ -66,7 +66,7 @@ fn this_executable() -> Result<PathBuf, HarnessError> {
 
 /// Finds the program for a test that uses the library.
 fn installed() -> Result<PathBuf, HarnessError> {
-    let version = cluster::version!();
+    let version = env!("CARGO_PKG_VERSION");
     let found = search().ok_or_else(|| "it is not in PATH".to_owned());
     found.and_then(|file| with_version(&file, version)).map_err(|why| {
         HarnessError::new("find the program `tribunal`, which runs real nodes", why).advise(format!(

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 /// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their
 /// consistency
 #[derive(Debug, Parser)]
-#[command(name = "tribunal", version = concat!(cluster::version!(), env!("TRIBUNAL_COMMIT")))]
+#[command(name = "tribunal", version = concat!(env!("CARGO_PKG_VERSION"), env!("TRIBUNAL_COMMIT")))]
 struct Program {
     #[command(subcommand)]
     command: Command,

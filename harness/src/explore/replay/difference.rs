@@ -111,7 +111,7 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
     let recorded = &run.test.version;
-    let current = cluster::version!();
+    let current = env!("CARGO_PKG_VERSION");
     let revision = run.test.simulator_revision.unwrap_or(0);
 
     if run.spec.on.properties().has_copies {

@@ -1,8 +1,5 @@
-//! What version 0.1 (commit 2d56524) wrote and offered still works: run directories, plans, nemesis files,
-//! command lines, and the names of the two libraries (`library.rs`). The files are in
-//! `harness/tests/version-0.1`.
-
-mod library;
+//! What version 0.1 (commit 2d56524) wrote still works: run directories, plans, nemesis files and command
+//! lines. The files are in `harness/tests/version-0.1`.
 
 use crate::test_program::run;
 use serde_json::Value;

@@ -26,16 +26,6 @@ pub const CAS_MISMATCH: &str = "the register has another value";
 /// [initialised](crate::System::initialize).
 pub const AFTER_INIT: usize = 1 << 30;
 
-/// The version of the program, as a literal. The crates keep their own numbers, so that programs which depend
-/// on them keep building.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! version {
-    () => {
-        "0.3.0"
-    };
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -85,7 +85,7 @@ fn pod_spec(job: &Job, inputs: &Inputs) -> Value {
         "containers": [{
             "name": CONTAINER,
             "image": job.image,
-            "command": ["tribunal", pod::COMMAND, cluster::version!()],
+            "command": ["tribunal", pod::COMMAND, env!("CARGO_PKG_VERSION")],
             "workingDir": if is_in_volume { Path::new("/") } else { &inputs.working_directory },
             "env": [{"name": "HOME", "value": "/tmp"}],
             "envFrom": secrets,

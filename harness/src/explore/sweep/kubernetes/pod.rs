@@ -63,7 +63,7 @@ impl Part {
         syntax: &dyn Syntax,
         stop: &AtomicBool,
     ) -> Result<Option<Part>, HarnessError> {
-        let installed = cluster::version!();
+        let installed = env!("CARGO_PKG_VERSION");
         if version != installed {
             let why = format!("the image has Tribunal {installed}, not {version}");
             return Err(HarnessError::new("run this part", why));

@@ -112,7 +112,7 @@ fn failure(condition: &Value, exit: Option<&Value>) -> HarnessError {
     if is_final {
         error.advise(format!(
             "The image needs Tribunal {} in its PATH (docs/guides/kubernetes.md).",
-            cluster::version!()
+            env!("CARGO_PKG_VERSION")
         ))
     } else {
         error

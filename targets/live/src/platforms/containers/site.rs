@@ -157,7 +157,7 @@ impl Site {
     pub fn execute(&self, request: SiteRequest) -> Result<Value, Box<dyn Error>> {
         Ok(match request {
             SiteRequest::Identity => json!(network_identity()),
-            SiteRequest::Version => json!(cluster::version!()),
+            SiteRequest::Version => json!(env!("CARGO_PKG_VERSION")),
             SiteRequest::Connects(server) => json!(TcpStream::connect_timeout(&server, CONNECT_TIME).is_ok()),
             SiteRequest::Find(container) => {
                 json!(ContainerProcess::find(&container).map(|process| process.identity().pid))

@@ -164,7 +164,7 @@ impl HelperPods {
         let helper = Arc::new(Helper::connect(command).map_err(|why| HarnessError::new(&doing, why))?);
         let version =
             helper.ask::<String>(&SiteRequest::Version).map_err(|why| HarnessError::new(&doing, why))?;
-        if version != cluster::version!() {
+        if version != env!("CARGO_PKG_VERSION") {
             let error = HarnessError::new(doing, format!("its image has Tribunal {version}"));
             return Err(error.advise(startup::OWN_IMAGE));
         }

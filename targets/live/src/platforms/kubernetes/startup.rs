@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// The advice if a pod with Tribunal's own image does not start.
 pub const OWN_IMAGE: &str = concat!(
     "The run needs an image with Tribunal ",
-    cluster::version!(),
+    env!("CARGO_PKG_VERSION"),
     " in its PATH. Push one where the cluster can pull it, and name it with --tribunal-image (docs/guides/pods.md)."
 );
 
