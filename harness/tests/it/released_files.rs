@@ -7,7 +7,8 @@
 //! `events.jsonl`, such examples have been given times. The program of 969d79cd has written the run `kv`. The
 //! corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version
 //! has added. It has also written its own samples, but `stack.toml` is shortened and has got `services`
-//! afterwards. The program of 0.3.0 has written its directories.
+//! afterwards. The program of 0.3.0 has written its directories, except `jepsen`. Only its library can convert
+//! Jepsen's histories, so the `.jsonl` files there follow its writer, and its program has given their verdicts.
 
 use crate::test_program::{data_of_page, page_of_sweep, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -389,4 +390,124 @@ fn a_history_of_an_api_keeps_its_race() {
         "{}",
         checked.transcript()
     );
+}
+
+/// Reads a history, and returns its events as text. Writing them must give the bytes of the file.
+fn shown_events(name: &str) -> Vec<String> {
+    let stored = text(name);
+    let history = history::jsonl::read(stored.as_bytes()).expect("the sample is valid").history;
+
+    let mut shown = Vec::new();
+    for (entry, line) in history.entries().iter().zip(stored.lines().skip(1)) {
+        assert_eq!(serde_json::to_string(entry).expect("an event is JSON"), line);
+        shown.push(entry.event.to_string());
+    }
+    shown
+}
+
+fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn a_run_keeps_its_custom_operations_named_faults_links_of_clients_and_triggers() {
+    let store = TempDir::new().unwrap();
+    let copy = copied("0.3.0/shop", &store);
+    let checked = run(&["check", &copy], store.path());
+    assert_eq!(checked.code, Some(2), "{}", checked.transcript());
+    assert_contains(
+        &checked.out,
+        &[
+            "75 events, digest 5d6bc6dc4a99fdcb2704f0109567245b",
+            "partition 2 doubtful; kill 1 installed; pause 1 installed; connection 1 skipped; mark 1 installed",
+            "partition:grudge (n1 is cut off from clients)",
+            "partition:grudge (messages from n2 to clients are dropped)",
+            "successes: 18 buy",
+            "UNKNOWN under kill, pause, mark; without effect: partition, connection",
+        ],
+    );
+
+    assert_contains(
+        &data_of_page(&fs::read_to_string(Path::new(&copy).join("report.html")).unwrap()),
+        &[
+            r#""fault":"mark n1","from":0.257701503,"kind":"mark","nodes":[1],"result":"installed","to":0.457701503"#,
+            r#""fault":"connection:reset n1","from":0.557701503,"kind":"connection","nodes":[1]"#,
+            r#"clients)","from":0.807701503,"kind":"partition","nodes":[1],"#,
+            "recovery after repair of connection",
+            "recovery after repair of mark",
+        ],
+    );
+
+    assert_contains(
+        &shown_events("0.3.0/shop/history.jsonl").join("\n"),
+        &[
+            r#"p0 → n1 buy {"seat":1}"#,
+            r#"p0 ← ok {"note":"é\n","price":1.5,"seats":[1,null],"sold":true}"#,
+            "serving: n2",
+        ],
+    );
+}
+
+#[test]
+fn a_plan_keeps_the_leader_and_its_followers_as_ends_of_links() {
+    let store = TempDir::new().unwrap();
+    let copy = copied("0.3.0/relative-nodes", &store);
+    let checked = run(&["check", &copy], store.path());
+    assert_contains(&checked.out, &["53 events, digest 8c96ad1acca447273143be9c23ace22e"]);
+    assert_contains(&shown_events("0.3.0/relative-nodes/history.jsonl").join("\n"), &["received:append: n1"]);
+
+    let plan = format!("{copy}/plan.json");
+    let test = "test raft --on sim --seed 1 --nodes 3 --rate 15 --concurrency 1 --time-limit 1s --plan";
+    let repeated = run(&[test.split(' ').collect(), vec![plan.as_str()]].concat(), store.path());
+    for ended in [checked, repeated] {
+        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        assert_contains(&ended.out, &["partition 2 installed; kill 1 installed"]);
+    }
+    assert_eq!(
+        fs::read_to_string(store.path().join("latest/plan.json")).unwrap(),
+        text("0.3.0/relative-nodes/plan.json")
+    );
+}
+
+/// Checks a history in Jepsen's format and in Tribunal's. Both must give this exit code and these texts.
+fn assert_verdict_of_both_formats(model: &str, code: i32, parts: &[&str]) {
+    let store = TempDir::new().expect("a directory can be made");
+    for format in ["edn", "jsonl"] {
+        let file = sample(&format!("0.3.0/jepsen/{model}.{format}")).display().to_string();
+        let checked = run(&["check", &file, "--model", model], store.path());
+        assert_eq!(checked.code, Some(code), "{}", checked.transcript());
+        assert_contains(&checked.out, parts);
+    }
+}
+
+#[test]
+fn a_history_of_logs_keeps_its_unfinished_transactions_and_where_consumers_resume() {
+    let aborted = "p0 ← fail: aborted by the broker, after [@0 done]";
+    assert_verdict_of_both_formats("log", 1, &["log: 1 × aborted read, 1 × went back", aborted]);
+    assert_contains(
+        &shown_events("0.3.0/jepsen/log.jsonl").join("\n"),
+        &[
+            "p1 ← unknown: timeout, after [@1 done]",
+            r#"p2 ← ok "from the beginning""#,
+            r#"p2 ← ok "keeps its positions""#,
+            r#"p3 ← ok "by a rebalance""#,
+        ],
+    );
+}
+
+#[test]
+fn a_release_keeps_the_process_that_acquired_the_lock() {
+    assert_verdict_of_both_formats("lock", 0, &["VALID", "8 events"]);
+    assert_eq!(
+        shown_events("0.3.0/jepsen/lock.jsonl")[5],
+        "p2 ← unknown: the lock was acquired before another call of unknown outcome, as process 0"
+    );
+}
+
+#[test]
+fn a_read_of_balances_keeps_its_missing_account() {
+    assert_verdict_of_both_formats("bank", 1, &["A read returned no balance for k1."]);
+    assert_eq!(shown_events("0.3.0/jepsen/bank.jsonl")[5], "p0 ← ok [k0:3 k1:nil]");
 }
