@@ -28,7 +28,7 @@ fn measure(concurrency: u32, time: Duration) -> Report {
     };
     let mut written = Vec::new();
     let stop = AtomicBool::new(false);
-    let mut on_progress = |_: history::Time, _: &tribunal::tally::Tally| {};
+    let mut on_progress = |_: history::Time, _: &tribunal::Tally| {};
     cluster::Cluster::start(&mut cluster).expect("it starts");
     let plan = nemesis::Plan::default();
     let rng = Rng::new(1);

@@ -90,7 +90,7 @@ fn record(mut workload: Workload, time: Duration) -> (u64, u64) {
         tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the target directory is writable");
     let sink = File::create(directory.path().join("history.jsonl")).expect("so is what is in it");
     let stop = AtomicBool::new(false);
-    let mut on_progress = |_: Time, _: &tribunal::tally::Tally| {};
+    let mut on_progress = |_: Time, _: &tribunal::Tally| {};
     let rng = Rng::new(1);
     let run =
         Run::new(&mut cluster, &mut workload, Plan::default(), config, sink, &mut on_progress, &stop, rng);

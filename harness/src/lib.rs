@@ -46,8 +46,6 @@ mod bench;
 mod check;
 #[cfg(feature = "cli")]
 mod cli;
-#[doc(hidden)]
-mod compat;
 mod explore;
 #[doc(hidden)]
 pub mod internal;
@@ -56,15 +54,21 @@ mod report;
 pub mod run;
 pub mod spec;
 mod store;
+mod stored;
+#[doc(hidden)]
+pub mod trial {
+    pub use crate::run::trial::*;
+}
 
 pub use check::analyze::Analysis;
+pub use check::tally::Tally;
 pub use checkers::Verdict;
 #[cfg(feature = "cli")]
-pub use cli::main;
+pub use cli::{args::command, main};
 pub use cluster::HarnessError;
-#[doc(hidden)]
-pub use compat::*;
 pub use run::{Reporter, RunResult, Silent, Test};
 pub use spec::{Faults, Target, TestSpec};
+pub use store::clocks::ClockRecord;
+pub use store::observations::Observations;
 pub use store::run_directory::{RunDirectory, TestFile};
 pub use {checkers, history, nemesis, protocols, workloads};

@@ -154,35 +154,6 @@ pub(crate) fn memory_limit_of_run() -> usize {
     LIMIT.and_then(|bytes| usize::try_from(bytes / 2).ok()).unwrap_or(usize::MAX).min(DEFAULT_MEMORY_LIMIT)
 }
 
-/// Reads the history file at `path` and checks it. A checker that needs more than this `time` or these
-/// `bytes` of memory returns the verdict `unknown`.
-///
-/// # Errors
-/// If the file cannot be read, there is no such workload, or it does not support the consistency model.
-pub fn analyze(
-    path: &Path,
-    spec: &CheckSpec,
-    time: Duration,
-    bytes: usize,
-) -> Result<Analysis, HarnessError> {
-    analyze_with_history(path, spec, time, bytes).map(|(analysis, _)| analysis)
-}
-
-/// Reads the history file at `path`, checks it, and returns the result and the history. A checker that needs
-/// more than this `time` or these `bytes` of memory returns the verdict `unknown`.
-///
-/// # Errors
-/// If the file cannot be read, there is no such workload, or it does not support the consistency model.
-pub fn analyze_with_history(
-    path: &Path,
-    spec: &CheckSpec,
-    time: Duration,
-    bytes: usize,
-) -> Result<(Analysis, History), HarnessError> {
-    let (history, torn) = read(path)?;
-    Ok((Analysis { torn, ..analyze_history(&history, spec, time, bytes)? }, history))
-}
-
 /// Reads a history that this process has written, or that the user has named. Also returns a note if its last
 /// line is cut off.
 pub(crate) fn read(path: &Path) -> Result<(History, Option<String>), HarnessError> {

@@ -94,6 +94,17 @@ pub(super) fn serialize_with_names<S: Serializer>(
 }
 
 impl FaultAttempt {
+    /// Returns [`history::Fault::label`]. A fault that [`FaultKind`] lacks has the kind `Damage`, and its
+    /// words begin with its name.
+    pub(crate) fn label(&self) -> &str {
+        if self.kind == FaultKind::Damage
+            && let Some(name) = self.fault.split([' ', ':']).next()
+        {
+            return name;
+        }
+        self.kind.name()
+    }
+
     /// Returns `None` if the history has no result for the fault.
     fn of(span: &FaultSpan<'_>, entries: &[TimedEvent]) -> Option<FaultAttempt> {
         let (index, result) = span.result?;

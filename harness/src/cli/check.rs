@@ -48,7 +48,9 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
         Ok(mapping) => Arguments { args, mapping, trusted },
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    warn_without_effect(args);
+    if let Err(error) = refuse_without_effect(args) {
+        return terminal::fail(&error, Exit::Usage);
+    }
 
     let progress = Arc::new(Mutex::new(Progress { worst: Exit::Valid, files_done: 0 }));
     end_before_memory_runs_out(args, Arc::clone(&progress));
@@ -130,16 +132,16 @@ fn unread(Unread { why, kind }: Unread<HarnessError>) -> Failure {
     Failure { error: why, exit }
 }
 
-/// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and
-/// ignored them.
-fn warn_without_effect(args: &Arguments<'_>) {
+/// Refuses options that the chosen model does not use.
+fn refuse_without_effect(args: &Arguments<'_>) -> Result<(), HarnessError> {
     let needs = args.model.as_deref().map_or(RequiredInput::History, needs);
     if args.pattern.is_some() && needs != RequiredInput::Logs {
-        terminal::warn("--pattern has no effect: it requires --model log-pattern");
+        return Err(HarnessError::new("use --pattern", "it requires --model log-pattern"));
     }
     if args.records.is_some() && needs != RequiredInput::Records {
-        terminal::warn("--records has no effect: it requires --model atomicity");
+        return Err(HarnessError::new("use --records", "it requires --model atomicity"));
     }
+    Ok(())
 }
 
 /// Checks one file or run directory: with the checkers of a workload if the options or its test.json name

@@ -101,18 +101,13 @@ impl Report {
 }
 
 /// Refuses options for hosts or pods if no hosts or cluster are given, since nothing would be cleaned there.
-/// Two kinds of options only cause a warning: those that version 0.1 ignored, and those that select
-/// containers or pods, since cleaning covers all of them anyway.
+/// Also refuses those that select containers or pods, since cleaning covers all of them.
 fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
-    for option in options.misplaced(&options.reachable()) {
+    if let Some(option) = options.misplaced(&options.reachable()) {
         let is_of_pods = option.target == TargetName::Kubernetes;
-        let flag = option.flag;
         let why =
             if is_of_pods { "it requires --kube-context or --namespace" } else { "it requires --hosts FILE" };
-        if !option.was_ignored {
-            return Err(HarnessError::new(format!("use {flag}"), why));
-        }
-        terminal::warn(&format!("{flag} has no effect: {why}"));
+        return Err(HarnessError::new(format!("use {}", option.flag), why));
     }
 
     let EngineArgs { containers, compose, image, .. } = &options.infrastructure.engine;
@@ -125,9 +120,8 @@ fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
     ];
     for (is_typed, flag) in ignored {
         if is_typed {
-            terminal::warn(&format!(
-                "{flag} has no effect: `tribunal clean` reverts the faults in all containers, and removes only its own"
-            ));
+            let why = "`tribunal clean` reverts the faults in all containers, and removes only its own";
+            return Err(HarnessError::new(format!("use {flag}"), why));
         }
     }
     Ok(())

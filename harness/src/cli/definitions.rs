@@ -4,7 +4,7 @@
 //! `init` writes an example, or a first definition for a Compose file, Kubernetes manifests or running pods.
 //! Existing files are never overwritten.
 
-use crate::cli::args::{InitArgs, MoreInitArgs, ShowArgs};
+use crate::cli::args::{InitArgs, ShowArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::spec::command::quote_for_shell;
@@ -116,26 +116,27 @@ fn write_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> 
 }
 
 /// Like [`init_for_compose`], for Kubernetes manifests or for the pods of a namespace.
-pub fn init_for_pods(args: &InitArgs, more: &MoreInitArgs) -> Exit {
+pub fn init_for_pods(args: &InitArgs) -> Exit {
     let mut test_options = vec!["--on", "kubernetes"];
-    if let Some(context) = &more.kube_context {
+    if let Some(context) = &args.kube_context {
         test_options.extend(["--kube-context", context]);
     }
-    if let Some(namespace) = &more.namespace {
+    if let Some(namespace) = &args.namespace {
         test_options.extend(["--namespace", namespace]);
     }
-    announce(write_for_pods(&args.directory, more), args, &test_options)
+    announce(write_for_pods(args), args, &test_options)
 }
 
-fn write_for_pods(directory: &Path, more: &MoreInitArgs) -> Result<(), HarnessError> {
+fn write_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
+    let directory = &args.directory;
     let options = KubernetesOptions {
-        context: more.kube_context.clone(),
-        selector: more.selector.clone(),
+        context: args.kube_context.clone(),
+        selector: args.selector.clone(),
         ..Default::default()
     };
-    let outline = match &more.namespace {
+    let outline = match &args.namespace {
         Some(namespace) => manifests::Outline::of_namespace(&options, namespace)?,
-        None => manifests::Outline::of_files(&more.manifests)?,
+        None => manifests::Outline::of_files(&args.manifests)?,
     };
 
     let (role, port) = match outline.workloads.iter().find(|workload| !workload.ports.is_empty()) {

@@ -52,22 +52,14 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     if any_usable && !selected_unusable { Exit::Valid } else { Exit::Unknown }
 }
 
-/// Refuses options that would be ignored. Those that version 0.1 ignored only cause a warning, unless there
-/// is a system to try, which version 0.1 could not do.
+/// Refuses options that would be ignored.
 fn refuse_without_effect(args: &DoctorArgs, targets: &[TargetName]) -> Result<(), HarnessError> {
-    for option in args.targets.options().misplaced(targets) {
-        let flag = option.flag;
-        let target = option.target;
-        let why = match target {
+    if let Some(option) = args.targets.options().misplaced(targets) {
+        let why = match option.target {
             TargetName::Ssh => "it requires --on ssh and --hosts FILE".to_owned(),
             target => format!("it requires --on {}", target.name()),
         };
-        // Version 0.1 refused --containers only in tests.
-        let was_ignored = option.was_ignored || flag == "--containers";
-        if !was_ignored || args.system.is_some() {
-            return Err(HarnessError::new(format!("use {flag}"), why));
-        }
-        terminal::warn(&format!("{flag} has no effect: {why}"));
+        return Err(HarnessError::new(format!("use {}", option.flag), why));
     }
 
     if args.system.is_some() {
@@ -77,9 +69,8 @@ fn refuse_without_effect(args: &DoctorArgs, targets: &[TargetName]) -> Result<()
         return Err(HarnessError::new("use --image", "it requires the definition of a system to try"));
     }
     if args.nodes.is_some() && args.targets.ssh.hosts.is_none() {
-        terminal::warn(
-            "--nodes has no effect: it requires --hosts FILE, or the definition of a system to try",
-        );
+        let why = "it requires --hosts FILE, or the definition of a system to try";
+        return Err(HarnessError::new("use --nodes", why));
     }
     Ok(())
 }

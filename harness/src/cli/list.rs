@@ -1,6 +1,6 @@
 //! `tribunal list`: the available systems, workloads, faults, targets, bugs, models and scenarios.
 
-use crate::cli::args::{ListTopic, TargetName};
+use crate::cli::args::{TargetName, Topic};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::spec::scenario::Scenario;
@@ -26,10 +26,10 @@ impl Row {
 }
 
 /// Prints the list of a topic, or all lists. Always returns `Exit::Valid`.
-pub fn list(what: Option<ListTopic>) -> Exit {
+pub fn list(what: Option<Topic>) -> Exit {
     let topics = match what {
         Some(topic) => vec![topic],
-        None => ListTopic::value_variants().to_vec(),
+        None => Topic::value_variants().to_vec(),
     };
     let mut page = String::new();
     for (at, topic) in topics.iter().enumerate() {
@@ -48,21 +48,19 @@ pub fn list(what: Option<ListTopic>) -> Exit {
     Exit::Valid
 }
 
-fn rows(topic: ListTopic) -> Vec<Row> {
+fn rows(topic: Topic) -> Vec<Row> {
     match topic {
-        ListTopic::Systems => PROTOCOLS
+        Topic::Systems => PROTOCOLS
             .iter()
             .map(protocol)
             .chain(systems::internal::shipped_definitions().map(defined))
             .collect(),
-        ListTopic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
-        ListTopic::Nemeses => {
-            FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect()
-        }
-        ListTopic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
-        ListTopic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
-        ListTopic::Bugs => Bug::ALL.iter().map(bug).collect(),
-        ListTopic::Scenarios => classics::ALL.iter().map(scenario).collect(),
+        Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
+        Topic::Nemeses => FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect(),
+        Topic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
+        Topic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
+        Topic::Bugs => Bug::ALL.iter().map(bug).collect(),
+        Topic::Scenarios => classics::ALL.iter().map(scenario).collect(),
     }
 }
 
@@ -155,7 +153,7 @@ mod tests {
     #[test]
     fn a_system_is_listed_with_the_faults_that_it_survives() {
         let about = |name: &str| {
-            let found = rows(ListTopic::Systems).into_iter().find(|row| row.name == name);
+            let found = rows(Topic::Systems).into_iter().find(|row| row.name == name);
             found.map(|row| row.about).unwrap_or_default()
         };
         assert!(

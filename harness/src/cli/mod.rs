@@ -38,7 +38,7 @@ use crate::spec::secrets;
 use crate::store::masking;
 use crate::store::run_directory::RunDirectory;
 use args::commands::{self, MaelstromCommand};
-use args::{Command, InitArgs, MoreInitArgs, WardenArgs, typed};
+use args::{Command, InitArgs, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
 use live::warden::WatchedRun;
@@ -90,26 +90,23 @@ fn run(command: Command) -> ExitCode {
         Command::Fault { args, .. } => up::fault(&args),
         Command::Steps { args, pairs } => steps::steps(*args, pairs).into(),
         Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args).into(),
-        Command::Record(args) => test::record(args.spec()).into(),
         Command::Machine => vm::run_guest(),
-        Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust.is_given).into(),
+        Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust).into(),
         Command::Bench { args, peer } => bench::bench(&args, peer.as_deref()).into(),
         Command::List { what, .. } => list::list(what).into(),
-        Command::Init { args, more } => init(&args, &more).into(),
+        Command::Init(args) => init(&args).into(),
         Command::Show(args) => definitions::show(&args).into(),
         Command::Doctor { args, .. } => warden::watching(|| doctor::doctor(&args)).into(),
         Command::Runs { args, .. } => runs::runs(&args).into(),
-        Command::Sweep { args, more, trust, .. } => sweep::sweep(&args, &more, None, trust.is_given).into(),
-        Command::Search { args, more, corpus, trust, .. } => {
-            sweep::sweep(&args, &more, Some(&corpus), trust.is_given).into()
-        }
+        Command::Sweep(args) => sweep::sweep(&args, None).into(),
+        Command::Search { args, corpus } => sweep::sweep(&args, Some(&corpus)).into(),
         Command::Merge { args, corpus, known, .. } => sweep::merge(&args, &corpus, &known).into(),
         Command::Compare { args, scenarios, axis, jobs, .. } => {
             compare::compare(&args, scenarios, axis, jobs).into()
         }
         Command::Serve(args) => serve::serve(&args).into(),
-        Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),
-        Command::Shrink { args, target, trust, .. } => shrink::shrink(&args, &target, trust.is_given).into(),
+        Command::Replay { args, .. } => replay::replay(&args).into(),
+        Command::Shrink { args, .. } => shrink::shrink(&args).into(),
         Command::Clean { args, .. } => clean::clean(args).into(),
         Command::Generate { directory } => generate::generate(&directory).into(),
         Command::Agent(args) => agent::run(&args),
@@ -121,21 +118,21 @@ fn run(command: Command) -> ExitCode {
 }
 
 /// Runs `tribunal init` for the source that its options name, or else writes an example.
-fn init(args: &InitArgs, more: &MoreInitArgs) -> Exit {
-    if let Some(file) = &more.compose {
+fn init(args: &InitArgs) -> Exit {
+    if let Some(file) = &args.compose {
         definitions::init_for_compose(args, file)
-    } else if more.namespace.is_some() || !more.manifests.is_empty() {
-        definitions::init_for_pods(args, more)
-    } else if let Some(file) = &more.openapi {
+    } else if args.namespace.is_some() || !args.manifests.is_empty() {
+        definitions::init_for_pods(args)
+    } else if let Some(file) = &args.openapi {
         api::init(args, file)
     } else {
-        definitions::init(args, &more.example)
+        definitions::init(args, &args.example)
     }
 }
 
 /// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped.
 /// Returns the exit code of this process.
-pub fn node(args: node::NodeArgs) -> ExitCode {
+fn node(args: node::NodeArgs) -> ExitCode {
     match node::run(args, linux::clock::kernel_time) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -10,7 +10,7 @@
 //! * `--until` with `--shell` stops the virtual machine at that time and opens a shell in it.
 //! * Shrunk runs, scenarios, and directories of them, are regression tests; see `regressions.rs`.
 
-use super::args::{MoreReplayArgs, ReplayArgs};
+use super::args::ReplayArgs;
 use super::consent::User;
 use super::exit::Exit;
 use super::regressions::{self, Outcome};
@@ -34,16 +34,15 @@ use history::Time;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is
-/// `--trust`.
-pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
+/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition.
+pub fn replay(args: &ReplayArgs) -> Exit {
     terminal::start_logging();
     let bugs = regressions::files_in(&args.run);
     if !bugs.is_empty() {
-        return replay_bugs(&bugs, args, more, trusted);
+        return replay_bugs(&bugs, args);
     }
 
-    let run = match open(&args.run, more, trusted).and_then(|run| refuse_without_effect(args, more, run)) {
+    let run = match open(&args.run, args).and_then(|run| refuse_without_effect(args, run)) {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -59,13 +58,13 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
         ));
     }
 
-    repeat(args, more, &run)
+    repeat(args, &run)
         .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
 }
 
 /// Repeats each of the files in a directory of bugs, as regression tests.
-fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
-    if args.times > 1 || args.until.is_some() || more.cause.is_some() {
+fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Exit {
+    if args.times > 1 || args.until.is_some() || args.cause.is_some() {
         let error = HarnessError::new(
             "use --times, --until or --cause",
             "they apply to one run, not to a scenario or a directory of bugs",
@@ -76,11 +75,12 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trust
     let mut last_code = None;
     regressions::run_all(bugs, &args.store, |file| {
         if scenario_file::is_scenario(file) {
-            let mut spec = scenario_file::open(file, args.store.clone(), &CommandLine, &User { trusted })?;
-            if more.no_bug && spec.bug.take().is_none() {
+            let mut spec =
+                scenario_file::open(file, args.store.clone(), &CommandLine, &User { trusted: args.trust })?;
+            if args.no_bug && spec.bug.take().is_none() {
                 return Err(HarnessError::new("use --no-bug", "the scenario has no planted bug"));
             }
-            if more.target.is_simulator() {
+            if args.target.is_simulator() {
                 spec = in_simulator(spec);
             }
             let code = Code::of(&spec);
@@ -88,7 +88,7 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trust
             return Outcome::of_scenario(&spec, &code);
         }
 
-        let run = open(file, more, trusted)?;
+        let run = open(file, args)?;
         let code = run.code();
         print_if_new(&code, &mut last_code);
         let replay = Replay::of(&run, args.store.clone(), false)?;
@@ -108,27 +108,23 @@ fn print_if_new(code: &Code, last: &mut Option<Code>) {
 }
 
 /// Opens a recorded run, and applies `--no-bug` and `--on`.
-fn open(path: &Path, more: &MoreReplayArgs, trusted: bool) -> Result<RecordedRun, HarnessError> {
-    let mut run = RecordedRun::open(path, &CommandLine, &User { trusted })?;
-    if more.no_bug {
+fn open(path: &Path, args: &ReplayArgs) -> Result<RecordedRun, HarnessError> {
+    let mut run = RecordedRun::open(path, &CommandLine, &User { trusted: args.trust })?;
+    if args.no_bug {
         if run.spec.bug.is_none() {
             return Err(HarnessError::new("use --no-bug", "the run has no planted bug"));
         }
         run.spec.bug = None;
         run.digest = None;
     }
-    if more.target.is_simulator() {
+    if args.target.is_simulator() {
         run.move_to_simulator();
     }
     Ok(run)
 }
 
 /// Returns the run, unless an option does not apply to it.
-fn refuse_without_effect(
-    args: &ReplayArgs,
-    more: &MoreReplayArgs,
-    run: RecordedRun,
-) -> Result<RecordedRun, HarnessError> {
+fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {
     let Properties { has_copies, replays_exactly, .. } = run.spec.on.properties();
 
     if args.inexact && !has_copies {
@@ -140,7 +136,7 @@ fn refuse_without_effect(
     if args.branches.is_some() && !replays_exactly {
         return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
     }
-    if more.cause.is_some() && (!replays_exactly || (has_copies && !run.spec.branch.is_empty())) {
+    if args.cause.is_some() && (!replays_exactly || (has_copies && !run.spec.branch.is_empty())) {
         let why = "it applies only to runs with --on sim, and to runs with --on vm that are no branches";
         return Err(HarnessError::new("use --cause", why));
     }
@@ -164,7 +160,7 @@ fn refuse_without_effect(
 }
 
 /// Repeats a run in the way that the options select.
-fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
+fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     let until = match args.until {
         Some(until) => Some(until.in_run(run, args.branches.is_some(), &Terminal)?),
         None => None,
@@ -176,11 +172,11 @@ fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result
         (Some(at), None, _) => look_inside(&replay, at),
         (None, _, 1) => {
             // The regression test is prepared first, because the repetition takes over the link `latest`.
-            let is_shrunk = run.spec.operations.is_some() && more.cause.is_none();
+            let is_shrunk = run.spec.operations.is_some() && args.cause.is_none();
             if is_shrunk && let Ok(regression) = replay.regression() {
                 once_or_neighbours(&replay, run, &regression, &args.run)
             } else {
-                once(&replay, run, more.cause)
+                once(&replay, run, args.cause)
             }
         }
         (None, _, count) => {

@@ -4,7 +4,7 @@
 //! smallest run into a portable file, which `tribunal replay` can repeat. It also writes that run as a
 //! scenario, if one shows the anomaly.
 
-use super::args::{OtherTarget, ShrinkArgs};
+use super::args::ShrinkArgs;
 use super::consent::User;
 use super::exit::Exit;
 use super::syntax::CommandLine;
@@ -26,16 +26,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
-/// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is
-/// `--trust`.
-pub fn shrink(args: &ShrinkArgs, target: &OtherTarget, trusted: bool) -> Exit {
+/// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again.
+pub fn shrink(args: &ShrinkArgs) -> Exit {
     terminal::start_logging();
     // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
-    let mut recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted }) {
+    let mut recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted: args.trust }) {
         Ok(recorded) => recorded,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    if target.is_simulator() {
+    if args.target.is_simulator() {
         recorded.move_to_simulator();
     }
     if let Some(warning) = recorded.warning() {
@@ -244,7 +243,14 @@ mod tests {
     /// Prepares the search for the smallest run with a stale read that was recorded in the simulator.
     fn prepared(store: &Path) -> (Shrinker, RecordedRun) {
         let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
-        let args = ShrinkArgs { run, time_budget: None, tries: None, store: store.to_owned() };
+        let args = ShrinkArgs {
+            run,
+            time_budget: None,
+            tries: None,
+            store: store.to_owned(),
+            trust: false,
+            target: Default::default(),
+        };
         let recorded = RecordedRun::open(&args.run, &CommandLine, &User { trusted: false }).unwrap();
         (search(&args, &recorded).unwrap(), recorded)
     }

@@ -7,7 +7,7 @@
 //! A finding is a group of runs with the same anomaly. Known findings are those that the user has accepted in
 //! a file.
 
-use super::args::{CorpusArgs, KnownArgs, MergeArgs, MoreSweepArgs, SweepArgs, typed};
+use super::args::{CorpusArgs, KnownArgs, MergeArgs, SweepArgs, typed};
 use super::consent::User;
 use super::exit::Exit;
 use super::search::{self, Corpus};
@@ -60,16 +60,16 @@ struct Prepared {
     known: Known,
 }
 
-fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) -> Options {
-    let expect = more.expect.iter().map(|level| format!("--expect={level}"));
-    let services = more.services.iter().map(|name| format!("--services={name}"));
+fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
+    let expect = args.expect.iter().map(|level| format!("--expect={level}"));
+    let services = args.services.iter().map(|name| format!("--services={name}"));
     let mut given: Vec<_> = expect.chain(services).collect();
     // Without a Job, only the tests can use a cluster.
-    if let (Some(context), None) = (&more.kube_context, &more.kubernetes) {
+    if let (Some(context), None) = (&args.kube_context, &args.kubernetes) {
         given.push(format!("--kube-context={context}"));
     }
     given.extend(args.options.clone());
-    if more.crash_points {
+    if args.crash_points {
         // The normal form joins the user's --nemesis with the crash points.
         given = typed::of_test(&plan::with_crash_points(&given));
     }
@@ -81,20 +81,20 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) 
         workloads: args.workload.clone(),
         bugs: args.bug.clone(),
         test_options: given,
-        no_swarm: more.no_swarm,
+        no_swarm: args.no_swarm,
         shard: args.shard.clone(),
         max_anomalies: args.max_anomalies,
         search: None,
         // Pods run only the tests of seeds.
-        allows_scenarios: more.kubernetes.is_none(),
+        allows_scenarios: args.kubernetes.is_none(),
     };
     let job = JobOptions {
-        image: more.kubernetes.clone(),
-        context: more.kube_context.clone(),
-        parts: more.parts,
+        image: args.kubernetes.clone(),
+        context: args.kube_context.clone(),
+        parts: args.parts,
         threads: args.jobs,
-        patch: more.pod.clone(),
-        dry_run: more.dry_run,
+        patch: args.pod.clone(),
+        dry_run: args.dry_run,
         resume: args.resume.clone(),
         store: args.store.clone(),
     };
@@ -174,13 +174,13 @@ fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepar
 }
 
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last
-/// one, at best `Exit::Unknown`. `trusted` is `--trust`.
-pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>, trusted: bool) -> Exit {
+/// one, at best `Exit::Unknown`.
+pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
     terminal::start_logging();
-    let options = options(args, more, search);
+    let options = options(args, search);
     let JobOptions { resume, store, dry_run, .. } = &options.job;
 
-    let Prepared { plan, records, submission, known } = match prepare(&options, &more.known, trusted) {
+    let Prepared { plan, records, submission, known } = match prepare(&options, &args.known, args.trust) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -423,8 +423,8 @@ mod tests {
     fn test_options(line: &str) -> String {
         let words =
             typed::normalized(["tribunal", "sweep"].into_iter().chain(line.split(' ')).map(Into::into));
-        let Command::Sweep { args, more, .. } = commands::parse(words).unwrap() else { unreachable!() };
-        options(&args, &more, None).plan.test_options.join(" ")
+        let Command::Sweep(args) = commands::parse(words).unwrap() else { unreachable!() };
+        options(&args, None).plan.test_options.join(" ")
     }
 
     #[test]

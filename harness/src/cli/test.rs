@@ -71,10 +71,6 @@ fn preview(args: TestArgs) -> Exit {
 /// If the arguments are invalid.
 pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
     let (args, auto_reason) = args.resolved()?;
-    let (args, warnings) = without_effect::without_ignored_options(args);
-    for warning in &warnings {
-        terminal::warn(warning);
-    }
     without_effect::warn_without_effect(&args);
     Ok((args.spec()?, auto_reason))
 }

@@ -75,9 +75,6 @@ pub(crate) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 /// The default directory in which each run gets a directory of its own.
 pub const STORE: &str = "store";
 
-/// Why a plan and an interval of faults exclude each other.
-pub(crate) const NEMESIS_INTERVAL_OF_PLAN: &str = "the plan defines the times of its faults";
-
 /// The description of a test. Its fields are the options of `tribunal test`, and errors name them so.
 ///
 /// What is `None` gets a default, or with `swarm` a value that the seed chooses. The result of a run has the
@@ -418,7 +415,7 @@ impl TestSpec {
             return refuse("--delay-threads", "it requires --on vm, netns or local, or a definition on sim");
         }
         if self.faults.is_plan() && self.nemesis_interval.is_some() {
-            return refuse("--nemesis-interval", NEMESIS_INTERVAL_OF_PLAN);
+            return refuse("--nemesis-interval", "the plan defines the times of its faults");
         }
         Ok(())
     }

@@ -344,13 +344,13 @@ fn a_client_can_release_its_lock_as_another_process() {
 }
 
 #[test]
-fn options_without_effect_are_refused_unless_version_0_1_ignored_them() {
+fn options_without_effect_are_refused() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("fine.txt"), FINE).unwrap();
     fs::write(directory.path().join("records.jsonl"), "").unwrap();
     for (args, code, what) in [
-        (["--pattern", "INFO"], 0, "--pattern has no effect: it requires --model log-pattern"),
-        (["--records", "records.jsonl"], 0, "--records has no effect: it requires --model atomicity"),
+        (["--pattern", "INFO"], 254, "cannot use --pattern: it requires --model log-pattern"),
+        (["--records", "records.jsonl"], 254, "cannot use --records: it requires --model atomicity"),
         (["--initial", "0"], 254, "--initial and --nil-is-unknown apply only to edn"),
     ] {
         let (ended, out, err) = check(directory.path(), &[&["fine.txt"], &args[..]].concat());

@@ -68,8 +68,10 @@ impl FaultyRun {
 
     /// Returns whether a node has reported the clock offset that was injected.
     fn reports_wrong_clock(&self) -> bool {
-        let rows = tribunal::clocks::read(&self.store.path().join("latest"));
-        rows.iter().any(|row| (4_000_000_000..6_000_000_000).contains(&row.ahead_ns))
+        let text = fs::read_to_string(self.store.path().join("latest/clocks.jsonl")).unwrap_or_default();
+        let mut rows =
+            text.lines().filter_map(|line| serde_json::from_str::<tribunal::ClockRecord>(line).ok());
+        rows.any(|row| (4_000_000_000..6_000_000_000).contains(&row.ahead_ns))
     }
 
     fn transcript(&mut self) -> String {
@@ -196,7 +198,7 @@ fn panic_during_partition(directory: &Path) {
     let plan = serde_json::from_str(r#"[[100000000, {"partition": "halves"}]]"#).expect("it is a plan");
     let mut written = Vec::new();
     let stop = AtomicBool::new(false);
-    let mut on_progress = |_: history::Time, tally: &tribunal::tally::Tally| {
+    let mut on_progress = |_: history::Time, tally: &tribunal::Tally| {
         assert!(tally.faults.is_empty(), "a planted panic");
     };
     let run = tribunal::run::Run::new(

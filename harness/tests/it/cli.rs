@@ -187,11 +187,15 @@ fn the_expected_level_is_checked_and_stored() {
 fn options_without_effect_on_the_target_are_refused() {
     for (args, what) in [
         (&["--ssh-config", "none"][..], "it requires --on ssh, but this run uses --on sim"),
+        (&["--hosts", "nofile"], "it requires --on ssh"),
+        (&["--password", "open sesame"], "it requires --on ssh"),
+        (&["--docker-command", "podman"], "it requires --on docker"),
+        (&["--plan", "p.json", "--nemesis-interval", "2s"], "cannot use --nemesis-interval"),
         (&["--compose", "compose.yaml"], "it requires --on docker"),
         (&["--containers", "a,b"], "it requires --on docker"),
         (&["--timeout", "1,000ms"], "write 1000ms for a thousand"),
         (&["--seed", "-1"], "invalid value '-1' for '--seed"),
-        (&["--flaw", "stale-local-read"], "did you mean \"stale-local-reads\"?"),
+        (&["--bug", "stale-local-read"], "did you mean \"stale-local-reads\"?"),
         (&["--workload", "registre"], "did you mean \"register\"?"),
     ] {
         refused(&[&["test", "raft", "--on", "sim"], args].concat(), 254, what);
@@ -201,16 +205,18 @@ fn options_without_effect_on_the_target_are_refused() {
         (&["doctor", "--on", "sim", "--compose", "compose.yaml"], "it requires --on docker"),
         (&["doctor", "./kv.toml", "--containers", "a,b"], "it requires --on docker"),
         (&["doctor", "--image", "kv"], "it requires the definition of a system"),
+        (&["doctor", "--on", "sim", "--ssh-user", "me"], "it requires --on ssh"),
+        (&["doctor", "--on", "sim", "--nodes", "3"], "it requires --hosts FILE"),
         (&["clean", "--ssh-config", "none"], "it requires --hosts FILE"),
         (&["compare", "raft", "--", "--store", "elsewhere"], "Write --store DIR before the `--`"),
         (&["compare", "raft", "--", "--ssh-port", "2222"], "it requires --on ssh"),
-        (&["sweep", "--suite", "suite.toml", "--", "--swarm"], "cannot use --swarm with suite.toml"),
+        (&["sweep", "--combinations", "suite.toml", "--", "--swarm"], "cannot use --swarm with suite.toml"),
         (&["sweep", "--combinations", "all.toml", "--on=sim"], "cannot use --on with all.toml"),
         (&["search", "--resume", "earlier", "--rate", "5"], "cannot use --rate with --resume"),
         (&["sweep", "--resume", "earlier", "--", "pytest"], "cannot use a command after -- with --resume"),
         (&["sweep", "raft", "--kube-context", "staging"], "it requires --on kubernetes"),
         (&["sweep", "raft", "--seed", "7"], "Choose the seeds with --seeds"),
-        (&["sweep", "--suite", "suite.toml", "--seeds", "5"], "cannot be used with"),
+        (&["sweep", "--combinations", "suite.toml", "--seeds", "5"], "cannot be used with"),
     ] {
         refused(args, 254, what);
     }
@@ -249,41 +255,6 @@ fn a_hidden_password_is_taken_from_the_environment() {
     let output = tribunal(&args, store.path()).env("TRIBUNAL_CLIENT_PASSWORD", "sesame").output();
     let ended = ProgramResult::of(output.unwrap());
     assert!(ended.err.starts_with("tribunal: cannot set password: protocols"), "{}", ended.transcript());
-}
-
-#[test]
-fn options_that_version_0_1_ignored_cause_a_warning() {
-    let store = TempDir::new().unwrap();
-    let plan = store.path().join("p.json");
-    fs::write(&plan, "[]").unwrap();
-    let ignored = [
-        ["--hosts", "nofile"],
-        ["--ssh-port", "2222"],
-        ["--password", "open sesame"],
-        ["--remote-dir", "/srv"],
-        ["--docker-command", "podman"],
-        ["--nemesis-interval", "2s"],
-    ];
-    let args = ["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1", "--plan"];
-    let args = [&args[..], &[plan.to_str().unwrap()], ignored.as_flattened()].concat();
-    let ended = run(&args, &store.path().join("runs"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    for [flag, _] in ignored {
-        assert!(
-            ended.err.contains(&format!("{flag} has no effect with --")),
-            "{flag}: {}",
-            ended.transcript()
-        );
-    }
-    let examined = run(&["doctor", "--on", "sim", "--ssh-user", "me", "--nodes", "3"], store.path());
-    assert_eq!(examined.code, Some(0), "{}", examined.transcript());
-    for flag in ["--ssh-user", "--nodes"] {
-        assert!(
-            examined.err.contains(&format!("{flag} has no effect: it requires")),
-            "{}",
-            examined.transcript()
-        );
-    }
 }
 
 #[test]

@@ -77,7 +77,7 @@ fn section<'c>(command: &'c Command, described: &mut BTreeMap<String, &'c str>) 
 
 #[test]
 fn the_golden_page_has_every_option() {
-    let mut program = tribunal::args::command().disable_help_subcommand(true);
+    let mut program = tribunal::command().disable_help_subcommand(true);
     program.build();
     let commands = || program.get_subcommands().filter(|command| !command.is_hide_set());
     let links: Vec<String> = commands().map(|command| format!("[{0}](#{0})", command.get_name())).collect();

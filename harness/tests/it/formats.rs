@@ -314,7 +314,7 @@ fn tribunal(args: &[&str]) -> std::process::Output {
 #[test]
 fn the_clocks_on_the_page_are_read() {
     let lines: Vec<&str> = blocks("json", "clocks").iter().flat_map(|block| block.lines()).collect();
-    let rows: Vec<tribunal::clocks::ClockRecord> =
+    let rows: Vec<tribunal::ClockRecord> =
         lines.iter().map(|line| serde_json::from_str(line).expect("it is a reading")).collect();
     let again: Vec<String> = rows.iter().map(|row| serde_json::to_string(row).unwrap()).collect();
     assert_eq!(again, lines);
@@ -366,10 +366,10 @@ fn a_verdict_is_written_as_documented() {
 #[test]
 fn operations_and_observations_are_read_as_documented() {
     let read = |name: &str| serde_json::from_str::<Value>(blocks("json", name)[0]).expect("it is JSON");
-    let operations: tribunal::operations::Operations =
+    let operations: tribunal::spec::Operations =
         serde_json::from_value(read("operations")).expect("it is a list of operations");
     assert_eq!(serde_json::to_value(operations).expect("it is JSON"), read("operations"));
-    let observations: tribunal::observations::Observations =
+    let observations: tribunal::Observations =
         serde_json::from_value(read("observations")).expect("they are observations");
     assert_eq!(serde_json::to_value(observations).expect("it is JSON"), read("observations"));
 }
@@ -390,7 +390,7 @@ fn the_examples_for_ci_systems_are_valid() {
     assert_eq!(commands.len(), 2, "{commands:?}");
     for command in commands {
         let words: Vec<&str> = command.split_whitespace().skip_while(|word| *word != "tribunal").collect();
-        let parsed = <tribunal::args::Args as clap::Parser>::try_parse_from(
+        let parsed = tribunal::command().try_get_matches_from(
             words.into_iter().filter(|word| !["{{", "}}", "matrix.nemesis"].contains(word)),
         );
         assert!(parsed.is_ok(), "{command}: {parsed:?}");

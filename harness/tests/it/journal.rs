@@ -193,7 +193,7 @@ fn run_workload_on_mock(
         healing: true,
     };
     let plan = serde_json::from_str(plan).expect("it is a plan");
-    let mut on_progress = |_: Time, _: &tribunal::tally::Tally| {};
+    let mut on_progress = |_: Time, _: &tribunal::Tally| {};
     let stop = AtomicBool::new(false);
     let sink = journal.clone();
     let run = Run::new(&mut mock, &mut workload, plan, config, sink, &mut on_progress, &stop, Rng::new(2));

@@ -85,37 +85,6 @@ fn valid_seeds_leave_no_files_and_mistakes_are_errors() {
 }
 
 #[test]
-fn a_cluster_can_be_deployed_with_the_items_of_earlier_versions() {
-    use clap::Parser;
-    use tribunal::args::{Args, Command};
-    use tribunal::target::{self, Deployment};
-
-    let Command::Test(args) = Args::parse_from(["tribunal", "test", "raft", "--on", "sim"]).command else {
-        panic!()
-    };
-    target::refuse_without_effect(&args).unwrap();
-    let system = systems::find(&args.system).unwrap();
-    let deployment = Deployment {
-        target: target::resolve(args.on).unwrap().0,
-        engine: target::docker_options_for(&args.engine, &system, args.on).unwrap(),
-        system,
-        nodes: 3,
-        spares: target::SPARES,
-        bug: None,
-        retry: false,
-        steady: false,
-        black_box: false,
-        snapshot_every: None,
-        rng: history::Rng::new(0),
-        lossy_disks: false,
-        thread_delays: None,
-        ssh: args.ssh,
-        home: ".".into(),
-    };
-    assert_eq!(deployment.prepare().unwrap().nodes().len(), 3);
-}
-
-#[test]
 #[ignore = "soak: builds the library again"]
 fn soak_a_crate_outside_the_checkout_runs_the_examples() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();

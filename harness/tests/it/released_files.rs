@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::Definition;
 use tempfile::TempDir;
-use tribunal::observations::Observations;
+use tribunal::Observations;
 use tribunal::spec::Operations;
 
 fn sample(name: &str) -> PathBuf {
@@ -76,7 +76,7 @@ fn a_suite_is_run() {
     let suite = store.path().join("suite.toml");
     fs::write(&suite, text("5cec74d6/suite.toml").replace("1-500", "3-3").replace("60s", "2s")).unwrap();
 
-    let ended = run(&["sweep", "--suite", suite.to_str().unwrap()], &store.path().join("results"));
+    let ended = run(&["sweep", "--combinations", suite.to_str().unwrap()], &store.path().join("results"));
     assert!(ended.out.contains("4 runs: ") && ended.out.contains(" 0 errors"), "{}", ended.transcript());
 }
 

@@ -246,7 +246,7 @@ fn a_mistake_ends_a_sweep_at_once() {
         (&["sweep", "rafd"][..], "there is no such system"),
         (&["sweep", "raft", "--seeds", "many"], "use a number such as 100"),
         (&["sweep", "raft", "--shard", "6/5"], "part 6 of 5 does not exist"),
-        (&["sweep", "--suite", "/nonexistent.toml"], "No such file"),
+        (&["sweep", "--combinations", "/nonexistent.toml"], "No such file"),
         (&["sweep", "raft", "--", "--store", "elsewhere"], "the sweep sets it"),
         (&["sweep", "raft", "--", "--seed=7"], "Choose the seeds with --seeds"),
         (&["sweep", "raft", "--", "--time-limit", "soon"], "--time-limit"),
@@ -318,7 +318,7 @@ workloads = ["unheard-of"]
         text.replace("SEEDS", &stale_read::SEEDS).replace("OPTIONS", &format!("{:?}", stale_read::OPTIONS));
     fs::write(&suite, text).expect("the store is ours");
     let suite = suite.to_str().expect("it is text");
-    let ended = run(&["sweep", "--suite", suite, "--jobs", "1", "--no-shrink"], store.path());
+    let ended = run(&["sweep", "--combinations", suite, "--jobs", "1", "--no-shrink"], store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
     assert!(ended.out.contains("1 run: 0 valid, 1 invalid"), "{}", ended.transcript());
     let missing = ended.err.contains("1 test was not run") && ended.err.contains("--workload unheard-of");

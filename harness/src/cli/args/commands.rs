@@ -1,16 +1,12 @@
 //! The commands of the program, each with all its options. Only [`parse`] reads a command line.
-//!
-//! Structs such as [`SweepArgs`] are public and exhaustive, so they cannot grow. A newer option is a further
-//! field of the variant.
 
 use super::maelstrom::MaelstromArgs;
 use super::mapping::MappingArgs;
-use super::of_runs::{Trust, trust};
 use super::targets::InfrastructureArgs;
 use super::{
-    BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListTopic, MergeArgs,
-    MoreInitArgs, MoreReplayArgs, MoreSweepArgs, OtherTarget, ReplayArgs, RunsArgs, ServeArgs, ShowArgs,
-    ShrinkArgs, SweepArgs, TestArgs, WardenArgs, help, test, test_options,
+    BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, MergeArgs, ReplayArgs,
+    RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs, TestArgs, Topic, WardenArgs, help, test,
+    test_options,
 };
 use crate::spec::suggest;
 use clap::builder::ArgPredicate;
@@ -35,14 +31,14 @@ pub enum Command {
     #[command(alias = "run")]
     Test(Box<TestArgs>),
     /// Check recorded runs and histories
-    #[command(arg = trust().help("Run the checks that the definition of a downloaded or copied run names"))]
     Check {
         #[command(flatten)]
         args: CheckArgs,
         #[command(flatten)]
         mapping: MappingArgs,
-        #[command(flatten)]
-        trust: Trust,
+        /// Run the checks that the definition of a downloaded or copied run names
+        #[arg(long)]
+        trust: bool,
     },
     /// Measure the speed of checkers or protocols
     Bench {
@@ -60,7 +56,7 @@ pub enum Command {
     List {
         /// What to list [default: everything]
         #[arg(value_enum)]
-        what: Option<ListTopic>,
+        what: Option<Topic>,
         #[command(flatten)]
         output: Output,
     },
@@ -74,22 +70,13 @@ pub enum Command {
     },
     /// Write an example of a system with its definition and its client, to replace by your own
     #[command(mut_arg("directory", optional_with_source))]
-    Init {
-        #[command(flatten)]
-        args: InitArgs,
-        #[command(flatten)]
-        more: MoreInitArgs,
-    },
+    Init(InitArgs),
     /// Print the definition of a system, or a classic scenario
     Show(ShowArgs),
     /// Repeat a recorded run: exactly on sim and vm, with the same operations and faults elsewhere
     Replay {
         #[command(flatten)]
         args: ReplayArgs,
-        #[command(flatten)]
-        more: MoreReplayArgs,
-        #[command(flatten)]
-        trust: Trust,
         #[command(flatten)]
         output: Output,
     },
@@ -98,24 +85,11 @@ pub enum Command {
         #[command(flatten)]
         args: ShrinkArgs,
         #[command(flatten)]
-        target: OtherTarget,
-        #[command(flatten)]
-        trust: Trust,
-        #[command(flatten)]
         output: Output,
     },
     /// Run many tests: seeds, systems, workloads and planted bugs in all combinations. The options of
     /// `tribunal test`, such as --on and --nemesis, apply to every run
-    Sweep {
-        #[command(flatten)]
-        args: SweepArgs,
-        #[command(flatten)]
-        trust: Trust,
-        #[command(flatten)]
-        output: Output,
-        #[command(flatten)]
-        more: MoreSweepArgs,
-    },
+    Sweep(SweepArgs),
     /// Find races and crash bugs by injecting faults inside your program, in the simulator. The options of
     /// `tribunal test`, such as --nemesis, apply to every run
     #[command(after_help = "Examples:
@@ -127,12 +101,6 @@ pub enum Command {
         args: SweepArgs,
         #[command(flatten)]
         corpus: CorpusArgs,
-        #[command(flatten)]
-        trust: Trust,
-        #[command(flatten)]
-        output: Output,
-        #[command(flatten)]
-        more: MoreSweepArgs,
     },
     /// Compare systems under the same operations and faults. The options of `tribunal test`, such as --on and
     /// --nemesis, apply to every run
@@ -184,9 +152,6 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Run a test without checking its history (started in the virtual machines of `test --on vm`)
-    #[command(hide = true)]
-    Record(Box<TestArgs>),
     /// Run as the first process of a virtual machine (started by `test --on vm`)
     #[command(hide = true)]
     Machine,
@@ -261,12 +226,11 @@ impl Command {
     pub fn wants_json(&self) -> bool {
         match self {
             Command::Test(args) | Command::Up(args) | Command::Steps { args, .. } => args.output.json,
+            Command::Sweep(args) | Command::Search { args, .. } => args.output.json,
             Command::List { output, .. }
             | Command::Doctor { output, .. }
             | Command::Replay { output, .. }
             | Command::Shrink { output, .. }
-            | Command::Sweep { output, .. }
-            | Command::Search { output, .. }
             | Command::Compare { output, .. }
             | Command::Merge { output, .. }
             | Command::Runs { output, .. }
@@ -421,10 +385,10 @@ mod tests {
     #[test]
     fn trust_is_given_only_by_its_option() {
         let is_trusted = |line: &str| match parsed(line) {
-            Command::Check { trust, .. }
-            | Command::Replay { trust, .. }
-            | Command::Shrink { trust, .. }
-            | Command::Sweep { trust, .. } => trust.is_given,
+            Command::Check { trust, .. } => trust,
+            Command::Replay { args, .. } => args.trust,
+            Command::Shrink { args, .. } => args.trust,
+            Command::Sweep(args) => args.trust,
             other => panic!("{other:?}"),
         };
         for name in ["check", "replay", "shrink", "sweep"] {

@@ -1,32 +1,27 @@
 //! The command line as typed: flags, values and help texts.
 
 mod byte_size;
-pub(crate) mod commands;
+pub mod commands;
 mod help;
-pub(crate) mod maelstrom;
-pub(crate) mod mapping;
-pub(crate) mod of_runs;
+pub mod maelstrom;
+pub mod mapping;
+pub mod of_runs;
 mod spec;
-pub(crate) mod targets;
+pub mod targets;
 mod test;
-pub(crate) mod test_options;
-pub(crate) mod typed;
-pub(crate) mod without_effect;
+pub mod test_options;
+pub mod typed;
+pub mod without_effect;
 
-// What is public here is offered as `tribunal::args`.
-pub use crate::backends::nodes::program::STATIC_BINARY_VARIABLE;
-pub use crate::backends::ssh::{REMOTE_DIR, SSH_PASSWORD_VARIABLE};
-pub use crate::spec::{DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIMEOUT, STORE, TxnLength};
-pub use commands::command;
-pub use of_runs::{CompareArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs};
-pub use targets::{EngineArgs, SshArgs};
-
-pub(crate) use commands::Command;
-pub(crate) use of_runs::{CorpusArgs, KnownArgs, MoreReplayArgs, MoreSweepArgs, OtherTarget};
-pub(crate) use targets::TargetName;
-pub(crate) use test::TestArgs;
+pub use commands::{Command, command};
+pub use of_runs::{
+    CompareArgs, CorpusArgs, KnownArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs,
+};
+pub use targets::{EngineArgs, TargetName};
+pub use test::TestArgs;
 
 use crate::run::by_hand;
+use crate::spec::STORE;
 use clap::ValueEnum;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use std::net::SocketAddr;
@@ -174,14 +169,6 @@ pub enum BenchTarget {
     Clients,
 }
 
-/// Arguments of `tribunal list`.
-#[derive(Debug, Clone, clap::Args)]
-pub struct ListArgs {
-    /// What to list [default: everything]
-    #[arg(value_enum)]
-    pub what: Option<Topic>,
-}
-
 /// Arguments of `tribunal warden`, the process that cleans up if the controller, which runs the test, is
 /// killed.
 #[derive(Debug, Clone, clap::Args)]
@@ -203,7 +190,7 @@ pub struct WardenArgs {
     after_help = "Exit codes: 0 if every target selected by --on, --hosts, --containers, --compose, --docker-command, --kube-context or --namespace can be \
         used, or without these flags at least one target; 2 otherwise. A target can be used even if it does not support every fault."
 )]
-pub(crate) struct DoctorArgs {
+pub struct DoctorArgs {
     /// Definition to try: starts a cluster and executes the operations of each workload
     pub system: Option<String>,
     #[command(flatten)]
@@ -215,7 +202,7 @@ pub(crate) struct DoctorArgs {
 
 /// Arguments of `tribunal fault`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct FaultArgs {
+pub struct FaultArgs {
     /// Faults as for --nemesis, such as partition:app/db; `heal` repairs all
     #[arg(required = true, value_name = "FAULT")]
     pub faults: Vec<String>,
@@ -236,11 +223,6 @@ pub struct InitArgs {
     /// New directory for the files
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
-}
-
-/// The options of `tribunal init`.
-#[derive(Debug, Clone, clap::Args)]
-pub(crate) struct MoreInitArgs {
     /// Example to write: a key-value service, a shop with PostgreSQL, Redis and a load balancer, or nodes for
     /// Maelstrom's protocol
     #[arg(long, value_name = "NAME", value_parser = ["kv", "shop", "maelstrom"], default_value = "kv")]
@@ -273,28 +255,7 @@ pub struct ShowArgs {
     pub system: String,
 }
 
-/// What `tribunal list` can list. [`Topic`] is public and exhaustive, so it lacks the newer topics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ListTopic {
-    /// Systems that can be tested
-    Systems,
-    /// Workloads that clients can run, and the consistency models that each can check
-    Workloads,
-    /// Faults that can be injected, and the events that can trigger them
-    #[value(alias = "faults")]
-    Nemeses,
-    /// Where clusters can run
-    Targets,
-    /// Planted bugs that can be enabled in a system
-    #[value(alias = "flaws")]
-    Bugs,
-    /// Models that recorded histories can be checked against
-    Models,
-    /// Classic scenarios, which look for well-known mistakes
-    Scenarios,
-}
-
-/// What `tribunal list` could list in version 0.1.
+/// What `tribunal list` can list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Topic {
     /// Systems that can be tested
@@ -307,8 +268,9 @@ pub enum Topic {
     /// Where clusters can run
     Targets,
     /// Planted bugs that can be enabled in a system
-    #[value(alias = "flaws")]
     Bugs,
     /// Models that recorded histories can be checked against
     Models,
+    /// Classic scenarios, which look for well-known mistakes
+    Scenarios,
 }

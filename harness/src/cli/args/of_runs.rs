@@ -1,9 +1,10 @@
 //! The command lines of subcommands that repeat, combine, list and show runs.
 
-use crate::cli::args::{STORE, store};
+use super::commands::Output;
+use super::store;
 use crate::explore::replay::stop_time::StopTime;
+use crate::spec::STORE;
 use checkers::Verdict;
-use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -53,7 +54,6 @@ pub struct CompareArgs {
       a file that `tribunal shrink` wrote, on any machine
 
 The exit code is that of the worst run. Runs that Ctrl-C or SIGTERM prevented count as unknown.")]
-#[command(arg = trust())]
 pub struct ReplayArgs {
     /// Run directory, a file bug.tribunal or bug.scenario that `tribunal shrink` wrote, or a directory of
     /// such files to run as regression tests
@@ -82,11 +82,10 @@ pub struct ReplayArgs {
     /// Directory for run directories
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
-}
-
-// The options of `tribunal replay` for which `ReplayArgs`, which is public and exhaustive, has no field.
-#[derive(Debug, Clone, Default, clap::Args)]
-pub struct MoreReplayArgs {
+    /// Use the definition, programs, images and hosts that a downloaded or copied run names, without a
+    /// question
+    #[arg(long)]
+    pub trust: bool,
     /// Find the moment at which the anomaly of an exact run became likely: continue the run N times with
     /// other seeds from each of up to 16 moments, and draw the result in the report [default: 8]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "8", value_name = "N", conflicts_with_all = ["until", "times"], value_parser = clap::value_parser!(u32).range(2..=1_000))]
@@ -120,7 +119,6 @@ own, with a file bug.tribunal that `tribunal replay` accepts on any machine.
 
 Exit codes: 1 if a smaller run was found or the run was minimal, 2 if the anomaly did not occur again."
 )]
-#[command(arg = trust())]
 pub struct ShrinkArgs {
     /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
     #[arg(value_name = "RUN")]
@@ -136,6 +134,12 @@ pub struct ShrinkArgs {
     /// Directory for run directories
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
+    /// Use the definition, programs, images and hosts that a downloaded or copied run names, without a
+    /// question
+    #[arg(long)]
+    pub trust: bool,
+    #[command(flatten)]
+    pub target: OtherTarget,
 }
 
 /// Arguments of `tribunal sweep`.
@@ -151,7 +155,6 @@ pub struct ShrinkArgs {
 
 Built-in protocols and Maelstrom nodes run with --on sim by default. Runs with an anomaly are grouped and, in the
 simulator, shrunk. The exit code is that of the worst run; a sweep that Ctrl-C or SIGTERM ended early counts as unknown.")]
-#[command(arg = trust().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
 pub struct SweepArgs {
     /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can
     /// have the bug]
@@ -168,7 +171,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bug: Vec<String>,
     /// Read the combinations from this file (see docs/guides/sweeps.md)
-    #[arg(long = "combinations", alias = "suite", value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug"])]
+    #[arg(long = "combinations", value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug"])]
     pub suite: Option<PathBuf>,
     /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables
     /// of GitLab, CircleCI, Buildkite or Slurm. In your own Kubernetes Job, add the number of parts: auto/5
@@ -203,11 +206,12 @@ pub struct SweepArgs {
         help = "Test suite or job that must succeed under faults, in place of a workload"
     )]
     pub options: Vec<String>,
-}
-
-// The options of `tribunal sweep` for which `SweepArgs`, which is public and exhaustive, has no field.
-#[derive(Debug, Clone, Default, clap::Args)]
-pub struct MoreSweepArgs {
+    /// With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names,
+    /// without a question
+    #[arg(long)]
+    pub trust: bool,
+    #[command(flatten)]
+    pub output: Output,
     /// Consistency model to check, or `recovery` for a test suite that may fail during faults but must pass
     /// after them
     #[arg(long, value_name = "LEVEL", conflicts_with_all = ["suite", "resume"])]
@@ -335,42 +339,5 @@ fn age(text: &str) -> Result<Duration, String> {
     match text.strip_suffix('d').map(str::parse::<u32>) {
         Some(Ok(days)) => Ok(Duration::from_secs(u64::from(days) * 24 * 3600)),
         _ => nemesis::duration(text),
-    }
-}
-
-/// The name of the option that gives the consent beforehand.
-const TRUST: &str = "trust";
-
-/// Returns the option `--trust`. It is no field of the commands' arguments, because those are public and
-/// exhaustive.
-pub fn trust() -> Arg {
-    Arg::new(TRUST).long(TRUST).action(ArgAction::SetTrue).help(
-        "Use the definition, programs, images and hosts that a downloaded or copied run names, without a question",
-    )
-}
-
-/// The value of `--trust`. It defines no option itself: each command adds [`trust`] with its own help.
-#[derive(Debug, Clone, Copy)]
-pub struct Trust {
-    pub is_given: bool,
-}
-
-impl FromArgMatches for Trust {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Trust, clap::Error> {
-        Ok(Trust { is_given: matches.get_flag(TRUST) })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Trust::from_arg_matches(matches).map(|trust| *self = trust)
-    }
-}
-
-impl clap::Args for Trust {
-    fn augment_args(command: clap::Command) -> clap::Command {
-        command
-    }
-
-    fn augment_args_for_update(command: clap::Command) -> clap::Command {
-        command
     }
 }

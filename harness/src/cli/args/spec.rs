@@ -1,6 +1,6 @@
 //! Turns the options of `tribunal test` into the description of a test.
 
-use super::without_effect::{refuse_without_effect, without_ignored_options};
+use super::without_effect::refuse_without_effect;
 use super::{TargetName, TestArgs};
 use crate::spec::{Faults, Input, Setting, TestSpec};
 use cluster::HarnessError;
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 impl TestArgs {
     /// Returns the test that the words of a stored or typed command line describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
-        let (args, _warnings) = without_ignored_options(TestArgs::parse(words)?);
+        let args = TestArgs::parse(crate::stored::arguments(words))?;
         args.refuse_ignored().map_err(|error| error.to_string())?;
         Ok(args.outline())
     }

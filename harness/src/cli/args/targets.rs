@@ -1,6 +1,7 @@
 //! The names and the options of all targets, and the [`Target`] that they describe.
 
-use super::{REMOTE_DIR, SSH_PASSWORD_VARIABLE, STATIC_BINARY_VARIABLE};
+use crate::backends::nodes::program::STATIC_BINARY_VARIABLE;
+use crate::backends::ssh::{REMOTE_DIR, SSH_PASSWORD_VARIABLE};
 use crate::backends::{kubernetes, ssh};
 use crate::spec::{EngineOptions, HostOptions, KubernetesOptions, Secret, SimOptions, Target, VmOptions};
 use clap::ValueEnum;
@@ -57,13 +58,6 @@ pub struct MachineArgs {
     pub black_box: bool,
 }
 
-impl MachineArgs {
-    /// Returns these options, and the defaults of any others.
-    pub fn new(kernel: Option<PathBuf>, snapshot_every: Option<u64>, black_box: bool) -> MachineArgs {
-        MachineArgs { kernel, snapshot_every, black_box }
-    }
-}
-
 /// The options of the targets that use infrastructure, each under a heading of its own.
 #[derive(Debug, Clone, PartialEq, clap::Args)]
 pub struct InfrastructureArgs {
@@ -73,13 +67,6 @@ pub struct InfrastructureArgs {
     pub ssh: SshArgs,
     #[command(flatten)]
     pub pods: PodArgs,
-}
-
-impl InfrastructureArgs {
-    /// Returns these options, and the defaults of any others.
-    pub fn new(engine: EngineArgs, ssh: SshArgs) -> InfrastructureArgs {
-        InfrastructureArgs { engine, ssh, pods: PodArgs::default() }
-    }
 }
 
 /// The options of `tribunal doctor` that choose targets.
@@ -285,21 +272,6 @@ pub struct MisplacedOption {
     pub flag: &'static str,
     /// The target that it requires.
     pub target: TargetName,
-    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a
-    /// warning.
-    pub was_ignored: bool,
-}
-
-impl MisplacedOption {
-    /// An option that is an error without its target.
-    fn refused(flag: &'static str, target: TargetName) -> MisplacedOption {
-        MisplacedOption { flag, target, was_ignored: false }
-    }
-
-    /// An option that causes only a warning without its target.
-    fn tolerated(flag: &'static str, target: TargetName) -> MisplacedOption {
-        MisplacedOption { flag, target, was_ignored: true }
-    }
 }
 
 /// The options of all targets, as one command line has them.
@@ -365,9 +337,9 @@ impl TargetOptions {
         Ok(())
     }
 
-    /// Returns the options that apply to none of the `targets`. Values from environment variables do not
+    /// Returns the first option that applies to none of the `targets`. Values from environment variables do not
     /// count, since they are set for all runs.
-    pub fn misplaced(&self, targets: &[TargetName]) -> Vec<MisplacedOption> {
+    pub fn misplaced(&self, targets: &[TargetName]) -> Option<MisplacedOption> {
         use TargetName::{Docker, Kubernetes, Ssh, Vm};
 
         // Destructured completely, so that the compiler reports a missing option.
@@ -394,43 +366,33 @@ impl TargetOptions {
         // Virtual machines can have the files of an image.
         let unpacks_image = image.is_some() && targets.contains(&Vm);
         let options = [
-            (hosts.is_some(), MisplacedOption::tolerated("--hosts", Ssh)),
-            (ssh_user.is_some(), MisplacedOption::tolerated("--ssh-user", Ssh)),
-            (ssh_port.is_some(), MisplacedOption::tolerated("--ssh-port", Ssh)),
-            (ssh_config.is_some(), MisplacedOption::refused("--ssh-config", Ssh)),
-            (key.is_some(), MisplacedOption::tolerated("--key", Ssh)),
-            (
-                *password != env::var(SSH_PASSWORD_VARIABLE).ok(),
-                MisplacedOption::tolerated("--password", Ssh),
-            ),
-            (known_hosts.is_some(), MisplacedOption::tolerated("--known-hosts", Ssh)),
-            (*accept_new_hosts, MisplacedOption::tolerated("--accept-new-hosts", Ssh)),
-            (*sudo, MisplacedOption::tolerated("--sudo", Ssh)),
-            (remote_dir != REMOTE_DIR, MisplacedOption::tolerated("--remote-dir", Ssh)),
-            (!containers.is_empty(), MisplacedOption::refused("--containers", Docker)),
-            (compose.is_some(), MisplacedOption::refused("--compose", Docker)),
-            (
-                docker_command != "docker" && !unpacks_image,
-                MisplacedOption::tolerated("--docker-command", Docker),
-            ),
-            (image.is_some() && !unpacks_image, MisplacedOption::refused("--image", Docker)),
-            (self.machine.kernel.is_some(), MisplacedOption::refused("--kernel", Vm)),
-            (kube_context.is_some(), MisplacedOption::refused("--kube-context", Kubernetes)),
-            (!manifests.is_empty(), MisplacedOption::refused("--manifests", Kubernetes)),
-            (namespace.is_some(), MisplacedOption::refused("--namespace", Kubernetes)),
-            (selector.is_some(), MisplacedOption::refused("--selector", Kubernetes)),
-            (is_image_typed, MisplacedOption::refused("--tribunal-image", Kubernetes)),
-            (*unprivileged, MisplacedOption::refused("--unprivileged", Kubernetes)),
-            (!allow.is_empty(), MisplacedOption::refused("--allow", Kubernetes)),
+            (hosts.is_some(), "--hosts", Ssh),
+            (ssh_user.is_some(), "--ssh-user", Ssh),
+            (ssh_port.is_some(), "--ssh-port", Ssh),
+            (ssh_config.is_some(), "--ssh-config", Ssh),
+            (key.is_some(), "--key", Ssh),
+            (*password != env::var(SSH_PASSWORD_VARIABLE).ok(), "--password", Ssh),
+            (known_hosts.is_some(), "--known-hosts", Ssh),
+            (*accept_new_hosts, "--accept-new-hosts", Ssh),
+            (*sudo, "--sudo", Ssh),
+            (remote_dir != REMOTE_DIR, "--remote-dir", Ssh),
+            (!containers.is_empty(), "--containers", Docker),
+            (compose.is_some(), "--compose", Docker),
+            (docker_command != "docker" && !unpacks_image, "--docker-command", Docker),
+            (image.is_some() && !unpacks_image, "--image", Docker),
+            (self.machine.kernel.is_some(), "--kernel", Vm),
+            (kube_context.is_some(), "--kube-context", Kubernetes),
+            (!manifests.is_empty(), "--manifests", Kubernetes),
+            (namespace.is_some(), "--namespace", Kubernetes),
+            (selector.is_some(), "--selector", Kubernetes),
+            (is_image_typed, "--tribunal-image", Kubernetes),
+            (*unprivileged, "--unprivileged", Kubernetes),
+            (!allow.is_empty(), "--allow", Kubernetes),
         ];
 
-        let mut misplaced = Vec::new();
-        for (is_typed, option) in options {
-            if is_typed && !targets.contains(&option.target) {
-                misplaced.push(option);
-            }
-        }
-        misplaced
+        let (_, flag, target) =
+            options.into_iter().find(|(is_typed, _, target)| *is_typed && !targets.contains(target))?;
+        Some(MisplacedOption { flag, target })
     }
 
     /// Refuses the options that a test on this target would ignore.
@@ -438,7 +400,7 @@ impl TargetOptions {
     /// # Errors
     /// If there is one.
     pub fn refuse_misplaced(&self, on: TargetName) -> Result<(), HarnessError> {
-        if let Some(MisplacedOption { flag, target, .. }) = self.misplaced(&[on]).first() {
+        if let Some(MisplacedOption { flag, target }) = self.misplaced(&[on]) {
             let why = format!("it requires --on {}, but this run uses --on {}", target.name(), on.name());
             return Err(HarnessError::new(format!("use {flag}"), why));
         }

@@ -1,9 +1,11 @@
 //! The command line of `tribunal test` and `tribunal up`.
 
 use super::commands::{self, Command, Output};
+use super::store;
 use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
-use super::{DEFAULT_RATE, STORE, TxnLength, store};
-use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords, values};
+use crate::spec::{
+    Branch, ChosenDefaults, DEFAULT_RATE, DEFAULT_TIME_LIMIT, STORE, TxnLength, passwords, values,
+};
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use linux::disk::internal::DiskModel;
@@ -44,7 +46,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::client_option, help_heading = "System", hide_short_help = true)]
     pub client_option: Vec<String>,
     /// Enable a planted bug in the system (see `tribunal list bugs`)
-    #[arg(long, alias = "flaw", value_name = "NAME", help_heading = "System")]
+    #[arg(long, value_name = "NAME", help_heading = "System")]
     pub bug: Option<String>,
     /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols,
     /// otherwise the first that the system supports]

@@ -1,13 +1,11 @@
-//! Refuses, drops or warns of the options of a test that would have no effect.
+//! Refuses or warns of the options of a test that would have no effect.
 
-use super::targets::{InfrastructureArgs, MisplacedOption};
-use super::{DEFAULT_RATE, REMOTE_DIR, SSH_PASSWORD_VARIABLE, SshArgs, TargetName, TestArgs};
+use super::{TargetName, TestArgs};
 use crate::backends::Disks;
 use crate::backends::nodes::program;
 use crate::cli::terminal;
-use crate::spec::{self, NEMESIS_INTERVAL_OF_PLAN};
+use crate::spec::{self, DEFAULT_RATE};
 use cluster::HarnessError;
-use std::env;
 
 /// Refuses options that the run would ignore although they change what is tested.
 ///
@@ -23,56 +21,6 @@ pub fn refuse_without_effect(args: &TestArgs) -> Result<(), HarnessError> {
     let mut outline = args.outline();
     outline.on = outline.on.for_system_named(&args.system);
     outline.refuse_without_effect()
-}
-
-/// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for
-/// each. Users' scripts and recorded runs may contain them, so they must not end a run. Newer commands and
-/// options refuse what would be ignored.
-pub fn without_ignored_options(mut args: TestArgs) -> (TestArgs, Vec<String>) {
-    let on = args.on;
-    let mut warnings = Vec::new();
-    for MisplacedOption { flag, target, was_ignored } in args.target_options().misplaced(&[on]) {
-        if was_ignored {
-            warnings.push(format!(
-                "{flag} has no effect with --on {}: it requires --on {}",
-                on.name(),
-                target.name()
-            ));
-        }
-    }
-
-    let InfrastructureArgs { engine, ssh, .. } = &mut args.infrastructure;
-    if on != TargetName::Ssh {
-        *ssh = SshArgs {
-            hosts: None,
-            ssh_user: None,
-            ssh_port: None,
-            key: None,
-            password: env::var(SSH_PASSWORD_VARIABLE).ok(),
-            known_hosts: None,
-            accept_new_hosts: false,
-            sudo: false,
-            remote_dir: REMOTE_DIR.to_owned(),
-            ssh_config: ssh.ssh_config.take(),
-        };
-    }
-    let unpacks_image = on == TargetName::Vm && engine.image.is_some();
-    if on != TargetName::Docker && !unpacks_image {
-        "docker".clone_into(&mut engine.docker_command);
-    }
-
-    let containers = engine.containers.len();
-    if containers > 0 && args.nodes.is_some_and(|nodes| usize::from(nodes) != containers) {
-        args.nodes = None;
-        warnings.push(format!(
-            "--nodes has no effect with --containers: each of the {containers} containers has one node"
-        ));
-    }
-    if args.plan.is_some() && args.nemesis_interval.is_some() {
-        args.nemesis_interval = None;
-        warnings.push(format!("--nemesis-interval has no effect with --plan: {NEMESIS_INTERVAL_OF_PLAN}"));
-    }
-    (args, warnings)
 }
 
 /// Warns of options on the command line that have no effect on this run, and do no harm.
