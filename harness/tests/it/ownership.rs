@@ -72,7 +72,7 @@ fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
         (0, format!("search raft --seeds 1 -- {short}")),
         (1, "replay given/latest".to_owned()),
         (0, "replay short.scenario".to_owned()),
-        (1, "shrink given/latest --time-budget 1s".to_owned()),
+        (1, "shrink given/latest".to_owned()),
         (1, "check given/latest".to_owned()),
         (0, "runs".to_owned()),
     ];

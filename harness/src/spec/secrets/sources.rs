@@ -139,7 +139,7 @@ impl Sources {
         // Templates, variables of the shell and inline code only compute a secret.
         self.found.retain(|(variable, text)| {
             let is_code = text.starts_with('$') || text.contains('(');
-            !text.contains("{{") && !(is_code && variable.starts_with(OF_DEFINITION))
+            !(text.contains("{{") || is_code && variable.starts_with(OF_DEFINITION))
         });
     }
 
