@@ -1,30 +1,27 @@
 //! The speed of the simulator: a five-node Raft cluster under every fault, with 50 operations per second.
-//! Elements are virtual seconds, then messages between nodes.
+//! The check is included. Elements are virtual seconds, then messages between nodes.
 
-use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
+use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::run::Simulated;
+use tribunal::{Target, Test};
 
 const VIRTUAL: u64 = 200;
 
-fn trial() -> Trial {
-    let interval = Duration::from_secs(5);
-    Trial { rate: 50.0, time: Duration::from_secs(VIRTUAL), interval, ..Trial::new(1) }
+fn simulate() -> Simulated {
+    let test = Test::new("raft").on(Target::sim()).nemesis("all").seed(1).with(|spec| spec.rate = 50.0);
+    let test = test.time_limit(Duration::from_secs(VIRTUAL));
+    test.simulate(&AtomicBool::new(false)).expect("the simulator works")
 }
 
 fn simulator(criterion: &mut Criterion) {
-    let messages = trial().run().expect("the simulator works").messages;
+    let messages = simulate().messages_sent;
     let mut group = criterion.benchmark_group("simulator");
     group.sample_size(20);
     for (name, elements) in [("virtual seconds", VIRTUAL), ("messages", messages)] {
         group.throughput(Throughput::Elements(elements));
-        group.bench_function(name, |bencher| {
-            bencher.iter_batched(
-                trial,
-                |trial| trial.run().expect("the simulator works"),
-                BatchSize::PerIteration,
-            );
-        });
+        group.bench_function(name, |bencher| bencher.iter(simulate));
     }
     group.finish();
 }

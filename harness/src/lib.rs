@@ -55,10 +55,6 @@ pub mod run;
 pub mod spec;
 mod store;
 mod stored;
-#[doc(hidden)]
-pub mod trial {
-    pub use crate::run::trial::*;
-}
 
 pub use check::analyze::Analysis;
 pub use check::tally::Tally;

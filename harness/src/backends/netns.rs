@@ -3,8 +3,7 @@
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
 use super::{Backend, Deployed, Properties, Request};
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use live::NetnsCluster;
 
 /// The backend of network namespaces.

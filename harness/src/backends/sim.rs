@@ -49,11 +49,7 @@ impl Backend for SimOptions {
             let why = "the simulator runs only protocols of the reference node, such as raft";
             HarnessError::new(format!("simulate {name}"), why).advise("Use --on netns or --on local.")
         })?;
-        let mut simulation = simulator(setup(request, *self), &request.rng);
-        if let Some(tracer) = request.tracer.clone() {
-            simulation.trace(tracer);
-        }
-        Ok(Deployed::Cluster(simulation))
+        Ok(Deployed::Cluster(simulator(setup(request, *self), &request.rng)))
     }
 
     fn forms(&self) -> &'static [Form] {
@@ -101,5 +97,7 @@ fn setup(request: &Request<'_>, options: SimOptions) -> Setup {
         skips_invariants: options.black_box,
         retry: request.retry,
         hardware: request.hardware.clone(),
+        records_messages: request.records_messages,
+        tracer: request.tracer.clone(),
     }
 }

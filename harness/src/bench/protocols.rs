@@ -7,14 +7,17 @@
 //! seconds per second depends on the machine.
 
 use super::Selection;
+use crate::check::analyze::Analysis;
 use crate::check::statistics::{longest_outage, main_phase};
-use crate::run::trial::{Trial, TrialResult};
+use crate::run::{Simulated, Test};
+use crate::spec::Target;
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::{FaultKind, History, Op, Time};
 use protocols::catalog::PROTOCOLS;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 /// The duration of the run without faults, in virtual seconds.
@@ -59,7 +62,7 @@ struct UnderFaults {
     /// The longest time without a successful operation, in virtual milliseconds.
     #[serde(rename = "silence_ms")]
     longest_outage_ms: u64,
-    /// Virtual seconds per second on one core.
+    /// Virtual seconds per second on one core, with the check.
     virtual_per_second: f64,
     /// The verdict on the history.
     verdict: Verdict,
@@ -74,7 +77,7 @@ pub fn selected(selection: &Selection) -> Vec<&'static str> {
 pub const HEAD: &str = "\
 Five simulated nodes. Without faults: 10 clients at full speed. Under faults: 50 operations per second, and every kind of fault
 that the protocol tolerates, so compare only rows with the same faults. Times are virtual. Virtual s/s: virtual seconds per
-second on one core.
+second on one core, with the check.
 
 | Protocol | Workload | OK/s | p50, p99 | Messages/OK | Under faults: OK | Longest outage | Virtual s/s | Verdict | Faults |
 |---|---|---|---|---|---|---|---|---|---|
@@ -116,37 +119,37 @@ impl UnderFaults {
 /// # Errors
 /// If a run fails.
 pub fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessError> {
-    let base = Trial::of(protocol, SEED);
-    let faultless = Trial {
-        rate: 0.0,
-        time: Duration::from_secs(FAULTLESS_SECONDS),
-        nemesis: Vec::new(),
-        ..base.clone()
-    };
-    let without_faults = without_faults(&faultless.run()?);
+    let never_stop = AtomicBool::new(false);
+    let base = Test::new(protocol).on(Target::sim()).nodes(5).seed(SEED);
+    let faultless =
+        base.clone().nemesis("none").time_limit(Duration::from_secs(FAULTLESS_SECONDS)).with(|spec| {
+            spec.rate = 0.0;
+            // The verdict of this run is not needed.
+            spec.time_budget = Duration::from_millis(1);
+        });
+    let without_faults = without_faults(&faultless.simulate(&never_stop)?);
 
-    let interval = Duration::from_secs(5);
-    let faulty = Trial { rate: 50.0, time: Duration::from_secs(FAULTY_SECONDS), interval, ..base };
+    let faulty =
+        base.nemesis("all").time_limit(Duration::from_secs(FAULTY_SECONDS)).with(|spec| spec.rate = 50.0);
     let begun = Instant::now();
-    let result = faulty.run()?;
+    let result = faulty.simulate(&never_stop)?;
     let took = begun.elapsed();
 
-    let nemesis: Vec<String> = faulty.nemesis.iter().map(ToString::to_string).collect();
     let (ok_percent, longest_outage) = availability(&result.history);
-    let analysis = faulty.check(&result)?;
+    let analysis = Analysis::new(&result.history, result.reports);
     let faults = analysis.fault_counts.iter().map(|(kind, counts)| (*kind, counts.installed));
     let under_faults = UnderFaults {
-        nemesis: nemesis.join(","),
+        nemesis: result.nemesis,
         faults: faults.collect(),
         ok_percent,
         longest_outage_ms: longest_outage.as_millis() as u64,
         virtual_per_second: FAULTY_SECONDS as f64 / took.as_secs_f64(),
         verdict: analysis.verdict,
     };
-    Ok(ProtocolMeasurement { protocol, workload: faultless.workload, without_faults, under_faults })
+    Ok(ProtocolMeasurement { protocol, workload: result.workload, without_faults, under_faults })
 }
 
-fn without_faults(result: &TrialResult) -> WithoutFaults {
+fn without_faults(result: &Simulated) -> WithoutFaults {
     let history = &result.history;
     let mut latencies_us = Vec::new();
     for op in main_ops(history) {
@@ -162,7 +165,7 @@ fn without_faults(result: &TrialResult) -> WithoutFaults {
     WithoutFaults {
         ok_per_second: latencies_us.len() as f64 / FAULTLESS_SECONDS as f64,
         latency_us: [percentile(&latencies_us, 50), percentile(&latencies_us, 99)],
-        messages_per_ok: result.messages as f64 / ok,
+        messages_per_ok: result.messages_sent as f64 / ok,
     }
 }
 

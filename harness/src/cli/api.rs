@@ -5,18 +5,16 @@ use super::args::InitArgs;
 use super::exit::Exit;
 use super::{definitions, terminal};
 use crate::report::count::counted;
-use crate::run::{EndReason, Run, RunConfig};
+use crate::run::{RunConfig, run_without_faults};
 use crate::spec::command::quote_for_shell;
 use crate::spec::{TestSpec, api};
 use checkers::own_model::OwnModel;
 use checkers::{Budget, Checker, Report};
-use cluster::HarnessError;
-use cluster::internal::Cluster;
-use history::{History, Rng};
+use cluster::{Cluster, HarnessError};
+use history::Rng;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 use systems::internal::Description;
 use workloads::api::{ApiWorkload, Summary};
 
@@ -116,23 +114,8 @@ pub fn try_serially(
         finale: 6 * api::TIMEOUT,
         healing: true,
     };
-    let mut history = History::new();
-    let never_stop = AtomicBool::new(false);
-    let on_progress = &mut |_, _: &_| {};
-    let run = Run::new(
-        cluster,
-        &mut workload,
-        Default::default(),
-        config,
-        std::io::sink(),
-        on_progress,
-        &never_stop,
-        Rng::new(1),
-    )?;
-    match run.kept_in(Some(&mut history)).run().end_reason {
-        EndReason::Failed(error) => Err(error),
-        _ => Ok(OwnModel.check(&history, &Budget::new(spec.time_budget, usize::MAX))),
-    }
+    let history = run_without_faults(cluster, &mut workload, config)?;
+    Ok(OwnModel.check(&history, &Budget::new(spec.time_budget, usize::MAX)))
 }
 
 /// Returns the error for a workload that `tribunal doctor` could not execute.

@@ -21,8 +21,7 @@ use crate::spec::secrets::{self, Secrets};
 use crate::spec::{self, compose, setup};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
 use checkers::{Budget, Verdict};
-use cluster::internal::{Cluster, FaultSupport};
-use cluster::{ClusterEvent, HarnessError};
+use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{
     Call, Event, Fault, FaultKind, History, Injection, Key, Mop, Outcome, ProcessId, Reply, Rng, Time, Value,
 };
@@ -102,11 +101,11 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     };
     let request = Request {
         run: RunFacts { workload: first_workload.map(str::to_owned), seed: Some(1) },
-        clients: Some(1),
+        clients: 1,
         ..Request::new(system.clone(), nodes, spares, directory.path().to_owned())
     };
     let mut cluster = backend.deploy(&request)?.into_cluster()?;
-    let tolerated = faults::tolerated_faults(&system, &FaultSupport::of(cluster.as_ref()))?;
+    let tolerated = faults::tolerated_faults(&system, &cluster.abilities())?;
     faults::check_leader(&system, &tolerated)?;
     step("definition", "valid");
 

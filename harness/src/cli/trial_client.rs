@@ -3,8 +3,7 @@
 //! In many systems only the leader serves clients, and the other nodes refuse, answer with a bare error or
 //! close the connection. So each operation is tried on all nodes, first on the node that served the last one.
 
-use cluster::internal::Cluster;
-use cluster::{ClusterEvent, HarnessError};
+use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{Call, FailReason, Key, NodeId, Outcome, ProcessId, Time, Value};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -34,8 +34,7 @@ use crate::store::reserve::Reserve;
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
 use crate::store::{masking, scripts, traffic};
 use checkers::{Budget, Report, Verdict};
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use history::naming::with_nodes;
 use history::{History, Time, jsonl};
 use live::warden::Warden;
@@ -116,7 +115,7 @@ impl PreparedTest {
         let (deployed, faults) =
             assembly.deploy(Some(&run_directory.path)).map_err(|error| secrets.masked_error(error))?;
         let (sent_messages, place) = match &deployed {
-            Deployed::Cluster(cluster) => (cluster.count_messages(), cluster.place()),
+            Deployed::Cluster(cluster) => (cluster.resource_usage().messages, cluster.place()),
             Deployed::Enclosure(_) => (None, None),
         };
 
@@ -474,7 +473,7 @@ impl PreparedTest {
 
         let ended = self.session.as_ref().map_or(Ok(()), Session::end_processes);
         let stopped = tracing::debug_span!("stop").in_scope(|| cluster.stop()).and(ended);
-        self.sent_messages = cluster.count_messages();
+        self.sent_messages = cluster.resource_usage().messages;
         match &stopped {
             Ok(()) => self.release_warden(),
             Err(error) => reporter.warning(&format!("{error}\n  This does not affect the verdict.")),
@@ -632,12 +631,14 @@ impl PreparedTest {
 
         // The checks may have seen a violation before the error.
         let end = end.unwrap_or_else(EndReason::Failed);
-        for remark in cluster.remarks() {
-            reporter.warning(&remark);
+        let records = cluster.take_records();
+        for remark in &records.remarks {
+            reporter.warning(remark);
         }
-        self.observations = observer.finish(cluster.take_messages());
-        self.observations.epoch_ns = cluster.log_epoch_ns().or(self.observations.epoch_ns);
-        if let Err(error) = traffic::write(&self.run_directory.path, &cluster.traffic()) {
+        self.observations = observer.finish(records.messages);
+        self.assembly.longest_time_in_doubt = records.longest_time_in_doubt;
+        self.observations.epoch_ns = records.log_epoch_ns.or(self.observations.epoch_ns);
+        if let Err(error) = traffic::write(&self.run_directory.path, &records.traffic) {
             reporter.warning(&format!("cannot write {}: {error}", traffic::FILE));
         }
 

@@ -10,7 +10,7 @@ use crate::spec::rules::Method;
 use crate::spec::{Faults, TestSpec};
 use crate::store::run_directory::CHECKS_FILE;
 use checkers::{Report, fault_spans};
-use cluster::internal::{Cluster, FaultSupport};
+use cluster::Cluster;
 use history::History;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -41,13 +41,12 @@ impl PreparedTest {
             return None;
         }
 
-        let patience =
-            match beyond_promise(history, &assembly.system, &FaultSupport::of(cluster), assembly.nodes) {
-                Some(fault) => Err(format!("the system has not promised to recover from \"{fault:.60}\"")),
-                None => assembly
-                    .patience()
-                    .ok_or("only --on sim can tell a slow system from one that is stuck".to_owned()),
-            };
+        let patience = match beyond_promise(history, &assembly.system, &cluster.abilities(), assembly.nodes) {
+            Some(fault) => Err(format!("the system has not promised to recover from \"{fault:.60}\"")),
+            None => assembly
+                .patience()
+                .ok_or("only --on sim can tell a slow system from one that is stuck".to_owned()),
+        };
         // A probe that writes would change the data that later commands of the user look at.
         let may_write = assembly
             .checks

@@ -26,6 +26,11 @@ pub struct Simulated {
     pub history: History,
     /// Why the harness failed during the run, if it did.
     pub failure: Option<HarnessError>,
+    /// The number of messages that nodes have sent.
+    pub messages_sent: u64,
+    /// The faults as a list for `--nemesis`.
+    pub(crate) nemesis: String,
+    pub(crate) workload: &'static str,
     pub(crate) reach: Reach,
     pub(crate) explored: Option<Explored>,
 }
@@ -74,11 +79,12 @@ impl Assembly {
         };
         let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
         cluster.stop()?;
+        let messages_sent = cluster.resource_usage().messages;
 
         // Check the history.
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let mut reports = Vec::new();
-        if let Some(limits) = self.check_limits(&history, cluster.count_messages()) {
+        if let Some(limits) = self.check_limits(&history, messages_sent) {
             reports.push(limits);
         }
         reports.extend(self.check(&history, &faults)?);
@@ -107,6 +113,9 @@ impl Assembly {
             explored: self.explored(&history),
             history,
             failure,
+            messages_sent: messages_sent.unwrap_or(0),
+            nemesis: faults.nemesis,
+            workload: self.workload.name,
         })
     }
 }

@@ -9,9 +9,10 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::{Child, Stdio};
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tempfile::TempDir;
+use tribunal::spec::Input;
+use tribunal::{Faults, Reporter, Target, Test};
 
 /// Faults of several kinds that outlast a test.
 const PLAN: &str = r#"[
@@ -174,44 +175,20 @@ fn ctrl_c_and_sigterm_repair_all_faults() {
 
 /// Runs a cluster on lossy disks and panics during a partition.
 fn panic_during_partition(directory: &Path) {
-    let program = Path::new(env!("CARGO_BIN_EXE_tribunal"));
-    let system = systems::adapter_by_name("raft", program, None, false).expect("there is Raft");
-    let mut cluster = live::LocalCluster::new(system, 3, directory.to_owned(), 7).with_lossy_disks();
-    let settings = workloads::Settings {
-        rate: Some(100.0),
-        time_limit: Duration::from_secs(30),
-        ..workloads::Settings::default()
-    };
-    let rng = || history::Rng::new(1);
-    let mut workload = workloads::lookup("register")
-        .and_then(|entry| entry.workload(&settings, None, rng()))
-        .expect("there are registers");
-    let limits = tribunal::run::RunConfig {
-        concurrency: 3,
-        time: Duration::from_secs(30),
-        timeout: Duration::from_secs(1),
-        heal: Duration::from_secs(5),
-        finale: Duration::from_secs(5),
-        healing: true,
-    };
-    cluster::Cluster::start(&mut cluster).expect("it starts");
-    let plan = serde_json::from_str(r#"[[100000000, {"partition": "halves"}]]"#).expect("it is a plan");
-    let mut written = Vec::new();
-    let stop = AtomicBool::new(false);
-    let mut on_progress = |_: history::Time, tally: &tribunal::Tally| {
-        assert!(tally.faults.is_empty(), "a planted panic");
-    };
-    let run = tribunal::run::Run::new(
-        &mut cluster,
-        &mut workload,
-        plan,
-        limits,
-        &mut written,
-        &mut on_progress,
-        &stop,
-        rng(),
-    );
-    run.expect("memory takes the header").run();
+    struct Panics;
+
+    impl Reporter for Panics {
+        fn progress(&mut self, _: history::Time, tally: &tribunal::Tally) {
+            assert!(tally.faults.is_empty(), "a planted panic");
+        }
+    }
+
+    let text = r#"[["0.1s", "partition:halves"], ["20s", "crash:one"]]"#.to_owned();
+    let test = Test::new("raft").on(Target::Local).nodes(3).with(|spec| {
+        spec.faults = Faults::Plan(Input::Text { file: "plan.json".into(), text });
+        spec.store = directory.to_owned();
+    });
+    test.run_with(&mut Panics).expect("it starts");
 }
 
 #[test]

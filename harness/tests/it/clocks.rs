@@ -38,7 +38,7 @@ impl TestCluster {
         self.local.inject(fault.clone()).unwrap();
         let limit = self.local.now() + Duration::from_secs(20);
         match self.local.next(limit).unwrap() {
-            Some(ClusterEvent::Injected { fault: made, result }) if made == fault => result,
+            Some(ClusterEvent::Injected { fault: made, result, .. }) if made == fault => result,
             other => panic!("{other:?} instead of {fault}"),
         }
     }
@@ -87,7 +87,7 @@ fn clock_faults_change_the_clocks_of_nodes_but_not_of_the_machine() {
     let began = Instant::now();
     let our_wall = wall_clock();
     let mut cluster = TestCluster::new();
-    assert_eq!(cluster.local.abilities().faults[&FaultKind::Clock], Ok(()));
+    assert_eq!(cluster.local.abilities().check(&FaultKind::Clock.into()), Ok(()));
     assert_eq!(cluster.repair(FaultKind::Clock), "no clock was changed");
 
     let text = cluster.skew(&[1, 2], JUMP_MS, 1_000_000);

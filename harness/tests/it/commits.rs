@@ -1,32 +1,26 @@
 //! Atomic commitment: which faults each protocol tolerates.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::{Report, Verdict};
-use history::{DiskFault, FailReason, FaultKind, NodeId, Outcome, Time};
-use nemesis::{Intent, Plan, PlanStep, Selector};
+use history::{FailReason, Outcome};
 use protocols::Bug;
 use std::sync::Mutex;
-use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::Test;
 
-/// Runs the workload `commit` with only this kind of fault.
-fn commits(protocol: &'static str, kind: FaultKind, seed: u64) -> Trial {
-    let time = Duration::from_secs(20);
-    Trial {
-        workload: "commit",
-        nemesis: vec![kind.into()],
-        time,
-        rate: tiers::scaled(60.0, 200.0),
-        ..Trial::of(protocol, seed)
-    }
+/// Runs the workload `commit` without faults.
+fn commits(protocol: &str, seed: u64) -> Test {
+    stress_test(protocol, seed)
+        .workload("commit")
+        .nemesis("none")
+        .seconds(20)
+        .rate(tiers::scaled(60.0, 200.0))
 }
 
 /// Returns the report on atomicity and the verdict of all checkers.
-fn check_atomicity(trial: &Trial) -> Result<(Report, Verdict), String> {
-    let outcome = trial.run().map_err(|error| error.to_string())?;
-    let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-    let atomicity = analysis.reports.iter().find(|report| report.checker == "atomicity");
-    Ok((atomicity.ok_or("there is no report on atomicity")?.clone(), analysis.verdict))
+fn check_atomicity(test: Test) -> Result<(Report, Verdict), String> {
+    let result = test.simulated();
+    let atomicity = result.reports.iter().find(|report| report.checker == "atomicity");
+    Ok((atomicity.ok_or("there is no report on atomicity")?.clone(), result.verdict))
 }
 
 fn measured(report: &Report, name: &str) -> String {
@@ -41,15 +35,9 @@ fn longest_doubt(report: &Report) -> u64 {
 }
 
 /// Kills two nodes one after the other, for six seconds each.
-fn long_outages(protocol: &'static str, seed: u64) -> Trial {
-    let node = |number| Selector::These(vec![NodeId(number)]);
-    let steps = [(2, 1), (12, 2)].into_iter().flat_map(|(second, number)| {
-        [
-            PlanStep::at(Time::from_secs(second), Intent::Kill(node(number))),
-            PlanStep::at(Time::from_secs(second + 6), Intent::Repair(FaultKind::Kill)),
-        ]
-    });
-    Trial { plan: Some(Plan(steps.collect())), ..commits(protocol, FaultKind::Kill, seed) }
+fn long_outages(protocol: &str, seed: u64) -> Test {
+    let steps = [(2_000, "kill:n1"), (8_000, "repair:kill"), (12_000, "kill:n2"), (18_000, "repair:kill")];
+    commits(protocol, seed).plan(steps)
 }
 
 /// Fewer clients than nodes: participants then are nodes that no client contacts.
@@ -70,14 +58,14 @@ fn soak_two_phase_commit_blocks_while_a_coordinator_is_down() {
     let longest = Mutex::new(0);
     let rejected = Mutex::new(0);
     each_seed(1..=10, |seed| {
-        let trial = long_outages("two-phase", seed);
-        let (report, verdict) = check_atomicity(&trial)?;
+        let test = long_outages("two-phase", seed);
+        let (report, verdict) = check_atomicity(test.clone())?;
         if verdict != Verdict::Valid || measured(&report, "votes undecided") != "0" {
             return Err(format!("{report:?}"));
         }
         let doubt = longest_doubt(&report);
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let blocked = outcome.history.ops().filter(|op| match op.outcome {
+        let result = test.simulated();
+        let blocked = result.history.ops().filter(|op| match op.outcome {
             Outcome::Fail(FailReason::Other(why)) => why.contains("no decision yet"),
             _ => false,
         });
@@ -100,7 +88,7 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
     for (protocol, limit) in [("three-phase", 3_500), ("paxos-commit", 2_000)] {
         let longest = Mutex::new(0);
         each_seed(1..=tiers::scaled(1, 10), |seed| {
-            let (report, verdict) = check_atomicity(&long_outages(protocol, seed))?;
+            let (report, verdict) = check_atomicity(long_outages(protocol, seed))?;
             let doubt = longest_doubt(&report);
             let mut longest = longest.lock().unwrap();
             *longest = doubt.max(*longest);
@@ -116,12 +104,9 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
 #[test]
 #[ignore = "soak: searches for a seed with which both sides decide"]
 fn soak_three_phase_commit_loses_atomicity_in_a_partition() {
-    let trial = |seed| Trial {
-        interval: Duration::from_secs(3),
-        ..commits("three-phase", FaultKind::Partition, seed)
-    };
+    let test = |seed| commits("three-phase", seed).nemesis("partition").interval_ms(3_000);
     let found = (1..=20).find_map(|seed| {
-        let (report, _) = check_atomicity(&trial(seed)).expect("it can be checked");
+        let (report, _) = check_atomicity(test(seed)).expect("it can be checked");
         let torn = report.anomalies.iter().find(|anomaly| anomaly.name == "AC1")?;
         assert_eq!(report.verdict, Verdict::Invalid);
         Some((seed, torn.story.clone()))
@@ -135,9 +120,9 @@ fn soak_three_phase_commit_loses_atomicity_in_a_partition() {
 #[test]
 fn three_phase_commit_is_valid_if_nodes_only_crash() {
     each_seed(1..=tiers::scaled(2, 40), |seed| {
-        let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 3_000 });
-        let trial = Trial { interval, ..commits("three-phase", FaultKind::Kill, seed) };
-        let (report, verdict) = check_atomicity(&trial)?;
+        let interval = if seed % 2 == 0 { 500 } else { 3_000 };
+        let test = commits("three-phase", seed).nemesis("kill").interval_ms(interval);
+        let (report, verdict) = check_atomicity(test)?;
         match verdict {
             Verdict::Valid => Ok(()),
             _ => Err(format!("{report:?}")),
@@ -146,24 +131,19 @@ fn three_phase_commit_is_valid_if_nodes_only_crash() {
 }
 
 /// Slows all disks for two seconds, four times. A sync that is in progress continues after the repair.
-fn slow_disks(protocol: &'static str, seed: u64) -> Trial {
-    let illness = DiskFault::SlowSyncs { delay_ms: 1_000 };
+fn slow_disks(protocol: &str, seed: u64) -> Test {
     let steps = (0..4).flat_map(|round| {
-        let slow = Intent::Disk { of: Selector::All, illness };
-        let begin = 2 + round * 4;
-        [
-            PlanStep::at(Time::from_secs(begin), slow),
-            PlanStep::at(Time::from_secs(begin + 2), Intent::Repair(FaultKind::Disk)),
-        ]
+        let begin = 2_000 + round * 4_000;
+        [(begin, "disk:slow=1s:all"), (begin + 2_000, "repair:disk")]
     });
-    Trial { plan: Some(Plan(steps.collect())), ..commits(protocol, FaultKind::Disk, seed) }
+    commits(protocol, seed).plan(steps)
 }
 
 #[test]
 fn an_abort_caused_by_a_recently_repaired_fault_is_allowed() {
     for protocol in ["two-phase", "three-phase", "paxos-commit"] {
         each_seed(1..=tiers::scaled(1, 20), |seed| {
-            let (report, verdict) = check_atomicity(&slow_disks(protocol, seed))?;
+            let (report, verdict) = check_atomicity(slow_disks(protocol, seed))?;
             match verdict {
                 Verdict::Valid => Ok(()),
                 _ => Err(format!("{protocol}: {report:?}")),
@@ -175,8 +155,8 @@ fn an_abort_caused_by_a_recently_repaired_fault_is_allowed() {
 #[test]
 fn an_unjustified_abort_is_found_under_faults() {
     each_seed(1..=tiers::scaled(1, 5), |seed| {
-        let trial = Trial { bug: Some(Bug::OwnVoteLate), ..slow_disks("two-phase", seed) };
-        let (report, _) = check_atomicity(&trial)?;
+        let test = slow_disks("two-phase", seed).bug(Some(Bug::OwnVoteLate));
+        let (report, _) = check_atomicity(test)?;
         match report.anomalies.iter().any(|anomaly| anomaly.name == "AC4") {
             true => Ok(()),
             false => Err(format!("{report:?}")),
@@ -188,9 +168,8 @@ fn an_unjustified_abort_is_found_under_faults() {
 fn other_protocols_stay_atomic_in_a_partition() {
     for protocol in ["two-phase", "paxos-commit"] {
         each_seed(1..=tiers::scaled(1, 20), |seed| {
-            let interval = Duration::from_secs(3);
-            let (report, verdict) =
-                check_atomicity(&Trial { interval, ..commits(protocol, FaultKind::Partition, seed) })?;
+            let test = commits(protocol, seed).nemesis("partition").interval_ms(3_000);
+            let (report, verdict) = check_atomicity(test)?;
             match verdict {
                 Verdict::Valid => Ok(()),
                 _ => Err(format!("{protocol}: {report:?}")),

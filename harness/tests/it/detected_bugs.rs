@@ -7,7 +7,7 @@ use history::Rng;
 use protocols::Bug;
 use protocols::catalog::{self, lookup};
 use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::Test;
 use workloads::{Settings, WORKLOADS};
 
 /// A planted bug that the checkers of a workload find.
@@ -116,8 +116,8 @@ impl DetectedBug {
         lookup(self.bug.protocols()[0]).expect("every bug has a protocol")
     }
 
-    fn trial(&self, workload: &'static str, seed: u64) -> Trial {
-        Trial { workload, ..test_for_bug(self.bug, seed) }
+    fn test(&self, workload: &'static str, seed: u64) -> Test {
+        test_for_bug(self.bug, seed).workload(workload)
     }
 
     /// Returns the names of the workload's checkers.
@@ -133,7 +133,7 @@ impl DetectedBug {
     fn is_found_by(&self, workload: &'static str) -> Result<(), String> {
         let what = format!("{} by {workload}", self.bug);
         let found = (1..=DETECTION_SEEDS).find_map(|seed| {
-            let violations = violations(&self.trial(workload, seed));
+            let violations = violations(self.test(workload, seed));
             if !violations.is_empty() { Some((seed, violations)) } else { None }
         });
         let (seed, violations) = found.ok_or(format!("{what}: not found"))?;
@@ -151,7 +151,7 @@ impl DetectedBug {
     /// Checks that the workload does not find the bug.
     fn is_hidden_from(&self, workload: &'static str) -> Result<(), String> {
         for seed in 1..=others_seeds() {
-            let violations = violations(&Trial { time: OTHERS_DURATION, ..self.trial(workload, seed) });
+            let violations = violations(self.test(workload, seed).time_limit(OTHERS_DURATION));
             if !violations.is_empty() {
                 return Err(format!("{} by {workload}, seed {seed}: {violations:?}", self.bug));
             }

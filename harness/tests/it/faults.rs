@@ -3,69 +3,61 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::test_program::{latest_digest, run};
 use checkers::Verdict;
-use cluster::{Abilities, Cluster};
-use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, LinkFault, Phase, ProcessId, Rng, Time};
-use nemesis::{FaultSpec, FaultVariant, Intent, Plan, PlanStep, Selector};
-use protocols::catalog::{self, PROTOCOLS, Visitor};
-use protocols::{Compaction, Options, Protocol};
+use cluster::Cluster;
+use history::internal::Kind;
+use history::{AwaitedEvent, Event, Fault, Injection, Phase, ProcessId, Rng, Time};
+use nemesis::internal::FAULT_TYPES;
+use protocols::catalog::PROTOCOLS;
 use serde_json::Value;
-use sim::Simulation;
+use sim::internal::{Setup, built_in};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
-use tribunal::trial::{Trial, TrialResult};
+use tribunal::Test;
+use tribunal::run::Simulated;
 use workloads::{Context, GeneratorStep, Settings};
 
-fn fault_specs(list: &str) -> Vec<FaultSpec> {
-    let faults = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
-    FaultSpec::parse_list(list, &Abilities { faults, ..Abilities::default() })
-        .unwrap_or_else(|error| panic!("{error}"))
-}
-
 /// A short run with these faults.
-fn trial(nemesis: Vec<FaultSpec>, seed: u64) -> Trial {
-    let interval = Duration::from_millis(tiers::scaled(800, 2_000));
-    let time = 10 * interval;
-    Trial { nemesis, time, interval, rate: tiers::scaled(80.0, 200.0), ..Trial::new(seed) }
+fn short_test(nemesis: &str, seed: u64) -> Test {
+    let test = stress_test("raft", seed).nemesis(nemesis).interval_ms(tiers::scaled(800, 2_000));
+    test.seconds(tiers::scaled(8, 20)).rate(tiers::scaled(80.0, 200.0))
 }
 
 /// Runs a test. The soak tier runs it twice, and compares the digests.
-fn run_trial(trial: &Trial) -> Result<TrialResult, String> {
-    let run = || trial.run().map_err(|error| error.to_string());
-    let first = run()?;
-    if !tiers::is_soak() {
-        return Ok(first);
+fn run_repeatably(test: Test) -> Simulated {
+    let result = test.clone().simulated();
+    if tiers::is_soak() {
+        assert_eq!(test.simulated().history.digest(), result.history.digest());
     }
-    let second = run()?;
-    let digests = [first.history.digest(), second.history.digest()];
-    if digests[0] != digests[1] {
-        return Err(format!("digest {}, then {}", digests[0], digests[1]));
-    }
-    Ok(first)
+    result
 }
 
-fn check_valid(trial: &Trial, outcome: &TrialResult) -> Result<(), String> {
-    let analysis = trial.check(outcome).map_err(|error| error.to_string())?;
-    match analysis.verdict {
+fn check_valid(result: &Simulated) -> Result<(), String> {
+    match result.verdict {
         Verdict::Valid => Ok(()),
-        verdict => Err(format!("{verdict}: {:#?}", analysis.reports)),
+        verdict => Err(format!("{verdict}: {:#?}", result.reports)),
     }
 }
 
 #[test]
 fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
     // The shape `grudge` needs a definition, and the simulator has no memory limit.
-    let ways =
-        FaultKind::survivable().flat_map(|kind| FaultVariant::of(kind).map(move |(_, name, _)| (kind, name)));
-    let ways = ways
-        .filter(|(_, name)| !["grudge", "memory"].contains(name))
-        .map(|(kind, name)| format!("{kind}:{name}"));
+    let cluster = five_nodes("raft");
+    let mut ways = Vec::new();
+    for kind in FAULT_TYPES.iter().filter(|kind| kind.is_in_all) {
+        if cluster.abilities().check(&Kind::built_in(kind.name)).is_ok() {
+            let variants =
+                kind.variants.iter().filter(|variant| !["grudge", "memory"].contains(&variant.name));
+            ways.extend(variants.map(|variant| format!("{}:{}", kind.name, variant.name)));
+        }
+    }
     let lists: Vec<String> = ways
+        .into_iter()
         .chain(
             [
                 "partition@new-leader",
@@ -85,16 +77,14 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
     each_seed(0..lists.len() as u64, |at| {
         let list = &lists[at as usize];
         for seed in (1000 + at..).step_by(100).take(20) {
-            let trial = trial(fault_specs(list), seed);
-            let outcome = run_trial(&trial).map_err(|error| format!("{list}: {error}"))?;
+            let result = run_repeatably(short_test(list, seed));
             // Such a partition must meet both a start and a message, which only some seeds bring about.
             let has_missed = list.contains("partition@started") && {
-                let reports = trial.check(&outcome).unwrap().reports;
-                let open = reports.iter().filter(|it| it.verdict != Verdict::Valid);
+                let open = result.reports.iter().filter(|it| it.verdict != Verdict::Valid);
                 open.map(|it| it.summary.starts_with("partition was planned")).eq([true])
             };
             if !has_missed {
-                return check_valid(&trial, &outcome).map_err(|error| format!("{list}: {error}"));
+                return check_valid(&result).map_err(|error| format!("{list}: {error}"));
             }
         }
         Err(format!("{list}: the partition was never in force"))
@@ -106,13 +96,16 @@ fn swarms_differ_repeat_and_are_valid() {
     let mixes = std::sync::Mutex::new(BTreeSet::new());
     let seeds = tiers::scaled(2, 30);
     each_seed(1..=seeds, |seed| {
-        let rng = history::Rng::new(seed);
-        let all = nemesis::NemesisSpec::new(fault_specs("all"), Duration::ZERO);
-        let nemesis = ::nemesis::swarm(all, &[], &rng).fault_specs;
-        mixes.lock().unwrap().insert(nemesis.iter().map(FaultSpec::to_string).collect::<Vec<_>>());
-        let trial = Trial { nodes: nemesis::swarm_size(&rng), ..trial(nemesis, seed) };
-        let outcome = run_trial(&trial)?;
-        check_valid(&trial, &outcome)
+        let result = run_repeatably(short_test("all", seed).with(|spec| {
+            spec.swarm = true;
+            spec.nodes = None;
+        }));
+        let kinds = result.history.entries().iter().filter_map(|entry| match &entry.event {
+            Event::Inject(fault) => Some(fault.kind()),
+            _ => None,
+        });
+        mixes.lock().unwrap().insert(kinds.collect::<BTreeSet<_>>());
+        check_valid(&result)
     });
     assert!(mixes.into_inner().unwrap().len() as u64 > seeds * 2 / 3);
 }
@@ -122,8 +115,8 @@ fn a_new_leader_is_killed_immediately() {
     let mut killed = 0;
     let seeds = tiers::scaled(1, 5);
     for seed in 1..=seeds {
-        let outcome = run_trial(&trial(fault_specs("kill@new-leader"), seed)).unwrap();
-        let entries = outcome.history.entries();
+        let result = run_repeatably(short_test("kill@new-leader", seed));
+        let entries = result.history.entries();
         for (at, entry) in entries.iter().enumerate() {
             let Event::Noticed { moment: AwaitedEvent::NewLeader, node } = entry.event else { continue };
             let fault = Fault::Kill { nodes: vec![node] };
@@ -141,16 +134,10 @@ fn a_new_leader_is_killed_immediately() {
 
 #[test]
 fn a_node_is_stopped_when_it_receives_the_awaited_message() {
-    let trial = Trial {
-        compaction: Compaction { every: 20, keep: 5, chunk: 1024 },
-        time: Duration::from_secs(20),
-        interval: Duration::from_secs(2),
-        rate: 200.0,
-        ..trial(fault_specs("partition,crash@received:install"), 2)
-    };
-    let outcome = run_trial(&trial).unwrap();
-    check_valid(&trial, &outcome).unwrap();
-    let entries = outcome.history.entries();
+    let test = short_test("partition,crash@received:install", 2).interval_ms(2_000);
+    let result = run_repeatably(test.snapshot_every(20).seconds(20).rate(200.0));
+    check_valid(&result).unwrap();
+    let entries = result.history.entries();
     let install = AwaitedEvent::Received("install".parse().unwrap());
     let received = entries.windows(2).filter_map(|pair| match &pair[0].event {
         Event::Noticed { moment, node } if *moment == install => Some((*node, &pair[1])),
@@ -168,17 +155,13 @@ fn a_node_is_stopped_when_it_receives_the_awaited_message() {
 fn the_final_state_is_read_from_nodes_that_run() {
     let mut down = 0;
     for seed in 1..=tiers::scaled(1, 5) {
-        let outcome = run_trial(&trial(fault_specs("damage:rot"), seed)).unwrap();
-        down += outcome
-            .history
-            .entries()
-            .iter()
-            .filter(|entry| matches!(entry.event, Event::Died { .. }))
-            .count();
-        let begin = outcome.history.began(Phase::Final).unwrap();
-        let is_final = |op: &history::Op<'_>| outcome.history.entries()[op.invoked].time >= begin;
+        let result = run_repeatably(short_test("damage:rot", seed));
+        down +=
+            result.history.entries().iter().filter(|entry| matches!(entry.event, Event::Died { .. })).count();
+        let begin = result.history.began(Phase::Final).unwrap();
+        let is_final = |op: &history::Op<'_>| result.history.entries()[op.invoked].time >= begin;
         let keys = |ok: bool| -> BTreeSet<_> {
-            let ops = outcome.history.ops().filter(is_final).filter(|op| !ok || op.outcome.is_ok());
+            let ops = result.history.ops().filter(is_final).filter(|op| !ok || op.outcome.is_ok());
             ops.filter_map(|op| op.call.key()).collect()
         };
         assert_eq!(keys(true), keys(false), "seed {seed}");
@@ -188,13 +171,13 @@ fn the_final_state_is_read_from_nodes_that_run() {
 
 #[test]
 fn clock_strobes_and_crash_loops_repeat_on_the_same_node() {
-    let outcome = run_trial(&trial(fault_specs("clock:strobe:one,kill:loop:one"), 3)).unwrap();
+    let result = run_repeatably(short_test("clock:strobe:one,kill:loop:one", 3));
     let seen = |word: &str| {
         let has_word = |event: &Event| match event {
             Event::Injected { result, .. } => result.to_string().contains(word),
             _ => false,
         };
-        outcome.history.entries().iter().filter(|entry| has_word(&entry.event)).count()
+        result.history.entries().iter().filter(|entry| has_word(&entry.event)).count()
     };
     for word in ["jumped by +", "jumped by -", "its process is gone", "starts with"] {
         assert!(seen(word) >= 2, "{word}: {}", seen(word));
@@ -304,19 +287,11 @@ fn runs_with_a_swarm_or_a_nemesis_file_can_be_reproduced() {
 #[test]
 fn only_messages_of_the_chosen_kind_are_lost() {
     let done_after = |only: &str| {
-        let trouble = LinkFault { loss: 1000, only: Some(only.parse().unwrap()), ..LinkFault::default() };
         let at = Time::from_secs(5);
-        let plan = Plan(vec![PlanStep::at(at, Intent::Packets { of: Selector::All, trouble })]);
-        let outcome = Trial {
-            plan: Some(plan),
-            time: Duration::from_secs(12),
-            rate: 200.0,
-            ..trial(fault_specs("packets"), 1)
-        }
-        .run()
-        .unwrap();
-        let entries = outcome.history.entries();
-        let end = outcome.history.began(Phase::Final).unwrap_or(Time(u64::MAX));
+        let plan = [(5_000, format!("packets:all:loss=100%:only={only}"))];
+        let result = stress_test("raft", 1).plan(plan).seconds(12).simulated();
+        let entries = result.history.entries();
+        let end = result.history.began(Phase::Final).unwrap_or(Time(u64::MAX));
         let text = entries.iter().find_map(|entry| match &entry.event {
             Event::Injected { fault, result } if fault.is_repair() => Some(result.to_string()),
             _ => None,
@@ -326,31 +301,25 @@ fn only_messages_of_the_chosen_kind_are_lost() {
             let begun = entries[op.invoked].time;
             op.outcome.is_ok() && begun > at + Duration::from_secs(1) && begun < end
         };
-        outcome.history.ops().filter(late).count()
+        result.history.ops().filter(late).count()
     };
     let votes = done_after("vote");
     let entries = done_after("append");
     assert!(votes > 1000 && entries < 10, "without votes {votes} calls succeeded, without entries {entries}");
 }
 
-/// Creates five simulated nodes of a protocol.
-struct FiveNodes;
-
-impl Visitor for FiveNodes {
-    type Out = Box<dyn Cluster>;
-
-    fn visit<P: Protocol>(self) -> Self::Out {
-        Box::new(Simulation::<P>::new(5, 0, Options::default(), &Rng::new(1)))
-    }
+/// Creates five simulated nodes of a protocol, which record their messages.
+fn five_nodes(protocol: &str) -> Box<dyn Cluster> {
+    let setup = Setup { nodes: 5, records_messages: true, ..Setup::default() };
+    built_in(protocol).unwrap()(setup, &Rng::new(1))
 }
 
 #[test]
 fn faults_can_name_the_messages_that_a_protocol_sends() {
     for protocol in PROTOCOLS {
-        let workload = workloads::lookup(Trial::of(protocol.name, 1).workload).unwrap();
+        let workload = workloads::default_workload(protocol.serves).unwrap();
         let mut calls = workload.workload(&Settings::default(), None, Rng::new(1)).unwrap().main;
-        let mut cluster = catalog::visit(protocol.name, FiveNodes).unwrap();
-        cluster.record_messages();
+        let mut cluster = five_nodes(protocol.name);
         cluster.start().unwrap();
 
         let nodes = cluster.nodes();
@@ -363,7 +332,8 @@ fn faults_can_name_the_messages_that_a_protocol_sends() {
             while cluster.next(context.now + pause).unwrap().is_some() {}
         }
 
-        let sent: BTreeSet<_> = cluster.take_messages().into_iter().map(|message| message.kind).collect();
+        let sent: BTreeSet<_> =
+            cluster.take_records().messages.into_iter().map(|message| message.kind).collect();
         let named: BTreeSet<_> = cluster.abilities().messages.into_iter().collect();
         assert!(!sent.is_empty() && sent.is_subset(&named), "{}: {sent:?}, {named:?}", protocol.name);
     }

@@ -1,10 +1,11 @@
 //! A cluster with a connected majority makes progress again soon after the last fault.
 
-use crate::simulated::each_seed;
-use history::{FaultKind, History, Op, Phase, Time};
-use nemesis::{Intent, NemesisSpec, Plan, PlanStep, Selector};
+use crate::simulated::{TestOptions, each_seed, stress_test, tolerated_except};
+use history::{Event, History, Op, Phase, Time};
+use serde_json::json;
 use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::spec::Input;
+use tribunal::{Faults, Test};
 
 /// The protocols that serve every key as long as a majority is up. In the others, a key can be on a single
 /// node.
@@ -21,17 +22,30 @@ const MAX_OUTAGE: Duration = Duration::from_secs(1);
 const END: Duration = Duration::from_secs(20);
 
 /// Injects all faults that the protocol tolerates, repairs them, then kills these nodes for good.
-fn test_with_final_kill(protocol: &'static str, seed: u64, killed: Selector) -> Trial {
-    let trial = Trial { time: END, rate: tiers::scaled(40.0, 200.0), ..Trial::of(protocol, seed) };
+fn test_with_final_kill(protocol: &str, seed: u64, killed: &str) -> Test {
     // A majority refers to five nodes.
-    let nemesis = trial.nemesis.iter().filter(|fault| fault.kind != FaultKind::Members).cloned().collect();
-    let trial = Trial { nemesis, ..trial };
-    let spec = NemesisSpec::new(trial.nemesis.clone(), trial.interval);
-    let Plan(mut steps) = nemesis::plan(&spec, REPAIRED, history::Rng::new(seed));
-    let at = |after: Duration| Time::ZERO + after;
-    steps.extend(spec.kinds().into_iter().map(|kind| PlanStep::at(at(REPAIRED), Intent::Repair(kind))));
-    steps.push(PlanStep::at(at(KILLED), Intent::Kill(killed)));
-    Trial { plan: Some(Plan(steps)), ..trial }
+    let faults = tolerated_except(protocol, "members");
+    let test = stress_test(protocol, seed).nemesis(&faults).rate(tiers::scaled(40.0, 200.0));
+
+    // The plan begins with the faults of a shorter run.
+    let history = test.clone().time_limit(REPAIRED).simulated().history;
+    let begin = history.began(Phase::Main).expect("it began");
+    let mut steps = Vec::new();
+    for entry in history.entries().iter().take_while(|entry| entry.time < begin + REPAIRED) {
+        if let Event::Inject(fault) = &entry.event {
+            steps.push(json!([format!("{}ms", entry.time.since(begin).as_millis()), { "fault": fault }]));
+        }
+    }
+    for fault in faults.split(',') {
+        let kind = fault.split_once(':').map_or(fault, |(kind, _)| kind);
+        steps.push(json!([REPAIRED.as_secs(), format!("repair:{kind}")]));
+    }
+    steps.push(json!([KILLED.as_secs(), format!("kill:{killed}")]));
+
+    test.time_limit(END).with(|spec| {
+        spec.faults = Faults::Plan(Input::Text { file: "plan.json".into(), text: json!(steps).to_string() });
+        spec.nemesis_interval = None;
+    })
 }
 
 /// Returns the longest time without a successful write after the time limit for recovery.
@@ -54,10 +68,8 @@ fn a_majority_makes_progress_within_five_seconds() {
         QUORUMS.iter().flat_map(|protocol| (1..=tiers::scaled(1, 6)).map(|seed| (*protocol, seed))).collect();
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
-        let outcome = test_with_final_kill(protocol, seed, Selector::Minority)
-            .run()
-            .map_err(|error| error.to_string())?;
-        match longest_outage(&outcome.history) {
+        let result = test_with_final_kill(protocol, seed, "minority").simulated();
+        match longest_outage(&result.history) {
             outage if outage <= MAX_OUTAGE => Ok(()),
             outage => Err(format!("{protocol}, seed {seed}: nothing changed for {outage:?}")),
         }
@@ -68,9 +80,8 @@ fn a_majority_makes_progress_within_five_seconds() {
 fn less_than_a_majority_makes_no_progress() {
     each_seed(0..QUORUMS.len() as u64, |number| {
         let protocol = QUORUMS[number as usize];
-        let outcome =
-            test_with_final_kill(protocol, 1, Selector::Majority).run().map_err(|error| error.to_string())?;
-        match longest_outage(&outcome.history) {
+        let result = test_with_final_kill(protocol, 1, "majority").simulated();
+        match longest_outage(&result.history) {
             outage if outage > MAX_OUTAGE => Ok(()),
             outage => Err(format!("{protocol}: the longest outage was only {outage:?}")),
         }

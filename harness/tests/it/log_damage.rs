@@ -1,27 +1,18 @@
 //! Damaged log records on a minority: these nodes refuse to start, and the others keep all guarantees.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::Verdict;
-use history::{Event, FaultKind, History, NodeId};
-use nemesis::{FaultSpec, FaultVariant};
+use history::{Event, History, NodeId};
 use protocols::catalog::PROTOCOLS;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::Test;
 
-fn damaged_logs(protocol: &'static str, seed: u64) -> Trial {
-    let rot = FaultSpec { variant: Some(FaultVariant::Rot), ..FaultSpec::from(FaultKind::Damage) };
-    let nemesis = vec![FaultKind::Partition.into(), FaultKind::Kill.into(), rot];
+fn damaged_logs(protocol: &str, seed: u64) -> Test {
     // Both rare and frequent faults.
-    let interval = Duration::from_millis(if seed.is_multiple_of(2) { 500 } else { 3_000 });
-    Trial {
-        nemesis,
-        interval,
-        time: Duration::from_secs(30),
-        rate: tiers::scaled(40.0, 200.0),
-        ..Trial::of(protocol, seed)
-    }
+    let interval = if seed.is_multiple_of(2) { 500 } else { 3_000 };
+    let test = stress_test(protocol, seed).nemesis("partition,kill,damage:rot").interval_ms(interval);
+    test.seconds(30).rate(tiers::scaled(40.0, 200.0))
 }
 
 /// Returns the nodes that refused to start because of a damaged log.
@@ -43,19 +34,18 @@ fn damaged_logs_on_a_minority_stop_only_these_nodes() {
     let two = AtomicUsize::new(0);
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
-        let trial = damaged_logs(protocol, seed);
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-        if analysis.verdict != Verdict::Valid {
-            return Err(format!("{protocol}, seed {seed}: {:#?}", analysis.reports));
+        let test = damaged_logs(protocol, seed);
+        let result = test.simulated();
+        if result.verdict != Verdict::Valid {
+            return Err(format!("{protocol}, seed {seed}: {:#?}", result.reports));
         }
-        let refusing_nodes = refusing_nodes(&outcome.history);
+        let refusing_nodes = refusing_nodes(&result.history);
         match refusing_nodes.len() {
             1 => one.fetch_add(1, Ordering::Relaxed),
             2 => two.fetch_add(1, Ordering::Relaxed),
             _ => return Err(format!("{protocol}, seed {seed}: {refusing_nodes:?} of 5 refused their logs")),
         };
-        let deaths = analysis.reports.iter().find(|report| report.checker == "deaths");
+        let deaths = result.reports.iter().find(|report| report.checker == "deaths");
         let text = deaths.map_or("", |report| report.summary.as_str());
         let named = |node: &NodeId| {
             text.contains(&format!("{node} exited after its data was damaged: exit status: 65"))

@@ -35,7 +35,6 @@ mod formats;
 mod golden;
 mod images;
 mod inventory;
-mod journal;
 mod json_output;
 mod kubernetes;
 mod library;

@@ -1,20 +1,16 @@
 //! Primary-backup replication: the asynchronous mode loses acknowledged writes, the synchronous mode does
 //! not.
 
+use crate::simulated::{TestOptions, stress_test};
 use checkers::{Report, Verdict};
 use history::{Call, Event, FaultKind, History, Outcome};
-use std::time::Duration;
-use tribunal::trial::Trial;
 
 /// Runs the workload `set-full` under partitions only.
 fn run_with_partitions(protocol: &'static str, seed: u64) -> (History, Verdict, Vec<Report>) {
-    let nemesis = vec![FaultKind::Partition.into()];
-    let time = Duration::from_secs(20);
-    let interval = Duration::from_secs(2);
-    let trial = Trial { workload: "set-full", nemesis, time, interval, ..Trial::of(protocol, seed) };
-    let outcome = trial.run().expect("the simulator works");
-    let analysis = trial.check(&outcome).expect("sets can be checked");
-    (outcome.history, analysis.verdict, analysis.reports)
+    let test =
+        stress_test(protocol, seed).workload("set-full").nemesis("partition").interval_ms(2_000).seconds(20);
+    let result = test.simulated();
+    (result.history, result.verdict, result.reports)
 }
 
 /// Returns the additions that were reported as lost, and whether each was acknowledged.
@@ -70,10 +66,8 @@ fn synchronous_replication_loses_nothing_under_the_same_faults() {
 #[test]
 fn asynchronous_replication_is_valid_without_faults() {
     for seed in 1..=tiers::scaled(1, 20) {
-        let trial = Trial { time: Duration::from_secs(20), ..Trial::of("primary-backup-async", seed) };
-        assert!(trial.nemesis.is_empty());
-        let outcome = trial.run().expect("the simulator works");
-        let analysis = trial.check(&outcome).expect("registers can be checked");
-        assert_eq!(analysis.verdict, Verdict::Valid, "seed {seed}: {:#?}", analysis.reports);
+        let test = stress_test("primary-backup-async", seed).nemesis("none").seconds(20);
+        let result = test.simulated();
+        assert_eq!(result.verdict, Verdict::Valid, "seed {seed}: {:#?}", result.reports);
     }
 }

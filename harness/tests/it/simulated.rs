@@ -1,13 +1,87 @@
 //! Correct protocols are valid in the simulator, and the same seed repeats a run exactly.
 
-use checkers::Verdict;
-use history::{Event, Fault, FaultKind, Injection, Phase, Unsynced};
-use nemesis::{FaultSpec, FaultVariant};
-use protocols::Compaction;
+use checkers::{Report, Verdict};
+use history::{Event, Fault, Injection, Phase, Unsynced};
+use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::trial::Trial;
+use tribunal::run::Simulated;
+use tribunal::spec::Input;
+use tribunal::{Faults, Target, Test};
+
+/// Returns a test of one minute of five simulated nodes, under every fault that their protocol documents to
+/// tolerate, in quick succession.
+pub fn stress_test(protocol: &str, seed: u64) -> Test {
+    let test = Test::new(protocol).on(Target::sim()).nodes(5).seed(seed);
+    test.nemesis("all").interval_ms(500).seconds(60)
+}
+
+/// Returns the faults that a protocol documents to tolerate, except damage to its data and this kind.
+pub fn tolerated_except(protocol: &str, kind: &str) -> String {
+    let mut faults = protocols::catalog::lookup(protocol).expect("it is a protocol").tolerates.to_vec();
+    faults.retain(|fault| *fault != kind && !fault.starts_with("damage"));
+    faults.join(",")
+}
+
+/// Short forms for the options that tests of protocols change.
+pub trait TestOptions: Into<Test> {
+    fn seconds(self, seconds: u64) -> Test {
+        self.into().time_limit(Duration::from_secs(seconds))
+    }
+
+    fn rate(self, rate: f64) -> Test {
+        self.into().with(|spec| spec.rate = rate)
+    }
+
+    fn interval_ms(self, interval: u64) -> Test {
+        self.into().with(|spec| spec.nemesis_interval = Some(Duration::from_millis(interval)))
+    }
+
+    fn timeout_ms(self, timeout: u64) -> Test {
+        self.into().with(|spec| spec.timeout = Some(Duration::from_millis(timeout)))
+    }
+
+    fn retry(self, retry: bool) -> Test {
+        self.into().with(|spec| spec.retry = retry)
+    }
+
+    fn bug(self, bug: Option<Bug>) -> Test {
+        self.into().with(|spec| spec.bug = bug.map(|bug| bug.name().to_owned()))
+    }
+
+    fn snapshot_every(self, entries: u64) -> Test {
+        self.into().with(|spec| {
+            let Target::Sim(options) = &mut spec.on else { panic!("the test is not simulated") };
+            options.snapshot_every = Some(entries);
+        })
+    }
+
+    /// Follows a plan. Each step is a time in milliseconds, and a fault in the notation of `--nemesis`.
+    fn plan(self, steps: impl IntoIterator<Item = (u64, impl ToString)>) -> Test {
+        let steps = steps.into_iter().map(|(millis, fault)| (format!("{millis}ms"), fault.to_string()));
+        let text = serde_json::to_string(&steps.collect::<Vec<_>>()).expect("texts can be written");
+        self.into().with(|spec| {
+            spec.faults = Faults::Plan(Input::Text { file: "plan.json".into(), text });
+            spec.nemesis_interval = None;
+        })
+    }
+
+    /// Runs the test without files, and panics if the harness fails.
+    fn simulated(self) -> Simulated {
+        let result = self.into().simulate(&AtomicBool::new(false)).unwrap_or_else(|error| panic!("{error}"));
+        assert_eq!(result.failure, None);
+        result
+    }
+}
+
+impl TestOptions for Test {}
+
+/// Returns whether a report says whether the run has tested what was planned.
+pub fn is_about_coverage(report: &Report) -> bool {
+    ["coverage", "evidence"].contains(&report.checker.as_str())
+}
 
 /// Calls `work` for every seed, on all processors, and panics with all errors.
 pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> Result<(), String> + Sync) {
@@ -34,10 +108,9 @@ fn the_same_seed_repeats_a_run_exactly() {
     let digests = Mutex::new(std::collections::BTreeSet::new());
     let seeds = tiers::scaled(2, 60);
     each_seed(1..=seeds, |seed| {
-        let trial = Trial { time: Duration::from_secs(tiers::scaled(8, 20)), ..Trial::new(seed) };
-        let digest = || trial.run().map(|outcome| outcome.history.digest().to_string());
-        let first = digest().map_err(|e| e.to_string())?;
-        let second = digest().map_err(|e| e.to_string())?;
+        let digest = || stress_test("raft", seed).seconds(tiers::scaled(8, 20)).simulated().history.digest();
+        let first = digest().to_string();
+        let second = digest().to_string();
         if first != second {
             return Err(format!("digest {first}, then {second}"));
         }
@@ -51,17 +124,14 @@ fn the_same_seed_repeats_a_run_exactly() {
 fn correct_raft_is_valid_under_all_faults() {
     each_seed(tiers::scaled(6..=6, 1..=200), |seed| {
         // Rare and frequent faults find different bugs.
-        let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 5_000 });
+        let interval = if seed % 2 == 0 { 500 } else { 5_000 };
+        let test = stress_test("raft", seed).interval_ms(interval).seconds(tiers::scaled(20, 60));
         // So do frequent snapshots, after which logs often lack the entries that other nodes need.
-        let often = Compaction { every: 10, keep: seed % 8, chunk: 64 };
-        let compaction = if seed % 3 == 0 { often } else { Compaction::default() };
-        let time = Duration::from_secs(tiers::scaled(20, 60));
-        let trial = Trial { interval, compaction, time, ..Trial::new(seed) };
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-        match analysis.verdict {
+        let test = if seed % 3 == 0 { test.snapshot_every(4 + seed % 8) } else { test };
+        let result = test.simulated();
+        match result.verdict {
             Verdict::Valid => Ok(()),
-            verdict => Err(format!("{verdict}: {:#?}", analysis.reports)),
+            verdict => Err(format!("{verdict}: {:#?}", result.reports)),
         }
     });
 }
@@ -76,25 +146,24 @@ fn correct_protocols_are_valid_in_clusters_of_every_size() {
         let protocol = PROTOCOLS[(number / (SIZES * seeds)) as usize].name;
         let nodes = (number / seeds % SIZES + 1) as u16;
         let seed = number % seeds + 1;
-        let interval = Duration::from_millis(if seed.is_multiple_of(2) { 500 } else { 2_000 });
-        let (time, rate) = tiers::scaled((Duration::from_secs(4), 30.0), (Duration::from_secs(15), 200.0));
-        let trial = Trial { nodes, interval, time, rate, ..Trial::of(protocol, seed) };
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
+        let interval = if seed.is_multiple_of(2) { 500 } else { 2_000 };
+        let (seconds, rate) = tiers::scaled((4, 30.0), (15, 200.0));
+        let test = stress_test(protocol, seed).nodes(nodes).interval_ms(interval).seconds(seconds).rate(rate);
+        let result = test.simulated();
         // In a small cluster the faults can delete the state of a majority, which stops Viewstamped
         // Replication for good.
         let can_stop = protocol == "viewstamped";
         // Some faults are impossible in small clusters, so their coverage is incomplete.
-        let not_valid = analysis.reports.iter().filter(|report| match report.verdict {
+        let not_valid = result.reports.iter().filter(|report| match report.verdict {
             Verdict::Valid => false,
             Verdict::Invalid => true,
-            Verdict::Unknown => !can_stop && report.checker != "coverage",
+            Verdict::Unknown => !can_stop && !is_about_coverage(report),
         });
         let not_valid: Vec<&str> = not_valid.map(|report| report.summary.as_str()).collect();
-        let entries = outcome.history.entries();
-        let last = outcome.history.began(Phase::Final).ok_or("there was no final phase")?;
-        let answered = outcome.history.ops().any(|op| op.outcome.is_ok() && entries[op.invoked].time >= last)
-            || can_stop;
+        let entries = result.history.entries();
+        let last = result.history.began(Phase::Final).ok_or("there was no final phase")?;
+        let answered =
+            result.history.ops().any(|op| op.outcome.is_ok() && entries[op.invoked].time >= last) || can_stop;
         match not_valid.is_empty() && answered {
             true => Ok(()),
             false => {
@@ -105,12 +174,11 @@ fn correct_protocols_are_valid_in_clusters_of_every_size() {
 }
 
 /// Returns the checkers that find a violation in a run, and whether its history contains `text`.
-fn run_and_search(seed: u64, nemesis: &[FaultKind], text: &str) -> (Vec<String>, bool) {
-    let trial = Trial { nemesis: nemesis.iter().copied().map(FaultSpec::from).collect(), ..Trial::new(seed) };
-    let outcome = trial.run().expect("the simulator works");
-    let analysis = trial.check(&outcome).expect("registers can be checked");
-    let violated = analysis.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-    let found = outcome.history.entries().iter().any(|entry| format!("{:?}", entry.event).contains(text));
+fn run_and_search(seed: u64, nemesis: &str, text: &str) -> (Vec<String>, bool) {
+    let test = stress_test("raft", seed).nemesis(nemesis);
+    let result = test.simulated();
+    let violated = result.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    let found = result.history.entries().iter().any(|entry| format!("{:?}", entry.event).contains(text));
     (violated.map(|report| report.checker.clone()).collect(), found)
 }
 
@@ -120,8 +188,8 @@ fn soak_damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() 
     let mut violations = 0;
     let mut refused = 0;
     for seed in 1..=40 {
-        let kinds = [FaultKind::Damage, FaultKind::Partition, FaultKind::Kill];
-        let (violated, detected) = run_and_search(seed, &kinds, "its log is damaged at record");
+        let kinds = "damage,partition,kill";
+        let (violated, detected) = run_and_search(seed, kinds, "its log is damaged at record");
         assert!(
             !violated.contains(&"deaths".to_owned()),
             "seed {seed}: refusing a damaged log is not a crash"
@@ -143,23 +211,14 @@ fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
     let mut torn = 0;
     let seeds = tiers::scaled(1, 30);
     for seed in 1..=seeds as u64 {
-        let specs = [
-            (FaultKind::Kill, FaultVariant::Terminate),
-            (FaultKind::Crash, FaultVariant::Lost),
-            (FaultKind::Crash, FaultVariant::Torn),
-        ];
-        let specs =
-            specs.map(|(kind, variant)| FaultSpec { variant: Some(variant), ..FaultSpec::from(kind) });
-        let nemesis = specs.into_iter().chain([FaultSpec::from(FaultKind::Partition)]).collect();
-        let trial = Trial { nemesis, ..Trial::new(seed) };
-        let outcome = trial.run().expect("the simulator works");
-        let analysis = trial.check(&outcome).expect("registers can be checked");
-        assert_eq!(analysis.verdict, Verdict::Valid, "seed {seed}: {:#?}", analysis.reports);
+        let test = stress_test("raft", seed).nemesis("kill:terminate,crash:lost,crash:torn,partition");
+        let result = test.clone().simulated();
+        assert_eq!(result.verdict, Verdict::Valid, "seed {seed}: {:#?}", result.reports);
         if seed == 2 {
-            let again = trial.run().expect("the simulator works");
-            assert_eq!(again.history.entries(), outcome.history.entries());
+            let again = test.simulated();
+            assert_eq!(again.history.entries(), result.history.entries());
         }
-        for entry in outcome.history.entries() {
+        for entry in result.history.entries() {
             let Event::Injected { fault, result } = &entry.event else { continue };
             let text = result.to_string();
             match (fault.as_ref(), result.as_ref()) {
@@ -185,7 +244,7 @@ fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
 #[test]
 fn nodes_under_resource_pressure_stay_valid() {
     each_seed(1..=tiers::scaled(1, 20), |seed| {
-        match run_and_search(seed, &[FaultKind::Pressure, FaultKind::Partition], "it had to wait") {
+        match run_and_search(seed, "pressure,partition", "it had to wait") {
             (violated, true) if violated.is_empty() => Ok(()),
             (violated, seen) => Err(format!("violations: {violated:?}; pressure took effect: {seen}")),
         }

@@ -3,13 +3,11 @@
 
 use crate::bugs::{VISIBLE_TO_CLIENTS, first_violation, test_for_bug_in};
 use crate::detected_bugs::DETECTED_BUGS;
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed};
 use protocols::Bug;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
-use std::time::Duration;
-use tribunal::trial::Trial;
 
 const STORED: &str = include_str!("../seeds/bugs.tsv");
 const HEADER: &str = "bug\tprotocol\tworkload\tseed\tseconds\tviolation\n";
@@ -32,11 +30,21 @@ impl fmt::Display for Hunt {
     }
 }
 
+/// Returns the workload with which a bug is searched for unless another one is named.
+fn usual_workload(bug: Bug, protocol: &'static str) -> &'static str {
+    let workload = match test_for_bug_in(bug, protocol, 1).spec.workload {
+        Some(name) => workloads::lookup(&name).ok(),
+        None => {
+            protocols::catalog::lookup(protocol).and_then(|info| workloads::default_workload(info.serves))
+        }
+    };
+    workload.expect("the protocol has this workload").name
+}
+
 impl Hunt {
     /// Returns every bug in each of its protocols, and with each further workload that is known to find it.
     fn all() -> Vec<Hunt> {
-        let usual =
-            |bug, protocol| Hunt { bug, protocol, workload: test_for_bug_in(bug, protocol, 1).workload };
+        let usual = |bug, protocol| Hunt { bug, protocol, workload: usual_workload(bug, protocol) };
         let with = |bug: Bug, workload| Hunt { bug, protocol: bug.protocols()[0], workload };
         let mut hunts = Vec::new();
         for &bug in Bug::ALL {
@@ -55,25 +63,20 @@ impl Hunt {
 
     /// Returns the line of the file for this run; `None` if the run has no violation.
     fn line(self, seed: u64, seconds: u64) -> Option<String> {
-        let workload = self.workload;
-        let time = Duration::from_secs(seconds);
-        let trial = Trial { workload, time, ..test_for_bug_in(self.bug, self.protocol, seed) };
-        first_violation(&trial).map(|violation| format!("{self}\t{seed}\t{seconds}\t{violation}"))
+        let test = test_for_bug_in(self.bug, self.protocol, seed).workload(self.workload).seconds(seconds);
+        first_violation(test).map(|violation| format!("{self}\t{seed}\t{seconds}\t{violation}"))
     }
 
-    /// Repeats the stored run, which must have the stored violation.
-    fn repeat(self) -> Result<(), String> {
+    /// Returns the line of the file for this hunt.
+    fn stored(self) -> Option<&'static str> {
         let prefix = format!("{self}\t");
-        let stored = STORED.lines().find(|line| line.starts_with(&prefix));
-        let stored = stored.ok_or(format!("{self} has no stored seed: run `just renew`"))?;
-        let number =
-            |at| stored.split('\t').nth(at).and_then(|field| field.parse().ok()).expect("it is a number");
-        match self.line(number(3), number(4)) {
-            Some(line) if line == stored => Ok(()),
-            other => Err(format!(
-                "{other:?} instead of {stored:?}; if runs were meant to change, run `just renew`"
-            )),
-        }
+        STORED.lines().find(|line| line.starts_with(&prefix))
+    }
+
+    /// Repeats the stored run. Returns its line if it has a violation.
+    fn repeat(self) -> Option<String> {
+        let mut numbers = self.stored()?.split('\t').skip(3).map(str::parse);
+        self.line(numbers.next()?.ok()?, numbers.next()?.ok()?)
     }
 
     fn search(self) -> Option<String> {
@@ -86,18 +89,26 @@ impl Hunt {
 #[test]
 fn every_bug_is_found_with_its_stored_seed() {
     let hunts = Hunt::all();
-    each_seed(0..hunts.len() as u64, |number| hunts[number as usize].repeat());
+    each_seed(0..hunts.len() as u64, |number| {
+        let hunt = hunts[number as usize];
+        match (hunt.repeat(), hunt.stored()) {
+            (Some(line), Some(stored)) if line == stored => Ok(()),
+            (line, stored) => Err(format!(
+                "{hunt}: {line:?} instead of {stored:?}; if runs were meant to change, run `just renew`"
+            )),
+        }
+    });
     assert_eq!(STORED.lines().count(), 1 + hunts.len(), "the file has further lines: run `just renew`");
 }
 
 #[test]
-#[ignore = "soak: searches for a seed for each bug"]
-fn soak_the_stored_seeds_are_the_first_ones_that_a_search_finds() {
+#[ignore = "soak: searches for a seed for each bug that its stored seed does not show"]
+fn soak_the_stored_seeds_need_no_renewal() {
     let hunts = Hunt::all();
     let lines = Mutex::new(BTreeMap::new());
     each_seed(0..hunts.len() as u64, |number| {
         let hunt = hunts[number as usize];
-        let line = hunt.search().ok_or(format!("{hunt} was not found"))?;
+        let line = hunt.repeat().or_else(|| hunt.search()).ok_or(format!("{hunt} was not found"))?;
         lines.lock().unwrap().insert(number, line + "\n");
         Ok(())
     });

@@ -1,34 +1,26 @@
 //! Viewstamped Replication keeps its state in memory: what happens when nodes lose it.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::Verdict;
-use history::{Event, FailReason, Fault, FaultKind, Outcome, Phase, Time};
-use nemesis::{Intent, Plan, PlanStep, Selector};
-use std::time::Duration;
-use tribunal::trial::Trial;
+use history::{Event, FailReason, Fault, Outcome, Phase};
+use tribunal::Test;
 
 /// Kills these nodes at once and restarts them half a second later.
-fn blackout(seed: u64, of: Selector) -> Trial {
-    let steps = vec![
-        PlanStep::at(Time::from_secs(4), Intent::Kill(of)),
-        PlanStep::at(Time::from_millis(4_500), Intent::Repair(FaultKind::Kill)),
-    ];
-    let nemesis = vec![FaultKind::Kill.into()];
-    let time = Duration::from_secs(8);
-    Trial { plan: Some(Plan(steps)), nemesis, time, ..Trial::of("viewstamped", seed) }
+fn blackout(seed: u64, of: &str) -> Test {
+    let steps = [(4_000, format!("kill:{of}")), (4_500, "repair:kill".to_owned())];
+    stress_test("viewstamped", seed).plan(steps).seconds(8)
 }
 
 #[test]
 fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
-    for of in [Selector::All, Selector::Majority] {
+    for of in ["all", "majority"] {
         each_seed(1..=tiers::scaled(1, 10), |seed| {
-            let trial = blackout(seed, of.clone());
-            let outcome = trial.run().map_err(|error| error.to_string())?;
-            let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-            if analysis.reports.iter().any(|report| report.verdict == Verdict::Invalid) {
-                return Err(format!("a wrong answer: {:#?}", analysis.reports));
+            let test = blackout(seed, of);
+            let result = test.simulated();
+            if result.reports.iter().any(|report| report.verdict == Verdict::Invalid) {
+                return Err(format!("a wrong answer: {:#?}", result.reports));
             }
-            let entries = outcome.history.entries();
+            let entries = result.history.entries();
             let killed = entries.iter().position(
                 |entry| matches!(&entry.event, Event::Injected { fault, .. } if matches!(**fault, Fault::Kill { .. })),
             );
@@ -59,9 +51,8 @@ fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
 #[test]
 fn a_minority_recovers_its_state_from_the_others() {
     each_seed(1..=tiers::scaled(1, 10), |seed| {
-        let trial = blackout(seed, Selector::Minority);
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-        if analysis.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{:#?}", analysis.reports)) }
+        let test = blackout(seed, "minority");
+        let result = test.simulated();
+        if result.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{:#?}", result.reports)) }
     });
 }

@@ -1,6 +1,6 @@
 //! Every workload: its mix of operations, its final reads, and its verdict on correct clusters.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, is_about_coverage, stress_test};
 use checkers::{Budget, Verdict, check_all};
 use history::ledger::{LogPage, Record, Step};
 use history::{Call, CallId, CallKind, FailReason, History, NodeId, Op, Outcome, Phase, Rng};
@@ -8,7 +8,6 @@ use protocols::catalog::PROTOCOLS;
 use protocols::{ClockReading, Store};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tribunal::trial::Trial;
 use workloads::{ServiceProfile, Settings, WORKLOADS, WorkloadInfo, simulate};
 
 const NODES: u16 = 5;
@@ -237,22 +236,16 @@ fn every_protocol_is_valid_with_every_supported_workload() {
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, workload, seed) = runs[number as usize];
         let what = format!("{} of {}, seed {seed}", workload.name, protocol.name);
-        let trial = Trial {
-            workload: workload.name,
-            retry: protocol.detects_retries && number % 2 == 1,
-            time: Duration::from_secs(tiers::scaled(2, 8)),
-            rate: tiers::scaled(60.0, 200.0),
-            ..Trial::of(protocol.name, seed)
-        };
-        let run = || trial.run().map_err(|error| format!("{what}: {error}"));
-        let first = run()?;
-        if tiers::is_soak() && first.history.digest() != run()?.history.digest() {
+        let test = stress_test(protocol.name, seed).workload(workload.name);
+        let test = test.retry(protocol.detects_retries && number % 2 == 1);
+        let test = test.seconds(tiers::scaled(2, 8)).rate(tiers::scaled(60.0, 200.0));
+        let result = test.clone().simulated();
+        if tiers::is_soak() && result.history.digest() != test.simulated().history.digest() {
             return Err(format!("{what}: two runs, two digests"));
         }
-        let analysis = trial.check(&first).map_err(|error| format!("{what}: {error}"))?;
-        let bad = analysis.reports.iter().find(|report| {
+        let bad = result.reports.iter().find(|report| {
             // In so short a run, not every requested fault takes place.
-            report.verdict != Verdict::Valid && report.checker != "coverage"
+            report.verdict != Verdict::Valid && !is_about_coverage(report)
         });
         match bad {
             None => Ok(()),

@@ -1,27 +1,24 @@
 //! Local reads of Zab are sequentially consistent but not linearizable.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::test_program;
 use checkers::{Budget, Checker, Linearizable, Verdict};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::Duration;
-use tribunal::trial::Trial;
 
 #[test]
 fn local_reads_are_sequentially_consistent_and_not_linearizable() {
     let names: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
     each_seed(1..=tiers::scaled(2, 20), |seed| {
-        let trial = Trial { time: Duration::from_secs(8), ..Trial::of("zab", seed) };
-        let outcome = trial.run().map_err(|error| error.to_string())?;
-        let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-        let sequential = analysis.reports.iter().find(|report| report.checker == "sequential");
+        let test = stress_test("zab", seed).seconds(8);
+        let result = test.simulated();
+        let sequential = result.reports.iter().find(|report| report.checker == "sequential");
         match sequential {
             Some(report) if report.verdict == Verdict::Valid => {}
             report => return Err(format!("not sequentially consistent: {report:#?}")),
         }
         // The same history violates linearizability, which Zab does not guarantee.
-        let report = Linearizable::default().check(&outcome.history, &Budget::default());
+        let report = Linearizable::default().check(&result.history, &Budget::default());
         for anomaly in report.anomalies {
             *names.lock().expect("no test panics").entry(anomaly.name).or_default() += 1;
         }

@@ -117,7 +117,7 @@ impl From<FaultKind> for FaultSpec {
 }
 
 fn supports(abilities: &Abilities, kind: FaultKind) -> bool {
-    abilities.faults.get(&kind).is_some_and(Result::is_ok)
+    abilities.check(&kind.into()).is_ok()
 }
 
 impl FaultSpec {

@@ -1,6 +1,7 @@
 //! The operations and faults that a cluster supports.
 
-use history::{CallKind, FaultKind, MessageKind};
+use history::internal::Kind;
+use history::{CallKind, MessageKind};
 use std::collections::BTreeMap;
 
 /// The operations and faults that a cluster supports. A test is refused if it needs others.
@@ -8,9 +9,24 @@ use std::collections::BTreeMap;
 pub struct Abilities {
     /// The kinds of operations that clients can request from the system.
     pub calls: Vec<CallKind>,
-    /// For each kind of fault, `Ok` if it can be injected; otherwise the reason and what to do instead.
-    pub faults: BTreeMap<FaultKind, Result<(), String>>,
+    /// For each kind of fault that the cluster knows, `Ok` if it can be injected; otherwise the reason and
+    /// what to do instead.
+    pub faults: BTreeMap<Kind, Result<(), String>>,
     /// The kinds of messages between nodes, if the cluster can distinguish them: faults can wait for a
     /// message or be limited to one kind.
     pub messages: Vec<MessageKind>,
+}
+
+impl Abilities {
+    /// Checks that faults of a kind can be injected. The definition of a system vouches for its own.
+    ///
+    /// # Errors
+    /// If they cannot: why, and what to do about it.
+    pub fn check(&self, kind: &Kind) -> Result<(), String> {
+        match self.faults.get(kind) {
+            Some(result) => result.clone(),
+            None if kind.is_own() => Ok(()),
+            None => Err("this target does not support it".to_owned()),
+        }
+    }
 }

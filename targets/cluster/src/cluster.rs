@@ -6,11 +6,13 @@
 //! [`Cluster::next`]. Methods with a default body are optional features.
 
 use crate::{Abilities, HarnessError};
+use history::internal::{Fact, FaultResult, ServiceTraffic};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
 };
 use std::net::IpAddr;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes
 /// of calls and the results of faults arrive there, each as a [`ClusterEvent`].
@@ -113,16 +115,6 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Makes the cluster record the messages between nodes, for the report of the run. Does nothing if it
-    /// cannot observe them. Call this before [`Cluster::start`].
-    fn record_messages(&mut self) {}
-
-    /// Returns the messages between nodes that were recorded since the last call, in the order in which they
-    /// were sent.
-    fn take_messages(&mut self) -> Vec<SentMessage> {
-        Vec::new()
-    }
-
     /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which
     /// replace those of the last call. Does nothing if the cluster cannot distinguish messages.
     fn await_messages(&mut self, _kinds: Vec<MessageKind>) {}
@@ -137,38 +129,42 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Makes [`Cluster::start`] fail if the system holds data of an earlier run, as containers that the user
-    /// has started may. `read` finds nothing in an empty system.
-    fn require_empty(&mut self, _read: Call) {}
-
-    /// Makes [`Cluster::start`] prepare this many clients, so that a slow start of clients takes no time from
-    /// the workload.
-    fn expect_clients(&mut self, _clients: u32) {}
-
-    /// Enables the measurements of resource usage that slow the nodes down. Call this before
-    /// [`Cluster::start`].
-    fn measure_resources(&mut self) {}
-
     /// Returns what all nodes together have used since the start of the cluster.
     fn resource_usage(&self) -> ResourceUsage {
         ResourceUsage::default()
     }
 
-    /// Returns how many messages the nodes have sent to each other and to services; `None` unless a test may
-    /// limit that.
-    fn count_messages(&self) -> Option<u64> {
+    /// Begins or ends a time in which a change of the leader must be noticed at once. Returns how long it
+    /// takes until [`Cluster::primaries`] is up to date.
+    fn watch_leaders(&self, _closely: bool) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much
+    /// later than that.
+    fn has_pending_faults(&self) -> bool {
+        false
+    }
+
+    /// Returns where the nodes are, if the name of the target does not say that.
+    fn place(&self) -> Option<String> {
         None
     }
 
-    /// Returns the timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds
-    /// since 1970; `None` if the logs have the true time of day.
-    fn log_epoch_ns(&self) -> Option<i64> {
+    /// Returns the details of the deployment if an orchestrator, such as Kubernetes, runs the nodes.
+    fn orchestration(&self) -> Option<Orchestration> {
         None
     }
 
-    /// Returns what the user should know about the run so far, although it decides no verdict.
-    fn remarks(&self) -> Vec<String> {
-        Vec::new()
+    /// Returns how the relay between the clients and the nodes has failed during the run, if it has. The
+    /// system is not to blame for that.
+    fn relay_failure(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns what the cluster has recorded for the report of a run. Call this once, after the last phase.
+    fn take_records(&mut self) -> Records {
+        Records::default()
     }
 
     /// Stops every node and collects the logs. Called at the end of every run, even after an error. It may be
@@ -177,6 +173,34 @@ pub trait Cluster {
     /// # Errors
     /// If something may be left behind; the error names it and where it is.
     fn stop(&mut self) -> Result<(), HarnessError>;
+}
+
+/// What commands of the user need to know about nodes that an orchestrator runs.
+#[derive(Debug, Clone, Default)]
+pub struct Orchestration {
+    /// The environment variables with the namespace and the addresses of Services.
+    pub environment: Vec<(String, String)>,
+    /// When a pod or a Service has last sent data to this machine.
+    pub last_answer: Arc<Mutex<Option<Instant>>>,
+}
+
+/// What a cluster has recorded during a run, besides the history. Each part is empty if the cluster cannot
+/// observe it.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// What the user should know about the run, although it decides no verdict.
+    pub remarks: Vec<String>,
+    /// The messages between nodes in the order in which they were sent, if the cluster was created to record
+    /// them.
+    pub messages: Vec<SentMessage>,
+    /// What the connections of nodes and clients have carried.
+    pub traffic: Vec<ServiceTraffic>,
+    /// The longest time for which a replicated participant has held the locks of a transaction. Other
+    /// participants report it in the history.
+    pub longest_time_in_doubt: Option<Duration>,
+    /// The timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds since 1970,
+    /// unless they have the true time of day.
+    pub log_epoch_ns: Option<i64>,
 }
 
 /// A reading of a node's own wall clock, compared with the clock of the harness.
@@ -196,6 +220,8 @@ pub struct ClockReading {
 /// measure it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ResourceUsage {
+    /// The number of messages that nodes sent to each other and to services.
+    pub messages: Option<u64>,
     /// The size of the messages that nodes sent to each other, in bytes.
     pub bytes_sent: Option<u64>,
     /// The number of times that nodes synced a file to disk.
@@ -218,7 +244,7 @@ pub struct SentMessage {
 }
 
 /// An event that the cluster reports to the harness.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum ClusterEvent {
     /// A call completed.
     Completed {
@@ -234,6 +260,8 @@ pub enum ClusterEvent {
         /// Whether the fault took effect (installed), was not injected (skipped) or may have had no effect
         /// (doubtful), with the evidence or the reason.
         result: Injection,
+        /// The evidence as data, if the fault or the repair has taken effect.
+        facts: Vec<Fact>,
     },
     /// A node exited although the harness had not stopped it.
     Exited {
@@ -245,4 +273,15 @@ pub enum ClusterEvent {
     /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in
     /// the cluster.
     Violated(InvariantViolation),
+}
+
+impl ClusterEvent {
+    /// Reports the result of a fault or a repair.
+    pub fn injected(fault: impl Into<Fault>, mut result: FaultResult) -> ClusterEvent {
+        let facts = match &mut result {
+            FaultResult::Installed(evidence) => std::mem::take(&mut evidence.facts),
+            FaultResult::Skipped(_) | FaultResult::Doubtful(_) => Vec::new(),
+        };
+        ClusterEvent::Injected { fault: fault.into(), result: result.into(), facts }
+    }
 }

@@ -14,7 +14,7 @@ mod roles;
 mod system;
 
 pub use abilities::Abilities;
-pub use cluster::{ClockReading, Cluster, ClusterEvent, ResourceUsage, SentMessage};
+pub use cluster::{ClockReading, Cluster, ClusterEvent, Orchestration, Records, ResourceUsage, SentMessage};
 pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
 pub use redirect::Redirect;

@@ -12,8 +12,7 @@ use crate::node::calm::Calm;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
 use cluster::internal::AFTER_INIT;
-use cluster::internal::Reported;
-use cluster::{HarnessError, NodeConfig, System};
+use cluster::{ClusterEvent, HarnessError, NodeConfig, System};
 use history::{Call, CallId, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -58,7 +57,7 @@ pub struct ClusterState {
     /// Which nodes are members of the cluster, and the membership change in progress.
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
-    pub events: mpsc::Sender<Reported>,
+    pub events: mpsc::Sender<ClusterEvent>,
     /// How long there was no fault, and no status has changed.
     pub calm: Calm,
 }
@@ -87,7 +86,7 @@ impl ClusterState {
         directory: &Path,
         rng: &Rng,
         records_messages: bool,
-        events: mpsc::Sender<Reported>,
+        events: mpsc::Sender<ClusterEvent>,
     ) -> Result<ClusterState, HarnessError> {
         let control = Arc::clone(&hosts).node_control();
         let mut nodes = BTreeMap::new();

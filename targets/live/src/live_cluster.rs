@@ -21,9 +21,10 @@ use crate::node::log_lines::LogLines;
 use crate::platform::Platform;
 use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
-use cluster::internal::{Orchestration, Reported, Retry, Zones};
+use cluster::internal::{Retry, Zones};
 use cluster::{
-    Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
+    Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, Orchestration, Records, ResourceUsage,
+    SentMessage, System,
 };
 use history::internal::{self, End};
 use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
@@ -85,7 +86,7 @@ struct Running {
     cluster: Arc<ClusterState>,
     injector: Arc<Injector>,
     lost_hosts: Arc<LostHosts>,
-    events: mpsc::Receiver<Reported>,
+    events: mpsc::Receiver<ClusterEvent>,
     faults: UnboundedSender<internal::Fault>,
     /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
     tasks: [JoinHandle<()>; 3],
@@ -182,6 +183,35 @@ impl<G> LiveCluster<G> {
     #[must_use]
     pub fn with_zones(mut self, zones: Option<Arc<Zones>>) -> LiveCluster<G> {
         self.client_options.zones = zones;
+        self
+    }
+
+    /// Selects whether the messages between nodes are recorded, as far as they can be observed.
+    #[must_use]
+    pub fn recording_messages(mut self, is_on: bool) -> LiveCluster<G> {
+        self.records_messages = is_on;
+        self
+    }
+
+    /// Selects whether resource usage is measured also where that slows the nodes down.
+    #[must_use]
+    pub fn measuring_resources(mut self, is_on: bool) -> LiveCluster<G> {
+        self.measures_resources = is_on;
+        self
+    }
+
+    /// Makes the start fail if `read` finds data of an earlier run, as it may in containers that the user has
+    /// started.
+    #[must_use]
+    pub fn with_first_read(mut self, read: Option<Call>) -> LiveCluster<G> {
+        self.first_read = read;
+        self
+    }
+
+    /// Makes the start prepare this many clients, so that their start takes no time from the workload.
+    #[must_use]
+    pub fn with_clients(mut self, clients: u32) -> LiveCluster<G> {
+        self.clients = clients;
         self
     }
 
@@ -398,6 +428,27 @@ impl<G: Platform> LiveCluster<G> {
         }
         Ok(())
     }
+
+    /// Returns the recorded messages between nodes.
+    fn take_messages(&mut self) -> Vec<SentMessage> {
+        if let Some(simulation) = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation())
+        {
+            return if self.records_messages { simulation.take_packets(&|| self.now()) } else { Vec::new() };
+        }
+
+        let epoch_ns =
+            linux::clock::kernel_time() - i64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(0);
+        message_logs::take(&self.directory, &self.nodes, epoch_ns)
+    }
+
+    /// Returns what the user should know about the run.
+    fn remarks(&self) -> Vec<String> {
+        let Some(Running { injector, .. }) = &self.running else { return Vec::new() };
+        let has_disk_faults = self.lossy_disks || injector.data_corruption.was_attempted();
+        let mut remarks = self.system.outside_file_warnings(has_disk_faults);
+        remarks.extend(injector.lossy_disks.limit());
+        remarks
+    }
 }
 
 impl<G: Platform> Cluster for LiveCluster<G> {
@@ -438,7 +489,13 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn abilities(&self) -> Abilities {
-        let faults = FaultKind::ALL.into_iter().map(|kind| (kind, self.check_fault(kind))).collect();
+        let mut faults = BTreeMap::new();
+        for kind in FaultKind::ALL {
+            faults.insert(kind.into(), self.check_fault(kind));
+        }
+        for mechanism in faults::MECHANISMS {
+            faults.insert(internal::Kind::built_in(mechanism.kind), (mechanism.check)(&self.platform));
+        }
         Abilities { calls: self.system.serves(), faults, messages: Vec::new() }
     }
 
@@ -510,14 +567,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
-        cluster::internal::Cluster::begin_fault(self, fault.into())
-    }
-
-    fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
-    }
-
     fn clocks(&self) -> Vec<ClockReading> {
         let nodes = self.running.iter().flat_map(|running| running.cluster.nodes.values());
         let mut readings = Vec::new();
@@ -543,21 +592,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         if let Some(simulation) = simulation {
             simulation.reseed(rng.split("world"));
         }
-    }
-
-    fn record_messages(&mut self) {
-        self.records_messages = true;
-    }
-
-    fn take_messages(&mut self) -> Vec<SentMessage> {
-        if let Some(simulation) = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation())
-        {
-            return if self.records_messages { simulation.take_packets(&|| self.now()) } else { Vec::new() };
-        }
-
-        let epoch_ns =
-            linux::clock::kernel_time() - i64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(0);
-        message_logs::take(&self.directory, &self.nodes, epoch_ns)
     }
 
     fn await_messages(&mut self, mut kinds: Vec<MessageKind>) {
@@ -589,18 +623,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         seen
     }
 
-    fn require_empty(&mut self, read: Call) {
-        self.first_read = Some(read);
-    }
-
-    fn expect_clients(&mut self, clients: u32) {
-        self.clients = clients;
-    }
-
-    fn measure_resources(&mut self) {
-        self.measures_resources = true;
-    }
-
     fn resource_usage(&self) -> ResourceUsage {
         let Some(Running { cluster, .. }) = &self.running else { return ResourceUsage::default() };
         let pairs =
@@ -610,24 +632,15 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         // Nothing is counted if the nodes' traffic does not pass the proxies. Delayed links count no bytes.
         let bytes: u64 = counts.iter().map(|link| link.bytes).sum();
         let bytes_sent = if bytes > 0 && self.client_options.zones.is_none() { Some(bytes) } else { None };
-        ResourceUsage { bytes_sent, syncs: cluster.nodes.values().map(|node| node.syncs()).sum() }
+        ResourceUsage {
+            messages: None,
+            bytes_sent,
+            syncs: cluster.nodes.values().map(|node| node.syncs()).sum(),
+        }
     }
 
-    fn remarks(&self) -> Vec<String> {
-        let Some(Running { injector, .. }) = &self.running else { return Vec::new() };
-        let has_disk_faults = self.lossy_disks || injector.data_corruption.was_attempted();
-        let mut remarks = self.system.outside_file_warnings(has_disk_faults);
-        remarks.extend(injector.lossy_disks.limit());
-        remarks
-    }
-
-    fn stop(&mut self) -> Result<(), HarnessError> {
-        self.running.take().map_or(Ok(()), Running::stop)
-    }
-}
-
-impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
-    fn begin_fault(&mut self, fault: internal::Fault) -> Result<(), HarnessError> {
+    fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
+        let fault = internal::Fault::from(fault);
         if let Some(why) = self.refusal(&fault) {
             return Err(HarnessError::new(format!("inject {fault}"), why));
         }
@@ -639,7 +652,7 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
         })
     }
 
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
+    fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
         loop {
             let left = until.since(self.now());
             let running = self.running("wait for the next event of the cluster")?;
@@ -652,7 +665,7 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
             match running.events.recv_timeout(left.min(POLL_INTERVAL)) {
                 Ok(reported) => {
                     // After an unknown outcome a client makes no further calls.
-                    if let Reported::Completed { process, outcome } = &reported
+                    if let ClusterEvent::Completed { process, outcome } = &reported
                         && outcome.is_unknown()
                     {
                         running.workers.remove(process);
@@ -682,13 +695,6 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
         self.running.as_ref().is_some_and(|running| running.injector.pending.load(Ordering::SeqCst) > 0)
     }
 
-    fn named_faults(&self) -> cluster::internal::NamedFaults {
-        faults::MECHANISMS
-            .iter()
-            .map(|mechanism| (mechanism.kind, (mechanism.check)(&self.platform)))
-            .collect()
-    }
-
     fn place(&self) -> Option<String> {
         self.platform.place()
     }
@@ -701,9 +707,16 @@ impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
         self.running.as_ref()?.cluster.hosts.relay_failure()
     }
 
-    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
+    fn take_records(&mut self) -> Records {
+        let remarks = self.remarks();
+        let messages = self.take_messages();
         let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        simulation.map_or_else(Vec::new, |simulation| simulation.traffic())
+        let traffic = simulation.map_or_else(Vec::new, |simulation| simulation.traffic());
+        Records { remarks, messages, traffic, ..Records::default() }
+    }
+
+    fn stop(&mut self) -> Result<(), HarnessError> {
+        self.running.take().map_or(Ok(()), Running::stop)
     }
 }
 

@@ -117,8 +117,7 @@ mod tests {
     use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
     use crate::platforms::local::LocalPlatform;
     use crate::sleeper::Sleeper;
-    use cluster::Framing;
-    use cluster::internal::Reported;
+    use cluster::{ClusterEvent, Framing};
     use history::Rng;
     use std::io;
     use std::net::SocketAddr;
@@ -180,7 +179,7 @@ mod tests {
     /// and its hosts to `test`.
     fn with_flapping_hosts(
         seconds: u32,
-        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<Reported>, &FlappingHosts),
+        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<ClusterEvent>, &FlappingHosts),
     ) {
         let directory = tempfile::tempdir().unwrap();
         let rng = Rng::new(1);

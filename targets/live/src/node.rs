@@ -23,7 +23,6 @@ use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
 use crate::platform::{ChildProcess, Hosts};
 use calm::Calm;
-use cluster::internal::Reported;
 use cluster::internal::without_colours;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
 use history::{Membership, NodeId};
@@ -73,7 +72,7 @@ pub struct Node {
     system: Arc<dyn System>,
     hosts: Arc<dyn Hosts>,
     control: Arc<dyn NodeControl>,
-    events: mpsc::Sender<Reported>,
+    events: mpsc::Sender<ClusterEvent>,
     state: watch::Sender<ProcessState>,
     /// The thread that runs the current or last process.
     thread_handle: Mutex<Option<JoinHandle<()>>>,
@@ -129,7 +128,7 @@ impl Node {
         system: Arc<dyn System>,
         hosts: Arc<dyn Hosts>,
         control: Arc<dyn NodeControl>,
-        events: mpsc::Sender<Reported>,
+        events: mpsc::Sender<ClusterEvent>,
     ) -> Node {
         Node {
             config,
@@ -360,7 +359,7 @@ impl Node {
     /// Reports that the node's process exited although nothing had stopped it.
     pub fn report_exit(&self, how: String) {
         // If the receiver is gone, the run is over.
-        let _over = self.events.send(ClusterEvent::Exited { node: self.id(), how }.into());
+        let _over = self.events.send(ClusterEvent::Exited { node: self.id(), how });
     }
 
     fn sync_count(&self) -> MutexGuard<'_, SyncCount> {

@@ -377,7 +377,7 @@ pub trait Orchestrator {
     fn patience(&self) -> Duration;
 
     /// Returns how commands of the user find the cluster.
-    fn for_commands(&self) -> cluster::internal::Orchestration;
+    fn for_commands(&self) -> cluster::Orchestration;
 
     /// Disrupts these nodes, and waits until that shows.
     fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult;

@@ -95,7 +95,7 @@ pub async fn run_client(
         if let Outcome::Fail(FailReason::Unreachable | FailReason::NotLeader { .. }) = outcome {
             sleep_until(deadline.min(Instant::now() + REJECTED_DELAY)).await;
         }
-        if events.send(ClusterEvent::Completed { process, outcome }.into()).is_err() {
+        if events.send(ClusterEvent::Completed { process, outcome }).is_err() {
             break;
         }
     }

@@ -94,7 +94,7 @@ impl Programs {
             }
             (Step::Done(outcome), open @ Some(_)) => {
                 *open = None;
-                self.reported.push_back(ClusterEvent::Completed { process, outcome }.into());
+                self.reported.push_back(ClusterEvent::Completed { process, outcome });
             }
             (_, None) => {}
         }

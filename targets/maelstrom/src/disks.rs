@@ -8,8 +8,7 @@
 use crate::nodes::Stage;
 use crate::programs::{Event, Programs};
 use agent::DataDirectory;
-use cluster::internal::Reported;
-use cluster::{Cluster, HarnessError};
+use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, Fault, FaultKind, FileCorruption, NodeId, Rng, Time, Unsynced, fact};
 use linux::disk::internal::{DiskModel, PowerCut};
@@ -157,7 +156,7 @@ impl Programs {
                 .schedule(self.now() + OBSERVATION_INTERVAL, Event::ObserveDisks(Box::new(observation)));
             return Ok(());
         };
-        self.reported.push_back(Reported::injected(observation.fault, result));
+        self.reported.push_back(ClusterEvent::injected(observation.fault, result));
         Ok(())
     }
 
@@ -214,7 +213,7 @@ impl Programs {
         if is_damaged {
             return self.start_nodes(&nodes, fault, Some(Evidence::join(seen, "; ")));
         }
-        self.reported.push_back(Reported::injected(fault, FaultResult::skipped(&seen)));
+        self.reported.push_back(ClusterEvent::injected(fault, FaultResult::skipped(&seen)));
         for node in nodes {
             self.start_node(node)?;
         }

@@ -7,8 +7,7 @@
 use crate::disks;
 use crate::nodes::Stage;
 use crate::programs::Programs;
-use cluster::internal::Reported;
-use cluster::{Cluster, HarnessError};
+use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::internal::{Evidence, FaultResult};
 use history::{Fault, FaultKind, NodeId, fact};
 
@@ -78,7 +77,7 @@ impl Programs {
             }
             _ => FaultResult::Skipped("these nodes do not support it".to_owned()),
         };
-        self.reported.push_back(Reported::injected(fault, result));
+        self.reported.push_back(ClusterEvent::injected(fault, result));
         Ok(())
     }
 
@@ -207,7 +206,7 @@ impl Programs {
             } else {
                 FaultResult::Installed(Evidence::join(seen, "; "))
             };
-            self.reported.push_back(Reported::injected(fault, result));
+            self.reported.push_back(ClusterEvent::injected(fault, result));
         }
     }
 }

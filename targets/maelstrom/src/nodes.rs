@@ -304,7 +304,7 @@ impl Programs {
         let story = format!("{happened}; {why}");
         let source = format!("the rule that {rule}");
         let violation = InvariantViolation { property: name.to_owned(), source, story };
-        self.reported.push_back(ClusterEvent::Violated(violation).into());
+        self.reported.push_back(ClusterEvent::Violated(violation));
     }
 
     /// Stores the new lines of a node's log, sends its new messages, and handles its exit.
@@ -351,7 +351,7 @@ impl Programs {
             Stage::Terminating(false) => {}
             _ => {
                 let how = format!("{status}{}", self.node(node).log_excerpt());
-                self.reported.push_back(ClusterEvent::Exited { node, how }.into());
+                self.reported.push_back(ClusterEvent::Exited { node, how });
                 self.node(node).has_exited = true;
             }
         }

@@ -14,8 +14,7 @@ use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
 use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
-use cluster::internal::Reported;
-use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage};
+use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, Records, ResourceUsage};
 use history::internal::Evidence;
 use history::{Call, CallKind, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::internal::DiskModel;
@@ -63,7 +62,7 @@ pub struct Programs {
     pub(crate) services: Services,
     pub(crate) journal: Journal,
     /// The events that `next` has not returned yet.
-    pub(crate) reported: VecDeque<Reported>,
+    pub(crate) reported: VecDeque<ClusterEvent>,
     /// Whether a node has broken the protocol, after which nothing more happens.
     pub(crate) is_violated: bool,
     /// The faults and repairs whose results wait until nodes have started: each with these nodes, and with
@@ -112,6 +111,11 @@ impl Programs {
             scratch: None,
             config,
         }
+    }
+
+    /// Makes the cluster record the messages between nodes.
+    pub fn record_messages(&mut self) {
+        self.routes.recorded = Some(Vec::new());
     }
 
     /// Gives the nodes disks that can lose data and fail, if time is virtual.
@@ -206,7 +210,7 @@ impl Cluster for Programs {
                 Some(why) => Err(why.to_owned()),
                 None => Ok(()),
             };
-            faults.insert(kind, support);
+            faults.insert(kind.into(), support);
         }
         Abilities {
             calls: vec![Read, Write, Cas, Txn, Add, Elements, Increment, Count, Assign],
@@ -265,10 +269,10 @@ impl Cluster for Programs {
         while self.serving().len() < self.nodes.len() {
             self.step(Time::NEVER)?;
             let why = match self.reported.pop_front() {
-                Some(Reported::Violated(violation)) => {
+                Some(ClusterEvent::Violated(violation)) => {
                     format!("{}: {}. This violates {}", violation.property, violation.story, violation.source)
                 }
-                Some(Reported::Exited { node, how }) => {
+                Some(ClusterEvent::Exited { node, how }) => {
                     format!("{} has ended before it answered init: {how}", self.name(node))
                 }
                 _ => continue,
@@ -295,18 +299,6 @@ impl Cluster for Programs {
         self.apply(fault)
     }
 
-    fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
-    }
-
-    fn record_messages(&mut self) {
-        self.routes.recorded = Some(Vec::new());
-    }
-
-    fn take_messages(&mut self) -> Vec<SentMessage> {
-        self.routes.recorded.as_mut().map(std::mem::take).unwrap_or_default()
-    }
-
     fn await_messages(&mut self, kinds: Vec<MessageKind>) {
         self.routes.named.extend(&kinds);
         self.routes.awaited = kinds;
@@ -322,32 +314,44 @@ impl Cluster for Programs {
     }
 
     fn resource_usage(&self) -> ResourceUsage {
-        ResourceUsage { bytes_sent: Some(self.routes.bytes_sent), syncs: None }
+        ResourceUsage {
+            messages: Some(self.routes.sent),
+            bytes_sent: Some(self.routes.bytes_sent),
+            syncs: None,
+        }
     }
 
-    fn count_messages(&self) -> Option<u64> {
-        Some(self.routes.sent)
-    }
-
-    fn log_epoch_ns(&self) -> Option<i64> {
-        Some(EPOCH_NS)
-    }
-
-    fn remarks(&self) -> Vec<String> {
+    fn take_records(&mut self) -> Records {
         let inexact = self.processes.inexact().map(|(node, why)| {
             let node = node
                 .map(|node| format!("in {}, ", Address::Node(node).name(&self.names)))
                 .unwrap_or_default();
             format!("a replay of this run may differ: {node}{why}")
         });
-        inexact
+        let remarks = inexact
             .into_iter()
             .chain(self.processes.differences())
             .chain(self.clients.remark())
             .chain(self.unfinished_lines())
             .chain(self.unsent_kinds())
             .chain(self.journal.error.clone())
-            .collect()
+            .collect();
+        Records {
+            remarks,
+            messages: self.routes.recorded.as_mut().map(std::mem::take).unwrap_or_default(),
+            log_epoch_ns: Some(EPOCH_NS),
+            ..Records::default()
+        }
+    }
+
+    fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        let arrived = self.routes.arrived.len();
+        while self.reported.is_empty()
+            && !self.is_violated
+            && self.routes.arrived.len() == arrived
+            && self.step(until)?
+        {}
+        Ok(self.reported.pop_front())
     }
 
     fn stop(&mut self) -> Result<(), HarnessError> {
@@ -356,22 +360,5 @@ impl Cluster for Programs {
         self.disks = None;
         self.journal.flush();
         Ok(())
-    }
-}
-
-impl cluster::internal::Cluster for Programs {
-    fn begin_fault(&mut self, fault: history::internal::Fault) -> Result<(), HarnessError> {
-        // This cluster has only the basic kinds of faults, for which both forms are the same.
-        self.inject(fault.into())
-    }
-
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
-        let arrived = self.routes.arrived.len();
-        while self.reported.is_empty()
-            && !self.is_violated
-            && self.routes.arrived.len() == arrived
-            && self.step(until)?
-        {}
-        Ok(self.reported.pop_front())
     }
 }

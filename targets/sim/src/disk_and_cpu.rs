@@ -3,7 +3,6 @@
 use crate::Simulation;
 use crate::throttle::Throttle;
 use cluster::ClusterEvent;
-use cluster::internal::Reported;
 use history::internal::LAST_LOG_LINE;
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, Fault, FileCorruption, NodeId, Pressure, Time, fact};
@@ -112,7 +111,7 @@ impl<P: Protocol> Simulation<P> {
             true => FaultResult::skipped(&seen),
             false => FaultResult::Installed(Evidence::join(seen, ", ")),
         };
-        self.report(Reported::injected(fault, result));
+        self.report(ClusterEvent::injected(fault, result));
     }
 
     /// Ends a node because its disk rejected a write. The reference node exits then, too, because it is

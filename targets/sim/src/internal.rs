@@ -27,33 +27,17 @@ pub struct Setup {
     pub retry: Retry,
     /// `None` if the seed draws the environment.
     pub hardware: Option<Hardware>,
-}
-
-/// A simulation of any protocol.
-pub trait AnySimulation: cluster::internal::Cluster {
-    /// See [`Simulation::messages_sent`].
-    fn messages_sent(&self) -> u64;
-
-    /// Records the contents of messages and records. The history stays the same.
-    fn trace(&mut self, tracer: Tracer);
-}
-
-impl<P: Protocol> AnySimulation for Simulation<P> {
-    fn messages_sent(&self) -> u64 {
-        Simulation::messages_sent(self)
-    }
-
-    fn trace(&mut self, tracer: Tracer) {
-        self.record_messages();
-        self.tracer = Some(tracer);
-    }
+    /// Whether the messages between nodes are recorded.
+    pub records_messages: bool,
+    /// Receives the contents of messages and records. The history stays the same.
+    pub tracer: Option<Tracer>,
 }
 
 /// Creates the simulation of one protocol.
-pub type Simulator = fn(Setup, &Rng) -> Box<dyn AnySimulation>;
+pub type Simulator = fn(Setup, &Rng) -> Box<dyn Cluster>;
 
 /// Creates a simulation of the protocol `P`.
-pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn AnySimulation> {
+pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn Cluster> {
     let mut cluster =
         Simulation::<P>::new(setup.nodes, setup.spares, setup.options, rng).under(setup.conditions);
     cluster.variant = setup.variant;
@@ -61,6 +45,10 @@ pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn AnySimulation> 
     if let Some(hardware) = setup.hardware {
         cluster.use_hardware(hardware);
     }
+    if setup.records_messages || setup.tracer.is_some() {
+        cluster.network.recorded = Some(Vec::new());
+    }
+    cluster.tracer = setup.tracer;
     let cluster = if setup.has_stable_delays { cluster.with_stable_delays(rng) } else { cluster };
     Box::new(if setup.skips_invariants { cluster.without_invariants() } else { cluster })
 }

@@ -3,7 +3,7 @@
 //! As on a real network, a cut or an impairment counts as installed only once it has affected a message.
 //! Until then its result is held back. If its repair comes first, it is reported as doubtful.
 
-use cluster::internal::Reported;
+use cluster::ClusterEvent;
 use history::internal::FaultResult;
 use history::{Fault, FaultKind, Link};
 use std::collections::VecDeque;
@@ -14,22 +14,22 @@ pub struct UnconfirmedFaults {
     waiting: Vec<(Fault, FaultResult)>,
     /// Results that are reported when the harness wakes anyway. Waking it for them would change the times of
     /// its later faults.
-    pub confirmed: VecDeque<Reported>,
+    pub confirmed: VecDeque<ClusterEvent>,
 }
 
 impl UnconfirmedFaults {
     /// Reports the result of a fault or a repair that was just applied, or keeps it until there is evidence.
-    pub fn add(&mut self, fault: Fault, result: FaultResult, reports: &mut VecDeque<Reported>) {
+    pub fn add(&mut self, fault: Fault, result: FaultResult, reports: &mut VecDeque<ClusterEvent>) {
         reports.append(&mut self.confirmed);
         if let Fault::Repair { kind } = &fault {
             for (idle, _) in self.waiting.extract_if(.., |(waiting, _)| waiting.kind() == *kind) {
                 let why = format!("it affected no message on its {} links", links(&idle).len());
-                reports.push_back(Reported::injected(idle, FaultResult::Doubtful(why)));
+                reports.push_back(ClusterEvent::injected(idle, FaultResult::Doubtful(why)));
             }
         }
         match fault {
             Fault::Cut { .. } | Fault::Impair { .. } => self.waiting.push((fault, result)),
-            _ => reports.push_back(Reported::injected(fault, result)),
+            _ => reports.push_back(ClusterEvent::injected(fault, result)),
         }
     }
 
@@ -37,7 +37,7 @@ impl UnconfirmedFaults {
     pub fn confirm(&mut self, kind: FaultKind, link: Link) {
         let confirmed =
             self.waiting.extract_if(.., |(fault, _)| fault.kind() == kind && links(fault).contains(&link));
-        self.confirmed.extend(confirmed.map(|(fault, result)| Reported::injected(fault, result)));
+        self.confirmed.extend(confirmed.map(|(fault, result)| ClusterEvent::injected(fault, result)));
     }
 }
 

@@ -6,8 +6,7 @@
 
 use crate::machine::Event;
 use crate::simulation::Simulation;
-use cluster::internal::Reported;
-use cluster::{MembershipController, MembershipStep};
+use cluster::{ClusterEvent, MembershipController, MembershipStep};
 use history::{Fault, FaultKind};
 use protocols::{Input, Protocol};
 use std::time::Duration;
@@ -38,7 +37,7 @@ impl<P: Protocol> Simulation<P> {
             let result = before
                 .fault_result(&self.roster, self.now)
                 .unwrap_or_else(|| before.superseded_result(&self.roster));
-            self.report(Reported::injected(before.fault().clone(), result));
+            self.report(ClusterEvent::injected(before.fault().clone(), result));
         }
         self.change_number += 1;
         self.controller = MembershipController::new(fault, self.initial_members.len(), self.now);
@@ -64,7 +63,7 @@ impl<P: Protocol> Simulation<P> {
             }
         }
         match controller.fault_result(&self.roster, self.now) {
-            Some(result) => self.report(Reported::injected(controller.fault().clone(), result)),
+            Some(result) => self.report(ClusterEvent::injected(controller.fault().clone(), result)),
             None => {
                 self.controller = Some(controller);
                 self.events.schedule(self.now + INTERVAL, Event::ChangeMembers { change_number });

@@ -17,10 +17,10 @@ use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::trace::Tracer;
 use crate::{Conditions, Environment};
-use cluster::internal::{Reported, Retry, Zone};
+use cluster::internal::{Retry, Zone};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Redirect, ResourceUsage, Roster,
-    SentMessage,
+    Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Records, Redirect, ResourceUsage,
+    Roster,
 };
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
@@ -69,7 +69,7 @@ pub struct Simulation<P: Protocol> {
     calls: BTreeMap<u64, OpenCall>,
     calls_made: u64,
     /// The events that `next` has not returned yet.
-    pub(crate) cluster_events: VecDeque<Reported>,
+    pub(crate) cluster_events: VecDeque<ClusterEvent>,
     /// The kinds of messages for which faults wait.
     awaited_messages: Vec<MessageKind>,
     /// The awaited messages that have arrived, with their receivers.
@@ -180,11 +180,6 @@ impl<P: Protocol> Simulation<P> {
     /// Returns the environment of this run, such as latencies and clock drift.
     pub fn environment(&self) -> Environment {
         self.environment
-    }
-
-    /// Returns how many messages the nodes have sent to one another.
-    pub fn messages_sent(&self) -> u64 {
-        self.network.sent
     }
 
     /// Returns how many events were scheduled, such as messages and timeouts: a measure of how much was
@@ -583,9 +578,9 @@ impl<P: Protocol> Simulation<P> {
     }
 
     /// Queues an event for the harness.
-    pub(crate) fn report(&mut self, event: impl Into<Reported>) {
+    pub(crate) fn report(&mut self, event: ClusterEvent) {
         self.cluster_events.append(&mut self.unconfirmed.confirmed);
-        self.cluster_events.push_back(event.into());
+        self.cluster_events.push_back(event);
     }
 }
 
@@ -601,7 +596,7 @@ impl<P: Protocol> Cluster for Simulation<P> {
     fn abilities(&self) -> Abilities {
         Abilities {
             calls: P::INFO.serves.to_vec(),
-            faults: FaultKind::ALL.into_iter().map(|kind| (kind, self.supports(kind))).collect(),
+            faults: FaultKind::ALL.into_iter().map(|kind| (kind.into(), self.supports(kind))).collect(),
             messages: P::message_names()
                 .iter()
                 .map(|name| MessageKind::of(&format_args!("{name}")))
@@ -642,10 +637,6 @@ impl<P: Protocol> Cluster for Simulation<P> {
         self.now
     }
 
-    fn record_messages(&mut self) {
-        self.network.recorded = Some(Vec::new());
-    }
-
     fn await_messages(&mut self, kinds: Vec<MessageKind>) {
         self.awaited_messages = kinds;
     }
@@ -661,14 +652,18 @@ impl<P: Protocol> Cluster for Simulation<P> {
         self.pause_rng = rng.split("naps");
     }
 
-    fn take_messages(&mut self) -> Vec<SentMessage> {
+    fn take_records(&mut self) -> Records {
         self.network.is_received.clear();
-        self.network.recorded.as_mut().map(std::mem::take).unwrap_or_default()
+        Records {
+            messages: self.network.recorded.as_mut().map(std::mem::take).unwrap_or_default(),
+            longest_time_in_doubt: self.lock_times.longest(self.now),
+            ..Records::default()
+        }
     }
 
     fn resource_usage(&self) -> ResourceUsage {
         let bytes_sent = self.network.recorded.as_ref().map(|_| self.network.bytes_sent);
-        ResourceUsage { bytes_sent, syncs: Some(self.syncs) }
+        ResourceUsage { messages: Some(self.network.sent), bytes_sent, syncs: Some(self.syncs) }
     }
 
     fn start(&mut self) -> Result<(), HarnessError> {
@@ -732,31 +727,6 @@ impl<P: Protocol> Cluster for Simulation<P> {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
-    }
-
-    fn stop(&mut self) -> Result<(), HarnessError> {
-        if let Some(tracer) = self.tracer.take() {
-            tracer.finish(self.network.recorded.as_deref().unwrap_or_default());
-        }
-        for node in self.ids.clone() {
-            self.machine(node).stop();
-        }
-        Ok(())
-    }
-}
-
-impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
-    fn begin_fault(&mut self, fault: history::internal::Fault) -> Result<(), HarnessError> {
-        // This cluster has only the basic kinds of faults, for which both forms are the same.
-        self.inject(fault.into())
-    }
-
-    fn longest_time_in_doubt(&self) -> Option<Duration> {
-        self.lock_times.longest(self.now)
-    }
-
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
         loop {
             if let Some(event) = self.cluster_events.pop_front() {
                 return Ok(Some(event));
@@ -775,5 +745,15 @@ impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
                 return Ok(None);
             }
         }
+    }
+
+    fn stop(&mut self) -> Result<(), HarnessError> {
+        if let Some(tracer) = self.tracer.take() {
+            tracer.finish(self.network.recorded.as_deref().unwrap_or_default());
+        }
+        for node in self.ids.clone() {
+            self.machine(node).stop();
+        }
+        Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Simulation;
 use crate::machine::Event;
-use cluster::internal::Reported;
+use cluster::ClusterEvent;
 use history::internal::{Evidence, FaultResult};
 use history::{Fault, NodeId, Time, fact};
 use protocols::{Input, Protocol};
@@ -49,7 +49,7 @@ impl<P: Protocol> Simulation<P> {
             self.drive(node, Input::Stop);
         }
         if remaining.is_empty() {
-            return self.report(Reported::injected(fault, FaultResult::skipped(&seen)));
+            return self.report(ClusterEvent::injected(fault, FaultResult::skipped(&seen)));
         }
         self.check_termination(Termination { fault, requested_at, remaining, seen, doubts: Vec::new() });
     }
@@ -93,7 +93,7 @@ impl<P: Protocol> Simulation<P> {
             return self.events.schedule(self.now + INTERVAL, Event::Terminate(Box::new(termination)));
         }
         let Termination { fault, seen, doubts, .. } = termination;
-        self.report(Reported::injected(fault, FaultResult::conclude(seen, doubts, ", ")));
+        self.report(ClusterEvent::injected(fault, FaultResult::conclude(seen, doubts, ", ")));
     }
 
     /// Ends a node, and restarts it at once if a start was requested in the meantime.

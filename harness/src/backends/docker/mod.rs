@@ -10,8 +10,7 @@ use super::interface::{Cleaned, Support, Words};
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
 use super::{Backend, Deployed, Disks, Form, Properties, Request, SPARES};
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use live::{DockerOptions, DockerPlatform, LiveCluster};
 use systems::internal::SystemSpec;
 

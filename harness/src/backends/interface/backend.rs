@@ -6,8 +6,7 @@
 //! target's options with a run, and serve the commands `doctor` and `clean`.
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
-use cluster::internal::{Cluster, FaultSupport, NamedFaults};
-use cluster::{Abilities, HarnessError};
+use cluster::{Abilities, Cluster, HarnessError};
 use history::internal::Kind;
 use nemesis::internal::Registry;
 use systems::internal::SystemSpec;
@@ -25,7 +24,7 @@ pub trait Backend {
     fn properties(&self) -> Properties;
 
     /// Creates the cluster or enclosure, without starting the nodes. Callers normally use `deploy`, which
-    /// adds the checks and the configuration that all targets share.
+    /// adds the checks that all targets share.
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
@@ -139,18 +138,13 @@ pub trait Backend {
 }
 
 impl dyn Backend + '_ {
-    /// Checks a request, and creates its cluster or enclosure, configured and ready to start.
+    /// Checks a request, and creates its cluster or enclosure, ready to start.
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
     pub fn deploy(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
         self.admit(request)?;
-
-        let mut deployed = self.create(request)?;
-        if let Deployed::Cluster(cluster) = &mut deployed {
-            request.configure(cluster.as_mut());
-        }
-        Ok(deployed)
+        self.create(request)
     }
 
     /// Refuses a request that the forms and the properties of the target rule out.
@@ -188,14 +182,6 @@ impl Deployed {
         }
     }
 
-    /// Returns the support for the kinds of faults that [`Abilities`] cannot name.
-    pub fn named_faults(&self) -> NamedFaults {
-        match self {
-            Deployed::Cluster(cluster) => cluster.named_faults(),
-            Deployed::Enclosure(enclosure) => enclosure.named_faults(),
-        }
-    }
-
     /// Returns the cluster, for a caller that drives the nodes itself.
     ///
     /// # Errors
@@ -226,7 +212,7 @@ impl Support {
     /// If `created` is an error.
     pub fn of(created: Result<Deployed, HarnessError>) -> Result<Vec<Support>, String> {
         let deployed = created.map_err(|error| error.to_string())?;
-        let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());
+        let support = deployed.abilities();
         Ok(Registry::default()
             .kinds()
             .map(|fault| Support { host: None, result: support.check(&fault), fault })

@@ -4,7 +4,6 @@
 //! from the abilities of an [`Enclosure`], loads a [`Task`] into it, and runs the resulting [`Guest`].
 
 use crate::backends::Target;
-use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Time;
 use linux::virtual_time::internal::{Recording, Survey, Watch};
@@ -18,9 +17,6 @@ use vm::{Identity, Notice, OnInterrupt};
 pub trait Enclosure {
     /// Returns the operations and faults that the nodes inside support.
     fn abilities(&self) -> Abilities;
-
-    /// Returns the same for the kinds of faults that [`Abilities`] cannot name.
-    fn named_faults(&self) -> NamedFaults;
 
     /// Returns what the program inside finds there.
     fn interior(&self) -> Interior;

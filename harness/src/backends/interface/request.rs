@@ -2,7 +2,7 @@
 
 use super::Form;
 use crate::backends::nodes::own_client::Connect;
-use cluster::internal::{Cluster, Retry, Zones};
+use cluster::internal::{Retry, Zones};
 use history::{Call, CallKind, MessageKind, Rng};
 use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;
@@ -65,8 +65,8 @@ pub struct Request<'r> {
     pub client: Option<(Connect, Vec<CallKind>)>,
     /// What client programs learn about the run.
     pub run: RunFacts,
-    /// The number of clients to get ready during the start, if it is known.
-    pub clients: Option<u32>,
+    /// The number of clients to get ready during the start.
+    pub clients: u32,
     /// A read that must find nothing during the start, since nodes of the user may have data of an earlier
     /// run.
     pub first_read: Option<Call>,
@@ -124,7 +124,7 @@ impl Request<'_> {
             simulator: None,
             client: None,
             run: RunFacts::default(),
-            clients: None,
+            clients: 0,
             first_read: None,
             records_messages: false,
             suite_service: None,
@@ -151,22 +151,6 @@ impl Request<'_> {
             Some(Form::Systemd)
         } else {
             None
-        }
-    }
-
-    /// Passes on what [`Cluster`] must know before it starts.
-    pub(super) fn configure(&self, cluster: &mut dyn Cluster) {
-        if self.records_messages {
-            cluster.record_messages();
-        }
-        if self.measures_resources {
-            cluster.measure_resources();
-        }
-        if let Some(read) = &self.first_read {
-            cluster.require_empty(read.clone());
-        }
-        if let Some(clients) = self.clients {
-            cluster.expect_clients(clients);
         }
     }
 }

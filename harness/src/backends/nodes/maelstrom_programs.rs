@@ -7,9 +7,7 @@
 //! the life of the process.
 
 use crate::backends::Request;
-use cluster::Cluster as _;
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use history::{MessageKind, ProcessId, Rng};
 use maelstrom::{Config, Options, Programs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,7 +85,10 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
         config.messages.extend(usual_messages(&config, calls));
     }
 
-    let cluster = Programs::new(config);
+    let mut cluster = Programs::new(config);
+    if request.records_messages {
+        cluster.record_messages();
+    }
     let model = request.disk_model.unwrap_or(definition.application().disk_model);
     Ok(Box::new(if details.names_fault_of_files() { cluster.with_lossy_disks(model) } else { cluster }))
 }
@@ -160,6 +161,7 @@ fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec
         while cluster.next(context.now + TRIAL_PAUSE).ok()?.is_some() {}
     }
 
-    let kinds: BTreeSet<_> = cluster.take_messages().into_iter().map(|message| message.kind).collect();
+    let kinds: BTreeSet<_> =
+        cluster.take_records().messages.into_iter().map(|message| message.kind).collect();
     Some(kinds.into_iter().collect())
 }

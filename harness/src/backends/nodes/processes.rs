@@ -6,8 +6,7 @@
 
 use super::own_client::WithOwnClient;
 use crate::backends::Request;
-use cluster::internal::Cluster;
-use cluster::{HarnessError, System};
+use cluster::{Cluster, HarnessError, System};
 use live::{LiveCluster, Platform};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,6 +46,9 @@ pub fn cluster<G: Platform + 'static>(
     let cluster =
         cluster.with_spares(request.spares).with_disk_model(disk_model).with_first_start(request.first_start);
     let cluster = cluster.with_retry(request.retry).with_zones(request.zones.clone());
+    let cluster = cluster.with_clients(request.clients).with_first_read(request.first_read.clone());
+    let cluster =
+        cluster.recording_messages(request.records_messages).measuring_resources(request.measures_resources);
     let cluster = if request.lossy_disks { cluster.with_lossy_disks() } else { cluster };
     Ok(Box::new(match request.thread_delays {
         Some(time) => cluster.with_thread_delays(time),

@@ -74,7 +74,6 @@ impl Backend for Servers {
 
         // This cluster never starts: it only reports what the cluster inside the world will be able to do.
         let abilities = cluster.abilities();
-        let named_faults = cluster.named_faults();
 
         let application = request.system.application();
         let shared = paths::shared(&shared)?;
@@ -98,7 +97,6 @@ impl Backend for Servers {
             image,
             has_plain_disks: !request.lossy_disks,
             abilities,
-            named_faults,
         })))
     }
 

@@ -10,7 +10,6 @@ use super::{compose, environment, paths, setups};
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
-use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use linux::disk::outside;
@@ -52,7 +51,6 @@ pub struct Plan {
     /// Whether no fault needs disks that can lose data.
     pub has_plain_disks: bool,
     pub abilities: Abilities,
-    pub named_faults: NamedFaults,
 }
 
 /// The services of a Compose file.
@@ -113,10 +111,6 @@ impl Plan {
 impl Enclosure for Plan {
     fn abilities(&self) -> Abilities {
         self.abilities.clone()
-    }
-
-    fn named_faults(&self) -> NamedFaults {
-        self.named_faults.clone()
     }
 
     fn interior(&self) -> Interior {

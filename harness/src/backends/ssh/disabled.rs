@@ -4,8 +4,7 @@
 use super::HostOptions;
 use crate::backends::Request;
 use crate::backends::interface::Support;
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 
 fn refused<T>() -> Result<T, HarnessError> {
     let error = HarnessError::new("connect to hosts", "the crate `tribunal` was built without SSH");

@@ -8,7 +8,6 @@ use super::VmOptions;
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
-use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Time;
 use std::path::Path;
@@ -24,16 +23,11 @@ pub struct Machine {
     pub options: VmOptions,
     pub system: SystemSpec,
     pub abilities: Abilities,
-    pub named_faults: NamedFaults,
 }
 
 impl Enclosure for Machine {
     fn abilities(&self) -> Abilities {
         self.abilities.clone()
-    }
-
-    fn named_faults(&self) -> NamedFaults {
-        self.named_faults.clone()
     }
 
     fn interior(&self) -> Interior {

@@ -4,7 +4,7 @@
 //! (raw(7)). It needs `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator
 //! knows the packets.
 
-use cluster::internal::Orchestration;
+use cluster::Orchestration;
 use linux::virtual_time::internal as world;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;

@@ -1,8 +1,7 @@
 //! Finds nodes that were ready, but have exited before the first operation or fault. That is a failed start
 //! and no anomaly.
 
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};

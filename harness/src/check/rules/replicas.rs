@@ -11,8 +11,7 @@
 use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
-use cluster::HarnessError;
-use cluster::internal::Cluster;
+use cluster::{Cluster, HarnessError};
 use history::{History, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

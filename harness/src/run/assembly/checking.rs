@@ -86,7 +86,7 @@ impl Assembly {
     }
 
     /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other
-    /// systems. `messages` is what [`Cluster::count_messages`] returned.
+    /// systems. `messages` is the number of messages that its nodes have sent.
     pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
         let options = maelstrom_programs::options(programs::definition(&self.system)?).ok()?;
         let report = limits::report(&options.limits, history, messages?);

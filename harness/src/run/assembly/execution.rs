@@ -18,8 +18,7 @@ use crate::run::parts::waits::LogWaits;
 use crate::spec::faults::{self, PlannedFaults};
 use crate::store::observations::Observer;
 use crate::store::run_directory::RunDirectory;
-use cluster::HarnessError;
-use cluster::internal::{Cluster, FaultSupport};
+use cluster::{Cluster, HarnessError};
 use history::{Rng, Time};
 use linux::virtual_time::internal::Depth;
 use std::collections::BTreeMap;
@@ -144,8 +143,7 @@ impl Assembly {
             recovery,
             parts,
         };
-        let ended = engine.run(std::mem::take(&mut faults.plan));
-        self.longest_time_in_doubt = cluster.longest_time_in_doubt();
+        let reason = engine.run(std::mem::take(&mut faults.plan));
 
         if let Some(rounds) = rounds
             && let Some(directory) = recording.directory
@@ -158,7 +156,7 @@ impl Assembly {
         {
             directory.write_json(scenario::FILE, &self.course)?;
         }
-        Ok(ended.reason)
+        Ok(reason)
     }
 
     fn config(&self, faults: &PlannedFaults) -> RunConfig {
@@ -218,7 +216,7 @@ impl Assembly {
             spec: self.reproducible(faults),
             system: self.system.clone(),
             nodes: self.nodes,
-            support: FaultSupport::of(cluster),
+            support: cluster.abilities(),
             plan: faults.plan.clone(),
             run_directory: directory.cloned(),
         })

@@ -25,8 +25,8 @@ use crate::spec::rules::Check;
 use crate::spec::scenario::Scenario;
 use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::ApplicationFacts;
-use cluster::HarnessError;
-use cluster::internal::{FaultSupport, Zones};
+use cluster::internal::Zones;
+use cluster::{Abilities, HarnessError};
 use history::{FaultKind, Rng};
 use live::internal::FirstStart;
 use protocols::Bug;
@@ -91,14 +91,14 @@ impl Assembly {
         if let Some(interruptions) = self.interruptions() {
             interruptions.check(&support)?;
         }
-        setup::check_calls(&self.workload, &self.system, &deployed.abilities())?;
+        setup::check_calls(&self.workload, &self.system, &support)?;
         Ok((deployed, faults))
     }
 
     /// Creates what runs the nodes, and returns which faults it supports.
-    pub fn create(&self, run: Option<&Path>) -> Result<(Deployed, FaultSupport), HarnessError> {
+    pub fn create(&self, run: Option<&Path>) -> Result<(Deployed, Abilities), HarnessError> {
         let deployed = self.test.spec.on.backend().deploy(&self.request(run)?)?;
-        let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());
+        let support = deployed.abilities();
         Ok((deployed, support))
     }
 

@@ -50,7 +50,7 @@ impl Assembly {
             simulator: self.test.protocol.map(|(_, simulator)| simulator),
             client: self.test.client.clone().map(|connect| (connect, workload.calls.clone())),
             run: RunFacts { workload: Some(workload.name.to_owned()), seed: Some(self.seed) },
-            clients: Some(if workload.name == NONE { 0 } else { self.concurrency }),
+            clients: if workload.name == NONE { 0 } else { self.concurrency },
             first_read: workload.first_read(),
             // Only the report page shows the messages.
             records_messages: run.is_some(),

@@ -1,8 +1,8 @@
 //! The clients of a run, each with at most one open call.
 
 use super::late_calls::LateCalls;
-use cluster::HarnessError;
-use cluster::internal::{Cluster, Zones};
+use cluster::internal::Zones;
+use cluster::{Cluster, HarnessError};
 use history::internal::CallName;
 use history::{Call, NodeId, Outcome, ProcessId, Rng};
 use std::sync::Arc;

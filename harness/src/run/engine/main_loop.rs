@@ -9,8 +9,7 @@ use super::part::{Notice, Part};
 use super::places::Places;
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use crate::spec::faults::strikes;
-use cluster::HarnessError;
-use cluster::internal::Reported;
+use cluster::{ClusterEvent, HarnessError};
 use history::internal::{Fact, Fault};
 use history::{Call, Event, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
 use nemesis::internal::{Due, Executor, Plan};
@@ -205,7 +204,7 @@ impl Engine<'_> {
         for action in outbox.drain(..) {
             let result = match action {
                 Action::Fault(fault) if is_recorded || matches!(fault, Fault::Repair(_)) => {
-                    let begun = cluster.begin_fault(fault);
+                    let begun = cluster.inject(fault.into());
                     if begun.is_err() {
                         faults.in_progress -= 1;
                     }
@@ -230,8 +229,8 @@ impl Engine<'_> {
         if let Some((timeout, _)) = self.state.clients.late.next_timeout() {
             until = until.min(timeout);
         }
-        while let Some(reported) = self.state.cluster.next_reported(until)? {
-            self.handle(reported)?;
+        while let Some(event) = self.state.cluster.next(until)? {
+            self.handle(event)?;
             until = self.state.now();
         }
         self.time_out_late_calls()
@@ -251,12 +250,14 @@ impl Engine<'_> {
         Ok(())
     }
 
-    fn handle(&mut self, reported: Reported) -> Result<(), HarnessError> {
-        match reported {
-            Reported::Completed { process, outcome } => self.handle_completion(process, outcome),
-            Reported::Injected { fault, result, facts } => self.handle_fault_result(fault, result, &facts),
-            Reported::Exited { node, how } => self.handle_exit(node, how),
-            Reported::Violated(violation) => {
+    fn handle(&mut self, event: ClusterEvent) -> Result<(), HarnessError> {
+        match event {
+            ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
+            ClusterEvent::Injected { fault, result, facts } => {
+                self.handle_fault_result(fault.into(), result, &facts)
+            }
+            ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
+            ClusterEvent::Violated(violation) => {
                 self.state.is_violated = true;
                 self.record(Event::Violated(Box::new(violation)))
             }

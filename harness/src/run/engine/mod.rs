@@ -18,6 +18,8 @@ mod part;
 mod phases;
 pub mod places;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub use clients::Clients;
 pub use config::{EndReason, RunConfig};

@@ -4,7 +4,6 @@ use super::config::EndReason;
 use super::main_loop::Engine;
 use super::part::{Notice, Overtime};
 use super::state::POLL_INTERVAL;
-use crate::check::tally::Tally;
 use cluster::HarnessError;
 use history::internal::Fault;
 use history::{Event, Phase, Time};
@@ -20,18 +19,10 @@ const FIRST_FINAL_ATTEMPT: Duration = Duration::from_secs(3);
 /// How long after its timeout the outcome of a call may take to arrive.
 const OUTCOME_DELAY: Duration = Duration::from_secs(1);
 
-/// How a run has ended.
-pub struct Ended {
-    pub reason: EndReason,
-    pub tally: Tally,
-    /// The time on the clock of the history.
-    pub time: Time,
-}
-
 impl Engine<'_> {
     /// Runs all phases on a cluster that has been started. The events recorded so far are kept after any
     /// error.
-    pub fn run(mut self, plan: Plan) -> Ended {
+    pub fn run(mut self, plan: Plan) -> EndReason {
         let mut reason = match self.run_phases(plan) {
             Ok(reason) => reason,
             Err(error) => {
@@ -45,7 +36,7 @@ impl Engine<'_> {
         {
             reason = EndReason::Failed(error);
         }
-        Ended { reason, time: self.state.now(), tally: self.state.journal.tally }
+        reason
     }
 
     fn run_phases(&mut self, plan: Plan) -> Result<EndReason, HarnessError> {

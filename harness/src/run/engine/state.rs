@@ -8,7 +8,7 @@ use super::clients::Clients;
 use super::config::RunConfig;
 use super::faults::Faults;
 use super::journal::Journal;
-use cluster::internal::Cluster;
+use cluster::Cluster;
 use history::internal::Fault;
 use history::{Call, NodeId, ProcessId, Time};
 use nemesis::ClusterView;

@@ -8,8 +8,7 @@ use crate::run::engine::{Overtime, Part, State};
 use crate::spec::TestSpec;
 use crate::spec::faults::{FaultPlanner, RequestedFaults};
 use crate::store::run_directory::RunDirectory;
-use cluster::HarnessError;
-use cluster::internal::FaultSupport;
+use cluster::{Abilities, HarnessError};
 use history::internal::Fault;
 use history::{Rng, Time};
 use nemesis::internal::{Action, Executor, Plan};
@@ -27,7 +26,7 @@ pub struct BranchPoints {
     /// The number of nodes.
     pub nodes: u16,
     /// The faults that the cluster supports.
-    pub support: FaultSupport,
+    pub support: Abilities,
     /// The plan that the test has followed so far.
     pub plan: Plan,
     /// Where the new plan is written.

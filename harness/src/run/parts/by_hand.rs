@@ -15,8 +15,7 @@ use crate::run::engine::{Notice, Part, State};
 use crate::spec::TestSpec;
 use crate::spec::faults::FaultPlanner;
 use crate::spec::rules::client_variables;
-use cluster::HarnessError;
-use cluster::internal::{Cluster, FaultSupport};
+use cluster::{Abilities, Cluster, HarnessError};
 use history::internal::{self, Kind};
 use history::naming::with_nodes;
 use history::{Event, Fault, Injection, Rng, Time};
@@ -200,7 +199,7 @@ pub struct ByHand {
     run: PathBuf,
     spec: TestSpec,
     system: SystemSpec,
-    support: FaultSupport,
+    support: Abilities,
     rng: Rng,
     session: Session,
     caller: Option<Caller>,
@@ -291,7 +290,7 @@ impl ByHand {
         }
         session.start(&variables, &run, &socket, cluster);
 
-        let support = FaultSupport::of(cluster);
+        let support = cluster.abilities();
         let rng = Rng::new(spec.seed.unwrap_or(0));
         Ok(ByHand {
             listener,

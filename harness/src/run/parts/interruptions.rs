@@ -3,8 +3,7 @@
 use crate::run::engine::Part;
 use crate::spec::{TestSpec, api, faults};
 use checkers::own_model::Interruption;
-use cluster::HarnessError;
-use cluster::internal::FaultSupport;
+use cluster::{Abilities, HarnessError};
 use history::{Call, Rng, Time};
 use nemesis::internal::{Intent, Registry, Step};
 use systems::internal::SystemSpec;
@@ -27,7 +26,7 @@ impl Interruptions {
     }
 
     /// Checks that the definition has the nodes of the database, and that the target supports the faults.
-    pub fn check(&self, support: &FaultSupport) -> Result<(), HarnessError> {
+    pub fn check(&self, support: &Abilities) -> Result<(), HarnessError> {
         let checked = self.intent("lose", 1).and_then(|intent| support.check(&intent.kind));
         checked.map_err(|why| {
             HarnessError::new(format!("fail the writes of the `database` {:?}", self.database), why)

@@ -17,8 +17,7 @@ use super::tolerated::{
 use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
 use crate::spec::themes::Theme;
-use cluster::HarnessError;
-use cluster::internal::FaultSupport;
+use cluster::{Abilities, HarnessError};
 use history::internal::{End, Kind, Trigger};
 use history::{FaultKind, Rng};
 use nemesis::internal::{
@@ -68,7 +67,7 @@ pub struct FaultPlanner<'p> {
     pub spec: &'p TestSpec,
     pub system: &'p SystemSpec,
     pub nodes: u16,
-    pub support: &'p FaultSupport,
+    pub support: &'p Abilities,
 }
 
 impl PlannedFaults {

@@ -8,7 +8,7 @@
 use super::tolerated::documented_faults;
 use crate::spec::preset;
 use checkers::{FaultSpan, fault_spans};
-use cluster::internal::FaultSupport;
+use cluster::Abilities;
 use history::internal::{HOLD, Kind};
 use history::{Fault, FaultKind, History, NodeId};
 use nemesis::Selector;
@@ -24,7 +24,7 @@ const LASTING: [FaultKind; 4] = [FaultKind::Damage, FaultKind::Disk, FaultKind::
 pub fn beyond_promise(
     history: &History,
     system: &SystemSpec,
-    support: &FaultSupport,
+    support: &Abilities,
     nodes: u16,
 ) -> Option<String> {
     let promised = promised_faults(system, support);
@@ -34,7 +34,7 @@ pub fn beyond_promise(
 }
 
 /// Returns the faults that the scenario of a system lists, or else those that the system documents.
-fn promised_faults(system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
+fn promised_faults(system: &SystemSpec, support: &Abilities) -> Vec<Request> {
     let documented = documented_faults(system, support).unwrap_or_default();
     let Some(listed) = preset::of(system).and_then(|scenario| scenario.faults.as_ref()) else {
         return documented;

@@ -2,7 +2,6 @@ use super::*;
 use crate::cli::spec_of_words;
 use crate::spec::{Faults, Input};
 use cluster::Abilities;
-use cluster::internal::FaultSupport;
 use history::{FaultKind, MessageKind};
 use nemesis::internal::Need;
 use std::collections::BTreeMap;
@@ -14,9 +13,10 @@ fn planned_with(args: &[&str]) -> Result<PlannedFaults, HarnessError> {
 
 fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, HarnessError> {
     let args = spec_of_words(&[&[system], args].concat());
-    let mut faults: BTreeMap<_, _> = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
-    faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
-    let support = FaultSupport::from(Abilities { faults, ..Abilities::default() });
+    let mut faults: BTreeMap<history::internal::Kind, _> =
+        FaultKind::ALL.into_iter().map(|kind| (kind.into(), Ok(()))).collect();
+    faults.insert(FaultKind::Crash.into(), Err("no power switch".to_owned()));
+    let support = Abilities { faults, ..Abilities::default() };
 
     let system = systems::internal::find(system)?;
     let rng = Rng::new(seed);
@@ -135,10 +135,8 @@ fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
     let spec = TestSpec { faults: Faults::read_file(&path).unwrap(), ..TestSpec::new("raft") };
     let system = systems::internal::find("raft").unwrap();
     let rng = Rng::new(1);
-    let support = FaultSupport::from(Abilities {
-        faults: FaultKind::ALL.map(|kind| (kind, Ok(()))).into(),
-        ..Abilities::default()
-    });
+    let support =
+        Abilities { faults: FaultKind::ALL.map(|kind| (kind.into(), Ok(()))).into(), ..Abilities::default() };
     let planner = FaultPlanner { spec: &spec, system: &system, nodes: 5, support: &support };
     let from_file = planner.plan(&RequestedFaults::parse(&spec, &system, 5, &rng).unwrap(), &rng).unwrap();
 

@@ -8,8 +8,7 @@
 use super::registry;
 use super::requested::with_hint;
 use crate::spec::{DEFAULT_RATE, Faults, TestSpec, preset};
-use cluster::HarnessError;
-use cluster::internal::FaultSupport;
+use cluster::{Abilities, HarnessError};
 use history::FaultKind;
 use history::internal::Kind;
 use nemesis::internal::{
@@ -81,7 +80,7 @@ pub(super) fn crash_loops(system: &SystemSpec) -> Vec<Request> {
 /// Returns the faults that a system documents to tolerate, also damage to its data.
 pub(super) fn documented_faults(
     system: &SystemSpec,
-    support: &FaultSupport,
+    support: &Abilities,
 ) -> Result<Vec<Request>, HarnessError> {
     let survives = system.survives();
     if survives.is_empty() {
@@ -119,7 +118,7 @@ pub(super) fn replaces_pods(kind: &Kind) -> bool {
 
 /// Returns a `pod` fault for each documented kill, unless the system documents `pod` faults itself. On
 /// Kubernetes, the replacement of a pod is routine.
-fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
+fn replacements(documented: &[Request], system: &SystemSpec, support: &Abilities) -> Vec<Request> {
     let pod = Kind::built_in("pod");
     if support.check(&pod).is_err() || documented.iter().any(|fault| replaces_pods(&fault.intent.kind)) {
         return Vec::new();
@@ -187,7 +186,7 @@ fn with_durations(fault: Request, durations: &[DurationRange]) -> Vec<Request> {
 ///
 /// # Errors
 /// If the system's definition names an unknown fault.
-pub fn tolerated_faults(system: &SystemSpec, support: &FaultSupport) -> Result<Vec<Request>, HarnessError> {
+pub fn tolerated_faults(system: &SystemSpec, support: &Abilities) -> Result<Vec<Request>, HarnessError> {
     let mut faults = documented_faults(system, support)?;
     faults.retain(|fault| fault.intent.effect() != Effect::Data && support.check(&fault.intent.kind).is_ok());
     Ok(faults)
@@ -198,7 +197,7 @@ pub(super) fn obstacle(
     fault: &Request,
     system: &SystemSpec,
     nodes: u16,
-    support: &FaultSupport,
+    support: &Abilities,
 ) -> Option<String> {
     let intent = &fault.intent;
     let needs = fault.intent.description.needs;
@@ -225,7 +224,7 @@ pub(super) fn left_out(
     wanted: impl Fn(&Kind) -> bool,
     system: &SystemSpec,
     nodes: u16,
-    support: &FaultSupport,
+    support: &Abilities,
 ) -> Result<BTreeMap<Kind, String>, HarnessError> {
     let documented = documented_faults(system, support)?;
     let mut reasons = BTreeMap::new();

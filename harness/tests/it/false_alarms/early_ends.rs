@@ -3,7 +3,7 @@
 //! Each event is written before it has any effect. So whatever ends a run, its history is the beginning of a
 //! complete one.
 
-use crate::simulated::each_seed;
+use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::stale_read;
 use crate::test_program::{json_file, run};
 use crate::workloads::{checkable_workloads, run_on};
@@ -16,7 +16,6 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
-use tribunal::trial::Trial;
 use workloads::{ServiceProfile, Settings, WORKLOADS, Workload, WorkloadInfo, simulate};
 
 /// Calls `visit` with beginnings of a history that end in each of its phases; in the soak tier with all.
@@ -78,10 +77,8 @@ fn no_workload_accuses_a_protocol_under_faults() {
 
     each_seed(0..runs.len() as u64, |seed| {
         let (protocol, entry) = runs[seed as usize];
-        let workload = entry.name;
-        let time = Duration::from_secs(3);
-        let trial = Trial { workload, time, rate: 40.0, ..Trial::of(protocol.name, seed) };
-        let history = trial.run().map_err(|error| error.to_string())?.history;
+        let history =
+            stress_test(protocol.name, seed).workload(entry.name).seconds(3).rate(40.0).simulated().history;
         let found = accusation(&history, entry, entry.strongest_level(protocol.guarantees));
         found.map_or(Ok(()), |found| Err(format!("{}: {found}", protocol.name)))
     });

@@ -1,12 +1,13 @@
 use super::*;
 
 fn local() -> Abilities {
-    let mut faults: BTreeMap<_, _> = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
-    faults.insert(FaultKind::Clock, Err("all nodes share one clock; use --on sim".to_owned()));
-    faults.remove(&FaultKind::Crash);
-    faults.remove(&FaultKind::Disk);
-    faults.remove(&FaultKind::Members);
-    faults.remove(&FaultKind::Pressure);
+    let mut faults: BTreeMap<history::internal::Kind, _> =
+        FaultKind::ALL.into_iter().map(|kind| (kind.into(), Ok(()))).collect();
+    faults.insert(FaultKind::Clock.into(), Err("all nodes share one clock; use --on sim".to_owned()));
+    faults.remove(&FaultKind::Crash.into());
+    faults.remove(&FaultKind::Disk.into());
+    faults.remove(&FaultKind::Members.into());
+    faults.remove(&FaultKind::Pressure.into());
     Abilities { faults, ..Abilities::default() }
 }
 

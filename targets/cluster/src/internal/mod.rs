@@ -1,20 +1,14 @@
 //! What Tribunal's crates share about clusters. It may change in any version.
 
 mod cache;
-mod cluster;
 mod colours;
-mod fault_support;
-mod released;
 mod responses;
 mod trace;
 mod zones;
 
 pub use crate::redirect::Retry;
 pub use cache::cache_folder;
-pub use cluster::{Cluster, Orchestration, Reported};
 pub use colours::without_colours;
-pub use fault_support::{FaultSupport, NamedFaults};
-pub use released::Released;
 pub use responses::{GRPC_FAILURES, grpc_code, http_headers};
 pub use trace::{Activity, Traced, mark_synced};
 pub use zones::{Layout, Zone, Zones};
@@ -25,6 +19,9 @@ pub const CAS_MISMATCH: &str = "the register has another value";
 /// The lowest [stage](crate::System::start_stage) that begins only after the cluster was
 /// [initialised](crate::System::initialize).
 pub const AFTER_INIT: usize = 1 << 30;
+
+/// How the reason begins for which a response was refused, if it has exceeded a limit.
+pub const TOO_LARGE: &str = "the response is too large";
 
 #[cfg(test)]
 mod tests {
@@ -42,6 +39,3 @@ mod tests {
         }
     }
 }
-
-/// How the reason begins for which a response was refused, if it has exceeded a limit.
-pub const TOO_LARGE: &str = "the response is too large";

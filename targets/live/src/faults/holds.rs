@@ -4,7 +4,7 @@
 
 use super::{Mechanism, at_once};
 use crate::cluster_state::ClusterState;
-use cluster::internal::Reported;
+use cluster::ClusterEvent;
 use history::internal::{Evidence, Fault, FaultResult, HOLD, Kind, OpenFault, STRIKE};
 use history::{NodeId, fact};
 use linux::virtual_time::internal::{Answer, PlaceHit, Request};
@@ -39,7 +39,7 @@ pub fn report(cluster: &ClusterState) {
     });
 }
 
-fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> Reported {
+fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEvent {
     let node = NodeId(host);
     let milliseconds = ambush.held.as_millis() as u64;
     let there = if location.is_empty() { place.clone() } else { format!("{place} ({location})") };
@@ -58,5 +58,5 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> Reported {
     let parameters =
         [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
     let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
-    Reported::injected(Fault::Open(fault), FaultResult::Installed(evidence))
+    ClusterEvent::injected(Fault::Open(fault), FaultResult::Installed(evidence))
 }

@@ -38,7 +38,7 @@ pub use requests::failure_of;
 
 use crate::node::ProcessState;
 use crate::platform::Platform;
-use cluster::internal::Reported;
+use cluster::ClusterEvent;
 use history::internal::{Evidence, Fault, FaultResult, Kind, OpenFault};
 use history::{Fault as Basic, FaultKind};
 use std::future::Future;
@@ -94,7 +94,7 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
         tokio::spawn(async move {
             let result = with_crash_point(observation.instrument(span).await);
             // If the receiver is gone, the run is over.
-            let _over = events.send(Reported::injected(fault, result));
+            let _over = events.send(ClusterEvent::injected(fault, result));
         });
     }
 }

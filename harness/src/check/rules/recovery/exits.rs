@@ -3,8 +3,7 @@
 
 use super::NAME;
 use checkers::{Budget, Checker, Report, UnexpectedExits, Verdict};
-use cluster::ClusterEvent;
-use cluster::internal::Cluster;
+use cluster::{Cluster, ClusterEvent};
 use history::{Event, History, Phase};
 
 /// Returns a report if a node has exited since the end of a history, and no fault explains that.

@@ -14,7 +14,7 @@ pub use probes::{FreshValues, is_simple_write};
 use super::finding;
 use crate::store::node_logs::{self, panics};
 use checkers::{Anomaly, Report};
-use cluster::internal::Cluster;
+use cluster::Cluster;
 use history::{Event, History, NodeId, Phase};
 use linux::virtual_time::internal::{Answer, Request, is_inside};
 use logs::{Log, TellingLine};

@@ -5,8 +5,7 @@
 //! through which it fails. The [`Prober`] repeats the last successful call of a service as a new client, with
 //! new values, to see whether the service works again. These calls are not part of the history.
 
-use cluster::ClusterEvent;
-use cluster::internal::Cluster;
+use cluster::{Cluster, ClusterEvent};
 use history::{
     Call, Event, FailReason, History, Key, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value,
 };

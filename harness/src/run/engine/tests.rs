@@ -1,28 +1,29 @@
 //! Every operation, fault and repair is recorded before it is executed, and everything recorded is executed.
 
+use super::{Clients, EndReason, Engine, Journal, RunConfig, State};
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError};
 use history::{
     Call, Event, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Outcome, Phase, ProcessId,
     Reply, Rng, Time, jsonl,
 };
+use nemesis::internal::{Plan, Registry};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::run::{EndReason, Run, RunConfig, RunSummary};
 use workloads::own::OwnWorkload;
 use workloads::{Settings, Workload};
 
 /// A history file in memory that tests can read while it is written, with limited space.
 #[derive(Debug, Clone, Default)]
-struct Journal {
+struct HistoryFile {
     bytes: Rc<RefCell<Vec<u8>>>,
     room: Option<usize>,
 }
 
-impl Journal {
+impl HistoryFile {
     /// Returns the number of lines with this event.
     fn count(&self, event: &Event) -> usize {
         let event = serde_json::to_string(event).expect("events can be written");
@@ -30,7 +31,7 @@ impl Journal {
     }
 }
 
-impl io::Write for Journal {
+impl io::Write for HistoryFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut written = self.bytes.borrow_mut();
         if self.room.is_some_and(|room| written.len() + bytes.len() > room) {
@@ -47,7 +48,7 @@ impl io::Write for Journal {
 
 /// A cluster that only checks whether each request was recorded before.
 struct MockCluster {
-    journal: Journal,
+    journal: HistoryFile,
     now: Time,
     arrivals: VecDeque<ClusterEvent>,
     made: Vec<Fault>,
@@ -121,7 +122,7 @@ impl Cluster for MockCluster {
             _ => 0,
         };
         let due = self.queue.back().map_or(self.now, |(due, _)| *due) + Duration::from_millis(delay);
-        self.queue.push_back((due, ClusterEvent::Injected { fault, result }));
+        self.queue.push_back((due, ClusterEvent::Injected { fault, result, facts: Vec::new() }));
         // The nodes notice the errors of their disks only after the repair, and again after every start.
         for earlier in self.made.iter().filter(|_| repairs_disks) {
             if let Fault::Sicken { nodes, .. } = earlier {
@@ -150,7 +151,7 @@ impl Cluster for MockCluster {
 }
 
 /// Runs partitions, kills and pauses on a [`MockCluster`].
-fn run_on_mock(room: Option<usize>, fails: fn(&Fault) -> bool) -> (MockCluster, RunSummary, Vec<Fault>) {
+fn run_on_mock(room: Option<usize>, fails: fn(&Fault) -> bool) -> (MockCluster, EndReason, Vec<Fault>) {
     let plan = r#"[[500000000, {"pause": "one"}], [1000000000, {"partition": "halves"}],
         [1000000001, {"kill": "one"}], [2000000000, {"repair": "partition"}], [3000000000, {"partition": "halves"}]]"#;
     follow_on_mock(plan, room, fails)
@@ -160,7 +161,7 @@ fn follow_on_mock(
     plan: &str,
     room: Option<usize>,
     fails: fn(&Fault) -> bool,
-) -> (MockCluster, RunSummary, Vec<Fault>) {
+) -> (MockCluster, EndReason, Vec<Fault>) {
     let workload = workloads::lookup("register")
         .and_then(|entry| entry.workload(&settings(), None, Rng::new(1)))
         .expect("there are registers");
@@ -176,8 +177,8 @@ fn run_workload_on_mock(
     plan: &str,
     room: Option<usize>,
     fails: fn(&Fault) -> bool,
-) -> (MockCluster, RunSummary, Vec<Fault>) {
-    let journal = Journal { room, ..Journal::default() };
+) -> (MockCluster, EndReason, Vec<Fault>) {
+    let journal = HistoryFile { room, ..HistoryFile::default() };
     let made = Vec::new();
     let arrivals = VecDeque::new();
     let queue = VecDeque::new();
@@ -192,19 +193,23 @@ fn run_workload_on_mock(
         finale: second,
         healing: true,
     };
-    let plan = serde_json::from_str(plan).expect("it is a plan");
-    let mut on_progress = |_: Time, _: &tribunal::Tally| {};
+    let rng = Rng::new(2);
+    let plan = Plan::read(plan, &Registry::default(), 3, rng.clone()).expect("it is a plan");
     let stop = AtomicBool::new(false);
-    let sink = journal.clone();
-    let run = Run::new(&mut mock, &mut workload, plan, config, sink, &mut on_progress, &stop, Rng::new(2));
-    let summary = run.expect("there is room for a header").run();
+    let mut writer = jsonl::Writer::new(journal.clone()).expect("there is room for a header");
+    let clients = Clients::new(config.concurrency, mock.nodes(), &rng);
+    let state = State::new(&mut mock, config, clients, Journal::new(&mut writer), &stop);
+    let recovery = Some(Duration::ZERO);
+    let end =
+        Engine { state, workload: &mut workload, rng, places: None, recovery, parts: Vec::new() }.run(plan);
+
     let reading = jsonl::read(&journal.bytes.borrow()[..]).expect("it is our own history");
     let injected = reading.history.entries().iter().filter_map(|entry| match &entry.event {
         Event::Inject(fault) => Some(fault.as_ref().clone()),
         _ => None,
     });
     let injected = injected.collect();
-    (mock, summary, injected)
+    (mock, end, injected)
 }
 
 fn repairs(made: &[Fault]) -> Vec<String> {
@@ -219,8 +224,8 @@ fn repairs(made: &[Fault]) -> Vec<String> {
 
 #[test]
 fn every_fault_and_repair_is_recorded_before_it_is_executed() {
-    let (mock, summary, written) = run_on_mock(None, |_| false);
-    assert_eq!((summary.end_reason, mock.unwritten), (EndReason::Complete, 0));
+    let (mock, end, written) = run_on_mock(None, |_| false);
+    assert_eq!((end, mock.unwritten), (EndReason::Complete, 0));
     assert_eq!(written, mock.made);
     assert_eq!(
         repairs(&written),
@@ -232,15 +237,15 @@ fn every_fault_and_repair_is_recorded_before_it_is_executed() {
 
 #[test]
 fn after_a_failed_injection_the_run_ends_and_all_faults_are_repaired() {
-    let (mock, summary, written) = run_on_mock(None, |fault| matches!(fault, Fault::Kill { .. }));
-    assert!(matches!(summary.end_reason, EndReason::Failed(ref error) if error.to_string().contains("gone")));
+    let (mock, end, written) = run_on_mock(None, |fault| matches!(fault, Fault::Kill { .. }));
+    assert!(matches!(end, EndReason::Failed(ref error) if error.to_string().contains("gone")));
     assert_eq!((mock.unwritten, &written), (0, &mock.made));
     assert!(matches!(written[2], Fault::Kill { .. }), "a fault that fails is recorded, too: {written:?}");
     assert_eq!(repairs(&written), ["kill", "partition", "pause"]);
 
     // A failed repair does not prevent the others.
-    let (mock, summary, written) = run_on_mock(None, |fault| matches!(fault, Fault::Repair { .. }));
-    assert!(matches!(summary.end_reason, EndReason::Failed(_)));
+    let (mock, end, written) = run_on_mock(None, |fault| matches!(fault, Fault::Repair { .. }));
+    assert!(matches!(end, EndReason::Failed(_)));
     assert_eq!((mock.unwritten, &written), (0, &mock.made));
     assert_eq!(repairs(&written), ["kill", "partition", "partition", "pause"]);
 }
@@ -248,10 +253,8 @@ fn after_a_failed_injection_the_run_ends_and_all_faults_are_repaired() {
 #[test]
 fn with_a_full_disk_only_repairs_are_executed() {
     // Space for a pause and half a second of operations.
-    let (mock, summary, written) = run_on_mock(Some(6_000), |_| false);
-    assert!(
-        matches!(summary.end_reason, EndReason::Failed(ref error) if error.to_string().contains("history"))
-    );
+    let (mock, end, written) = run_on_mock(Some(6_000), |_| false);
+    assert!(matches!(end, EndReason::Failed(ref error) if error.to_string().contains("history")));
     let (repaired, injected): (Vec<Fault>, Vec<Fault>) =
         mock.made.iter().cloned().partition(|fault| matches!(fault, Fault::Repair { .. }));
     assert_eq!(injected, written, "no fault is injected that was not recorded");
@@ -263,8 +266,8 @@ fn with_a_full_disk_only_repairs_are_executed() {
 #[test]
 fn a_node_that_exits_after_the_last_repair_of_its_disk_is_started_once_more() {
     let plan = r#"[[500000000, {"fault": {"sicken": {"nodes": [2], "illness": "write_errors"}}}]]"#;
-    let (mock, summary, written) = follow_on_mock(plan, None, |_| false);
-    assert_eq!((summary.end_reason, mock.unwritten), (EndReason::Complete, 0));
+    let (mock, end, written) = follow_on_mock(plan, None, |_| false);
+    assert_eq!((end, mock.unwritten), (EndReason::Complete, 0));
     assert_eq!(repairs(&written), ["disk", "disk"]);
     assert_eq!(written, mock.made);
 }
@@ -284,17 +287,17 @@ fn a_node_that_exits_after_an_earlier_repair_of_its_disk_does_not_wait_for_the_l
 fn slow_plan(seconds: &[u32]) -> String {
     let rollback = |seconds: &u32| {
         format!(
-            r#", [3, {{"damage": {{"of": "one", "damage": {{"rollback": {{"after_ms": {seconds}000}}}}}}}}]"#
+            r#", ["3ms", {{"damage": {{"of": "one", "damage": {{"rollback": {{"after_ms": {seconds}000}}}}}}}}]"#
         )
     };
-    format!(r#"[[1, {{"kill": "one"}}]{}]"#, seconds.iter().map(rollback).collect::<String>())
+    format!(r#"[["1ms", {{"kill": "one"}}]{}]"#, seconds.iter().map(rollback).collect::<String>())
 }
 
 #[test]
 fn the_final_reads_wait_for_faults_that_have_queued_up() {
     for seconds in [&[1; 40][..], &[15], &[9, 9, 9]] {
-        let (mock, summary, written) = follow_on_mock(&slow_plan(seconds), None, |_| false);
-        assert_eq!(summary.end_reason, EndReason::Complete);
+        let (mock, end, written) = follow_on_mock(&slow_plan(seconds), None, |_| false);
+        assert_eq!(end, EndReason::Complete);
 
         let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
         let events = history.entries().iter().map(|entry| &entry.event);
@@ -309,8 +312,8 @@ fn own_final_operations_wait_for_those_of_the_main_phase() {
     let section = r#"{"final": ["list"], "operations": {"put": {"item": "unique"}, "list": {"weight": 0}}}"#;
     let own: OwnWorkload = serde_json::from_str(section).unwrap();
     let workload = own.workload("items", &settings(), &Rng::new(1)).unwrap();
-    let (mock, summary, _) = run_workload_on_mock(workload, "[]", None, |_| false);
-    assert_eq!(summary.end_reason, EndReason::Complete);
+    let (mock, end, _) = run_workload_on_mock(workload, "[]", None, |_| false);
+    assert_eq!(end, EndReason::Complete);
 
     let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
     let events: Vec<_> = history.entries().iter().map(|entry| &entry.event).collect();
@@ -325,7 +328,7 @@ fn own_final_operations_wait_for_those_of_the_main_phase() {
 
 #[test]
 fn there_are_no_final_reads_if_a_fault_never_ends() {
-    let (mock, summary, _) = follow_on_mock(&slow_plan(&[500]), None, |_| false);
-    assert!(matches!(summary.end_reason, EndReason::Failed(ref error) if error.why.contains("in progress")));
+    let (mock, end, _) = follow_on_mock(&slow_plan(&[500]), None, |_| false);
+    assert!(matches!(end, EndReason::Failed(ref error) if error.why.contains("in progress")));
     assert_eq!(mock.journal.count(&Event::Phase(Phase::Final)), 0);
 }
