@@ -8,17 +8,16 @@ use std::process::ExitCode;
 use std::time::Instant;
 use tribunal_checkers::synthetic::replicated::{self, Lag};
 use tribunal_checkers::synthetic::transactions::{Database, Objects, Shape, simulate};
-use tribunal_checkers::transactions::internal::Level;
-use tribunal_checkers::{Isolation, Verdict};
+use tribunal_checkers::{Checker, Isolation, ListAppend, Verdict};
 
 const TXNS: usize = 100_000;
 const MOST: f64 = 2.0;
 
 /// Returns the verdict and the seconds of the fastest of some checks. Under `cargo test` there is only one.
-fn measure(level: Level, history: &History) -> (Verdict, f64) {
+fn measure(level: Isolation, history: &History) -> (Verdict, f64) {
     let once = |_| {
         let begin = Instant::now();
-        let report = level.list_checker().report(history);
+        let report = ListAppend::new(level).report(history);
         assert_ne!(report.verdict, Verdict::Unknown, "{level}: {}", report.summary);
         (report.verdict, begin.elapsed().as_secs_f64())
     };
@@ -35,7 +34,7 @@ fn main() -> ExitCode {
         Lag::ALL.map(|lag| (format!("{lag:?}"), replicated::simulate(TXNS as u64, objects, lag, 1)));
     let histories: Vec<(String, History)> = single.into_iter().chain(lagging).collect();
 
-    let default = |(_, history): &(String, History)| measure(Isolation::StrictSerializable.into(), history).1;
+    let default = |(_, history): &(String, History)| measure(Isolation::StrictSerializable, history).1;
     let defaults: Vec<f64> = histories.iter().map(default).collect();
     let row = |name: &str, cells: Vec<String>| {
         println!("{name:34}{}", cells.iter().map(|cell| format!("{cell:>16}")).collect::<String>());
@@ -44,7 +43,7 @@ fn main() -> ExitCode {
     row("the default level", defaults.iter().map(|seconds| format!("{:.0} ms", 1000.0 * seconds)).collect());
 
     let mut worst: f64 = 0.0;
-    for level in Level::all() {
+    for level in Isolation::ALL {
         let cell = |((_, history), default): (&(String, History), &f64)| {
             let (verdict, seconds) = measure(level, history);
             worst = worst.max(seconds / default);

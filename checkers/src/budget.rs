@@ -13,7 +13,7 @@ const EXPLANATION_STEPS: usize = 4 << 20;
 
 thread_local! {
     /// The steps that are left for the explanation on which this thread works; `None` if it works on none.
-    /// This is not a field of `Budget`, because a new field would break the public API.
+    /// All parts of the explanation count down here, also those that get no budget or a copy of it.
     static STEPS_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 

@@ -5,7 +5,6 @@
 //! keep the history. An anomaly is *final* if no later event can explain it; only final anomalies stop a run.
 
 pub(crate) mod early_end;
-pub(crate) mod old_methods;
 
 use crate::{Budget, Report, Verdict};
 use history::{AwaitedEvent, Event, History, Malformed, NodeId, TimedEvent};
@@ -48,25 +47,6 @@ pub trait Checker: Send + Sync {
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
         None
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to supports_online")]
-    fn stands(&self) -> bool {
-        self.supports_online()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to is_final")]
-    fn stands_by(&self, anomaly: &str) -> bool {
-        self.is_final(anomaly)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to online")]
-    #[expect(deprecated, reason = "it has the type of version 0.1")]
-    fn open(&self) -> Option<Box<dyn old_methods::Case + '_>> {
-        self.online().map(old_methods::case)
-    }
 }
 
 /// A check in progress that receives a history event by event, during a run or while a file is read. What it
@@ -97,7 +77,8 @@ pub trait OnlineChecker {
 /// [`IdInfo`](history::IdInfo) of a file: read the files of other tools with a
 /// [`CheckerSet`](crate::CheckerSet).
 pub fn online<'c>(checker: &'c dyn Checker) -> Box<dyn OnlineChecker + 'c> {
-    old_methods::start(checker)
+    checker
+        .online()
         .unwrap_or_else(|| Box::new(BufferedChecker { checker, history: History::new(), malformed: None }))
 }
 
@@ -118,7 +99,7 @@ impl OnlineChecker for BufferedChecker<'_> {
     }
 
     fn violation(&mut self, budget: &Budget) -> Option<String> {
-        if !old_methods::supports_online(self.checker) || self.malformed.is_some() {
+        if !self.checker.supports_online() || self.malformed.is_some() {
             return None;
         }
         violation(self.checker, self.checker.check(&self.history, budget))
@@ -135,10 +116,10 @@ impl OnlineChecker for BufferedChecker<'_> {
 /// Returns one line with the names of the checker and of the first anomaly in its report that remains a
 /// violation whatever events follow. Returns `None` if there is no such anomaly.
 pub(crate) fn violation(checker: &dyn Checker, report: Report) -> Option<String> {
-    if !old_methods::supports_online(checker) || report.verdict != Verdict::Invalid {
+    if !checker.supports_online() || report.verdict != Verdict::Invalid {
         return None;
     }
-    let anomaly = report.anomalies.iter().find(|anomaly| old_methods::is_final(checker, &anomaly.name))?;
+    let anomaly = report.anomalies.iter().find(|anomaly| checker.is_final(&anomaly.name))?;
     let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
     Some(format!("{}: {}{key}", checker.name(), anomaly.name))
 }

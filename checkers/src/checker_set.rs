@@ -6,7 +6,6 @@
 
 use crate::checker::catch_panic;
 use crate::checker::early_end::{self, Ending};
-use crate::checker::old_methods;
 use crate::{Budget, Checker, OnlineChecker, Report};
 use history::{Call, Event, History, IdInfo, MopResult, Outcome, Reply, TimedEvent};
 
@@ -108,7 +107,7 @@ impl<'c> CheckerSet<'c> {
 
 impl<'c> Member<'c> {
     fn start(checker: &'c dyn Checker) -> Member<'c> {
-        let online = old_methods::start(checker);
+        let online = checker.online();
         let ignores_operations = online.as_ref().is_some_and(|online| online.ignores_operations());
         Member { checker, online, ignores_operations, failed: None }
     }

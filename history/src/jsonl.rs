@@ -9,6 +9,7 @@ mod extra_keys;
 mod fast_parser;
 mod parallel;
 
+use crate::stored::outcomes::OpenAssignments;
 use crate::{Event, History, Malformed, Time, TimedEvent};
 use fast_parser::FastParser;
 use serde::{Deserialize, Serialize};
@@ -239,11 +240,15 @@ pub fn scan(
     let mut line = read_header(&mut source)?;
     let mut bytes = Vec::new();
     let mut parser = FastParser::default();
+    let mut assignments = OpenAssignments::default();
     while read_line(&mut source, line, &mut bytes)? > 0 {
         line += 1;
         match next_event(&mut parser, &mut &bytes[..]) {
             Ok(None) => {}
-            Ok(Some(entry)) => visit(line, entry)?,
+            Ok(Some(mut entry)) => {
+                assignments.upgrade(&mut entry.event);
+                visit(line, entry)?;
+            }
             Err(stop) => return stop.at(line),
         }
     }

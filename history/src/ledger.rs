@@ -57,10 +57,6 @@ pub struct LogPage {
     pub more: bool,
 }
 
-/// The name of [`LogPage`] in version 0.1, for programs that still use it.
-#[deprecated(note = "renamed to LogPage")]
-pub type Page = LogPage;
-
 impl LogPage {
     /// The maximum number of records that one call returns.
     pub const LONGEST: usize = 1000;

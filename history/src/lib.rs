@@ -30,6 +30,7 @@ mod pieces;
 mod quantile;
 mod recorder;
 mod rng;
+mod stored;
 pub mod text;
 pub mod typed;
 #[doc(hidden)]
@@ -39,8 +40,8 @@ pub mod wildcards;
 pub use formats::Naming;
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
-pub use model::compat::renamed::*;
-pub use model::compat::{own, own_fault};
+pub use model::compat::own_fault;
+pub use model::custom_call::{CustomCall, JsonText};
 pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
 pub use model::fault::{
     DiskFault, Evidence, Fault, FileCorruption, Injection, Link, LinkFault, Pressure, Unsynced,
@@ -51,6 +52,7 @@ pub use model::id_info::{ClientProcesses, IdInfo};
 pub use model::ids::{CallId, Key, NodeId, ProcessId, Value};
 #[doc(hidden)]
 pub use model::internal;
+pub use model::logs::{PartialResults, Resume};
 pub use model::members::{Membership, MembershipChange};
 pub use model::message_kind::MessageKind;
 pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};

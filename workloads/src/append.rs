@@ -17,7 +17,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     options: SupportedSettings::KeysAndLengths,
     levels,
     make,
-    checkers: |level| vec![isolation(level).list_checker()],
+    checkers: |level| vec![Box::new(checkers::ListAppend::new(isolation(level)))],
 };
 
 /// Ten keys are in use at a time, each half as likely as the one before, as in Elle's generator.

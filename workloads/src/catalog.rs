@@ -143,7 +143,7 @@ impl WorkloadInfo {
         if let Some(level) = levels.iter().find(|level| **level == plain) {
             return Ok(level);
         }
-        if let Ok(alias) = plain.parse::<checkers::transactions::internal::Level>()
+        if let Ok(alias) = plain.parse::<checkers::Isolation>()
             && let Some(level) = levels.iter().find(|level| **level == alias.name())
         {
             return Ok(level);

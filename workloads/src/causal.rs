@@ -18,7 +18,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     options: SupportedSettings::Keys,
     levels,
     make,
-    checkers: |level| vec![isolation(level).register_checker()],
+    checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };

@@ -14,7 +14,6 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::read_txn;
 use crate::{Context, Edge, Generator, GeneratorStep, Settings};
-use checkers::atomicity::AtomicityWithAborts;
 use checkers::{Atomicity, TornCommit};
 use history::ledger::Step;
 use history::{Call, CallKind, Event, Key, Mop, NodeId, Outcome, Phase, ProcessId, Reply, Rng, Time};
@@ -37,15 +36,15 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
             return vec![Box::new(TornCommit)];
         }
         if !reads_ledgers(level) {
-            return vec![crate::txns::isolation(level).register_checker()];
+            return vec![Box::new(checkers::RwRegister::new(crate::txns::isolation(level)))];
         }
-        let atomicity =
-            Atomicity { nonblocking: level.starts_with(NONBLOCKING), grace: GRACE, ..Atomicity::default() };
-        if level.ends_with(MAY_ABORT) {
-            vec![Box::new(AtomicityWithAborts(atomicity)), Box::new(TornCommit)]
-        } else {
-            vec![Box::new(atomicity), Box::new(TornCommit)]
-        }
+        let atomicity = Atomicity {
+            nonblocking: level.starts_with(NONBLOCKING),
+            grace: GRACE,
+            may_abort: level.ends_with(MAY_ABORT),
+            ..Atomicity::default()
+        };
+        vec![Box::new(atomicity), Box::new(TornCommit)]
     },
 };
 

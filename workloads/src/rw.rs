@@ -17,7 +17,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     options: SupportedSettings::KeysAndLengths,
     levels,
     make,
-    checkers: |level| vec![isolation(level).register_checker()],
+    checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
 
 fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {

@@ -17,7 +17,6 @@ pub struct ScheduledCall {
     /// The node that the client contacts first.
     pub node: NodeId,
     /// What the client requests, with all arguments.
-    #[serde(serialize_with = "history::own::write_call")]
     pub call: Call,
 }
 

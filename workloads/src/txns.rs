@@ -3,7 +3,6 @@
 use crate::Settings;
 use crate::main_phase::{CallInputs, MainCalls};
 use checkers::Isolation;
-use checkers::transactions::internal::Level;
 use history::{Call, Key, Mop, ProcessId, Value};
 
 /// Transactions in which half of the micro-operations are reads. One in a hundred is empty.
@@ -51,12 +50,12 @@ impl MainCalls for Transactions {
 
 /// Returns the names of all isolation levels, the strongest first.
 pub(crate) fn levels() -> Vec<&'static str> {
-    Level::all().iter().rev().map(|level| level.name()).collect()
+    Isolation::ALL.iter().rev().map(|level| level.name()).collect()
 }
 
 /// Returns the isolation level with this name, one of [`levels`].
-pub(crate) fn isolation(level: &str) -> Level {
-    level.parse().unwrap_or(Isolation::StrictSerializable.into())
+pub(crate) fn isolation(level: &str) -> Isolation {
+    level.parse().unwrap_or(Isolation::StrictSerializable)
 }
 
 /// Returns a transaction that reads these keys.

@@ -32,7 +32,7 @@ pub struct Guess {
     /// Whether a lock was requested with a lease.
     has_leases: bool,
     /// The first balances that were read, sorted by account.
-    first_balances: Option<Vec<(Key, i64)>>,
+    first_balances: Option<Vec<(Key, Option<i64>)>>,
     /// Whether other balances were read, too.
     have_balances_changed: bool,
 }

@@ -18,13 +18,12 @@ use crate::objects::lock::reentrant::{FencingTokens, ReentrantLock};
 use crate::objects::queue::unordered::UnorderedQueue;
 use crate::objects::{counter, list::List, lock::Lock, queue, register::fenced::Guarded, set, text::Text};
 use crate::transactions::atomicity::Record;
-use crate::transactions::internal::Level;
 use crate::transactions::isolation::{ambiguous_name_advice, known_names};
 use crate::transactions::rules::bank::BankTotal;
 use crate::{
     Ascent, Atomicity, Bank, Checker, ConditionalInsert, Earlier, Election, Errors, FinalSet, InsertOrder,
-    Isolation, Leases, Linearizable, Log, LogPattern, LongFork, Monotonic, Sequential, Sessions, SetFull,
-    Staleness, Stats, TornCommit, TotalQueue, UniqueIds, Watch,
+    Isolation, Leases, Linearizable, ListAppend, Log, LogPattern, LongFork, Monotonic, RwRegister,
+    Sequential, Sessions, SetFull, Staleness, Stats, TornCommit, TotalQueue, UniqueIds, Watch,
 };
 use aliases::{ALIASES, Alias};
 pub(crate) use guess::CallFilter;
@@ -72,16 +71,6 @@ pub struct ExtraInput {
     /// The regular expression that no line of these logs may match; [`PATTERN`] if none is given.
     pub pattern: Option<String>,
 }
-
-/// The name of [`ModelInfo`] in version 0.1.
-#[deprecated(note = "renamed to ModelInfo")]
-pub type Entry = ModelInfo;
-/// The name of [`ExtraInput`] in version 0.1.
-#[deprecated(note = "renamed to ExtraInput")]
-pub type Beside = ExtraInput;
-// An enum is exported again instead of being aliased, so that `use Needs::Records` works.
-#[doc(hidden)]
-pub use RequiredInput as Needs;
 
 /// The default regular expression of the model `log-pattern`. It matches messages that programs print on
 /// unintended failures, such as panics and failed assertions.
@@ -137,10 +126,10 @@ pub static MODELS: &[ModelInfo] = &[
         Box::new(Linearizable::default())
     }),
     transactional("list-append", "transactions that read and append to lists", |level| {
-        isolation(level).list_checker()
+        Box::new(ListAppend::new(isolation(level)))
     }),
     transactional("rw-register", "transactions that read and write registers", |level| {
-        isolation(level).register_checker()
+        Box::new(RwRegister::new(isolation(level)))
     }),
     linearizable("list", "lists that are appended to and read as a whole", |_| {
         Box::new(Linearizable::new(List))
@@ -319,7 +308,7 @@ const fn transactional(
 
 /// Returns the names of all isolation levels, the strongest first.
 fn isolation_levels() -> Vec<&'static str> {
-    Level::all().iter().rev().map(|level| level.name()).collect()
+    Isolation::ALL.iter().rev().map(|level| level.name()).collect()
 }
 
 /// Returns the levels of a model that has only one.
@@ -333,8 +322,8 @@ fn placeholder(_: &str) -> BoxedChecker {
 }
 
 /// Returns the isolation level of this name, which was validated before.
-fn isolation(level: &str) -> Level {
-    level.parse().unwrap_or(Isolation::StrictSerializable.into())
+fn isolation(level: &str) -> Isolation {
+    level.parse().unwrap_or(Isolation::StrictSerializable)
 }
 
 /// Returns whether an isolation level depends on real time.
@@ -366,7 +355,7 @@ pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
         None => None,
     };
     found.ok_or_else(|| {
-        if let Ok(level) = plain.parse::<Level>() {
+        if let Ok(level) = plain.parse::<Isolation>() {
             return format!(
                 "{name:?} is a consistency model, not an object: use --model list-append or rw-register with \
                  --expect {level}"
@@ -396,8 +385,8 @@ impl ModelInfo {
         let plain = normalize(name);
         let choice = levels.join(", ");
         // First translate the name to that of a level. `isolated` is true if the model has isolation levels.
-        let isolated = levels.iter().any(|level| level.parse::<Level>().is_ok());
-        let meant = match plain.parse::<Level>() {
+        let isolated = levels.iter().any(|level| level.parse::<Isolation>().is_ok());
+        let meant = match plain.parse::<Isolation>() {
             Ok(isolation) if isolated => isolation.name(),
             _ if self.linearizable && LINEARIZABLE.contains(&&*plain) => self.default.unwrap_or("all"),
             _ => {

@@ -24,7 +24,7 @@ fn every_model_has_a_checker_for_each_of_its_levels() {
     let Err(error) = lists.checker(Some("frob"), true) else { panic!("there is no such level") };
     assert!(error.contains("with --expect: strict-serializable, "), "{error}");
     assert_eq!(lists.levels(false)[0], "strong-session-serializable");
-    assert!(Level::all().into_iter().all(|level| isolation(level.name()) == level));
+    assert!(Isolation::ALL.into_iter().all(|level| isolation(level.name()) == level));
 }
 
 /// A history with one call of every kind, each with this outcome.

@@ -5,7 +5,6 @@
 //! they count only if the run reached its end. This is decided here for all checkers, whenever
 //! [`check_all`](crate::check_all) or a [`CheckerSet`](crate::CheckerSet) runs them.
 
-use super::old_methods;
 use crate::{Checker, Report, Verdict};
 use history::{Event, History, Phase};
 
@@ -62,8 +61,8 @@ pub fn ended_early(history: &History) -> bool {
 /// might have cleared.
 pub(crate) fn proven(checker: &dyn Checker, report: Report) -> Report {
     withhold(report, |name| {
-        if old_methods::supports_online(checker) {
-            !old_methods::is_final(checker, name) && !UNWRITTEN.contains(&name)
+        if checker.supports_online() {
+            !checker.is_final(name) && !UNWRITTEN.contains(&name)
         } else {
             OF_FINAL_STATE.contains(&name)
         }

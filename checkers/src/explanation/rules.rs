@@ -249,6 +249,13 @@ mod tests {
             FracturedRead,
             CausalityViolation,
             NoPrefixes,
+            MissedOwnWrite,
+            VanishedTransaction,
+            GCursor,
+            GMonotonic,
+            GMsr,
+            WriteConflict,
+            GUpdate,
         ];
         for what in cycles.chain(searched).chain(others) {
             assert!(rule_of(&what.to_string()).is_some(), "{what} has no rule");

@@ -58,19 +58,6 @@ pub fn check_order(ops: &[Staged]) -> Result<(), OrderViolation> {
     Ok(())
 }
 
-/// The name of [`OrderViolation`] in version 0.1.
-#[deprecated(note = "renamed to OrderViolation")]
-pub type Late = OrderViolation;
-
-/// The name of [`check_order`] in version 0.1.
-///
-/// # Errors
-/// As [`check_order`].
-#[deprecated(note = "renamed to check_order")]
-pub fn scan(ops: &[Staged]) -> Result<(), OrderViolation> {
-    check_order(ops)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,7 @@
 //! `${3/user/id}` for a field of the answer to step 3. The driver fills in `${node}`, `${ip}` and
 //! `${password}`. `values.rs` lists what else a symbol can select in an answer.
 
-use history::{Call, Outcome};
+use history::{Call, Outcome, Reply};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -147,8 +147,8 @@ impl Interruption {
     }
 
     pub fn of(call: &Call) -> Option<Interruption> {
-        let (_, arguments) = call.own_text().filter(|(name, _)| name == INTERRUPTION)?;
-        serde_json::from_str::<BTreeMap<String, Interruption>>(&arguments).ok()?.remove(OUTLINE)
+        let custom = call.as_own().filter(|custom| custom.name == INTERRUPTION)?;
+        custom.arguments.parse::<BTreeMap<String, Interruption>>()?.remove(OUTLINE)
     }
 }
 
@@ -169,8 +169,8 @@ impl Outline {
     }
 
     pub fn of(call: &Call) -> Option<Outline> {
-        let (_, arguments) = call.own_text().filter(|(name, _)| name == OUTLINE)?;
-        serde_json::from_str::<BTreeMap<String, Outline>>(&arguments).ok()?.remove(OUTLINE)
+        let custom = call.as_own().filter(|custom| custom.name == OUTLINE)?;
+        custom.arguments.parse::<BTreeMap<String, Outline>>()?.remove(OUTLINE)
     }
 }
 
@@ -180,8 +180,7 @@ impl Request {
     }
 
     pub fn of(call: &Call) -> Option<Request> {
-        let (_, arguments) = call.own_text()?;
-        serde_json::from_str(&arguments).ok()
+        call.as_own()?.arguments.parse()
     }
 }
 
@@ -197,8 +196,8 @@ impl Answer {
     }
 
     pub fn of_any_status(outcome: &Outcome) -> Option<Answer> {
-        let Outcome::Ok(reply) = outcome else { return None };
-        serde_json::from_str(&reply.own_text()?).ok()
+        let Outcome::Ok(Reply::Custom { value }) = outcome else { return None };
+        value.parse()
     }
 
     pub fn is_success(&self) -> bool {

@@ -30,10 +30,6 @@ pub use crate::run::few_successes::{OutcomeCount, hardly_succeeded};
 /// fewer, [`Coverage`] returns the verdict unknown.
 pub const MIN_SUCCESSES: usize = 10;
 
-/// The name of [`MIN_SUCCESSES`] in version 0.1.
-#[deprecated(note = "renamed to MIN_SUCCESSES")]
-pub const FEWEST: usize = MIN_SUCCESSES;
-
 /// Checks whether a run exercised enough for a valid verdict of other checkers to mean something. Returns
 /// unknown if not, and never invalid.
 #[derive(Debug, Clone, Default)]

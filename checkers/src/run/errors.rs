@@ -6,7 +6,7 @@
 //! that differ only in an address or an identifier are counted together.
 
 use crate::{Budget, Checker, Report};
-use history::internal::{CallName, Unfinished};
+use history::internal::CallName;
 use history::{EventNumber, FailReason, History, Op, Outcome, UnknownReason};
 use std::collections::BTreeMap;
 
@@ -77,13 +77,16 @@ impl Checker for Errors {
 
 /// Returns the error of an operation, if the client did not recognise it.
 fn unrecognised(op: &Op<'_>) -> Option<ErrorKind> {
-    let unfinished = Unfinished::of(op.outcome);
-    let (outcome, error) = match unfinished.as_ref().map_or(op.outcome, |unfinished| &unfinished.outcome) {
+    if op.outcome.is_ok() {
+        return None;
+    }
+    let (outcome, error) = match op.outcome.without_partial_results() {
         Outcome::Unknown(UnknownReason::Other(error)) => ("unknown", error),
+        Outcome::Unknown(reason @ UnknownReason::AcquiredAs(_)) => ("unknown", reason.to_string()),
         Outcome::Fail(FailReason::Other(error)) => ("fail", error),
         _ => return None,
     };
-    Some(ErrorKind { call: CallName::of(op.call), outcome, message: without_numbers(error) })
+    Some(ErrorKind { call: CallName::of(op.call), outcome, message: without_numbers(&error) })
 }
 
 /// Returns the message with each number replaced by `#`.

@@ -83,12 +83,6 @@ pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, seed, listener))
 }
 
-/// The name of [`generate`] in version 0.1.
-#[deprecated(note = "renamed to generate")]
-pub fn tell<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
-    generate(shape, seed, listener);
-}
-
 /// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting
 /// them.
 pub fn generate<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {

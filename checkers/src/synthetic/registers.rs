@@ -14,10 +14,6 @@ use std::collections::BTreeMap;
 /// new ones.
 pub const NEVER_ROTATE: usize = usize::MAX;
 
-/// The name of [`NEVER_ROTATE`] in version 0.1.
-#[deprecated(note = "renamed to NEVER_ROTATE")]
-pub const STAY: usize = NEVER_ROTATE;
-
 /// The parameters of the history that [`simulate`] generates. It panics if `keys` or `rotate` is 0.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
@@ -63,12 +59,6 @@ pub fn simulate(shape: Shape, seed: u64) -> History {
 /// register one after the other, and then the first of them is read.
 pub fn simulate_stale(shape: Shape, values: [i64; 2], seed: u64) -> History {
     collect(|listener| generate(shape, Some(values), seed, listener))
-}
-
-/// The name of [`generate`] in version 0.1.
-#[deprecated(note = "renamed to generate")]
-pub fn tell<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: &'l mut Listener<'l>) {
-    generate(shape, stale, seed, listener);
 }
 
 /// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting

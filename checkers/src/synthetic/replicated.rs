@@ -8,7 +8,6 @@
 use super::transactions::Objects;
 use super::{EventEmitter, collect};
 use crate::Isolation;
-use crate::transactions::internal::Level;
 use history::{Call, Event, History, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Rng, Value};
 
 const CLIENTS: u64 = 20;
@@ -36,16 +35,14 @@ impl Lag {
     pub const ALL: [Lag; 3] = [Lag::Sites, Lag::PerTransaction, Lag::PerRead];
 
     /// Returns whether the database guarantees a level.
-    pub fn guarantees(self, level: Level) -> bool {
+    pub fn guarantees(self, level: Isolation) -> bool {
         use Isolation::*;
-        let strongest: &[Level] = match self {
-            Lag::Sites => {
-                &[Causal, UpdateAtomic, ForwardConsistentView, ParallelSnapshotIsolation].map(Level::from)
-            }
-            Lag::PerTransaction => &[PrefixConsistency.into(), Level::MonotonicSnapshotRead],
-            Lag::PerRead => &[Level::MonotonicSnapshotRead, RcAtomicVisibility.into()],
+        let strongest: &[Isolation] = match self {
+            Lag::Sites => &[Causal, UpdateAtomic, ForwardConsistentView, ParallelSnapshotIsolation],
+            Lag::PerTransaction => &[PrefixConsistency, MonotonicSnapshotRead],
+            Lag::PerRead => &[MonotonicSnapshotRead, RcAtomicVisibility],
         };
-        strongest.iter().chain(&[StrongReadCommitted.into()]).any(|one| one.implies(level))
+        strongest.iter().chain(&[StrongReadCommitted]).any(|one| one.implies(level))
     }
 }
 

@@ -82,12 +82,6 @@ pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, seed, listener))
 }
 
-/// The name of [`generate`] in version 0.1.
-#[deprecated(note = "renamed to generate")]
-pub fn tell<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
-    generate(shape, seed, listener);
-}
-
 /// Returns a history with these parameters and this many clients.
 #[cfg(test)]
 pub(crate) fn simulate_clients(clients: u64, shape: Shape, seed: u64) -> History {

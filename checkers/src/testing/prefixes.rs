@@ -92,8 +92,8 @@ impl Database {
             }
             Call::Balances => {
                 return Reply::Balances(vec![
-                    (Key(0), 100 + self.balances[0] + error),
-                    (Key(1), self.balances[1]),
+                    (Key(0), Some(100 + self.balances[0] + error)),
+                    (Key(1), Some(self.balances[1])),
                 ]);
             }
             Call::Txn { mops } => return Reply::Txn(self.parts(mops, applies, error, rng)),

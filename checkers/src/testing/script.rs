@@ -119,7 +119,9 @@ fn outcome(call: &Call, result: &str) -> Outcome {
         (_, "fail") => return Outcome::Fail(FailReason::Unreachable),
         (_, "ok") => Reply::Done,
         (Call::Count { .. }, count) => Reply::Count(count.parse().unwrap()),
-        (Call::Balances, all) => Reply::Balances(pairs(all).into_iter().map(|(k, b)| (Key(k), b)).collect()),
+        (Call::Balances, all) => {
+            Reply::Balances(pairs(all).into_iter().map(|(k, b)| (Key(k), Some(b))).collect())
+        }
         (Call::Watch { .. }, all) => {
             Reply::Changes(pairs(all).into_iter().map(|(r, v)| (r, Value(v))).collect())
         }

@@ -48,6 +48,9 @@ pub struct Atomicity {
     /// the repair of all faults. A node that is still undecided after it violates the property AC5: every
     /// participant decides.
     pub grace: Duration,
+    /// Whether a transaction may abort without a reason, against AC4. That suits a network that delays messages
+    /// beyond the timeouts without any fault.
+    pub may_abort: bool,
 }
 
 /// Everything recorded about one attempt to commit a transaction: the records of the nodes, and the result
@@ -155,23 +158,11 @@ impl Checker for Atomicity {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        self.report_with(history, &disturbances(history, self.grace.max(SETTLING)))
-    }
-}
+        if !self.may_abort {
+            return self.report_with(history, &disturbances(history, self.grace.max(SETTLING)));
+        }
 
-/// Checks all rules of [`Atomicity`] but AC4, for a network that delays messages beyond the timeouts without
-/// any fault.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-pub struct AtomicityWithAborts(pub Atomicity);
-
-impl Checker for AtomicityWithAborts {
-    fn name(&self) -> &'static str {
-        self.0.name()
-    }
-
-    fn check(&self, history: &History, _: &Budget) -> Report {
-        let mut report = self.0.report_with(history, &[(Time::ZERO, Time::NEVER)]);
+        let mut report = self.report_with(history, &[(Time::ZERO, Time::NEVER)]);
         if report.verdict == crate::Verdict::Valid {
             report.summary += "; whether each abort had a reason (AC4) is not checked at this level";
         }

@@ -5,7 +5,6 @@
 //! of a micro-operation differ between lists and registers; the trait [`Explainer`] supplies these.
 
 use super::Isolation;
-use super::finding::Finding;
 use super::graph::cycle_finder::Cycle;
 use super::graph::kind;
 use super::phenomenon::{Order, Phenomenon};
@@ -127,12 +126,11 @@ pub(crate) fn names(table: &TxnTable, [one, other]: [u32; 2]) -> [&'static str; 
 pub(crate) fn direct_anomaly(
     explainer: &dyn Explainer,
     key: Key,
-    what: impl Into<Finding>,
+    what: Phenomenon,
     reason: &str,
     both: [u32; 2],
 ) -> Anomaly {
     let table = explainer.table();
-    let what = what.into();
     let mut txns: Vec<u32> = both.into_iter().filter(|txn| *txn != NEVER).collect();
     txns.sort_by_key(|txn| table.invoked(*txn));
     txns.dedup();
@@ -155,16 +153,15 @@ fn misrecorded(table: &TxnTable, txns: &[u32]) -> String {
 }
 
 /// Returns a sentence that names the weakest consistency models that forbid this kind of anomaly.
-pub(crate) fn rules_out(what: Finding) -> String {
+pub(crate) fn rules_out(what: Phenomenon) -> String {
     let names: Vec<&str> = what.refutes().iter().map(|model| model.name()).collect();
     format!("{what} is not allowed by {} or anything stronger.", names.join(", "))
 }
 
 /// Creates the anomaly for a cycle of dependent transactions of the class `what`. The text explains why each
 /// transaction must come before the next one.
-pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: &Cycle) -> Anomaly {
+pub(crate) fn cycle(explainer: &dyn Explainer, what: Phenomenon, cycle: &Cycle) -> Anomaly {
     let table = explainer.table();
-    let what = what.into();
     let names: Vec<String> = (1..=cycle.len()).map(|number| format!("T{number}")).collect();
     let mut explanation: Vec<String> = Vec::new();
     let mut links = Vec::new();
@@ -204,13 +201,13 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
         explanation.push(format!("{one} must come before {other}: {why} ({kind_name})."));
     }
     explanation.push(match what {
-        Finding::Phenomenon(Phenomenon::Cycle(_, Order::Plain)) => {
+        Phenomenon::Cycle(_, Order::Plain) => {
             "So each would have to come before itself: no order of them is possible.".to_owned()
         }
-        Finding::Phenomenon(Phenomenon::Cycle(_, Order::Process)) => {
+        Phenomenon::Cycle(_, Order::Process) => {
             "So each would have to come before itself: no order of them is possible that respects the order of each process.".to_owned()
         }
-        Finding::Phenomenon(Phenomenon::Cycle(_, Order::Realtime)) => {
+        Phenomenon::Cycle(_, Order::Realtime) => {
             "So each would have to come before itself: no order of them is possible that respects real time.".to_owned()
         }
         _ => "So each would have to come before itself.".to_owned(),
@@ -226,7 +223,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
 
 /// Creates the anomaly that no order of the versions explains the history. Whatever the order, at least one
 /// of `cycles` closes; the text explains the first few of them.
-pub(crate) fn no_version_order(explainer: &dyn Explainer, what: Finding, cycles: &[Cycle]) -> Anomaly {
+pub(crate) fn no_version_order(explainer: &dyn Explainer, what: Phenomenon, cycles: &[Cycle]) -> Anomaly {
     no_version_order_by(explainer, what, cycles, &[])
 }
 
@@ -238,7 +235,7 @@ pub(crate) fn name_among(txns: &[u32], number: u32) -> String {
 /// Creates the anomaly like [`no_version_order`], with an explainer of its own for each of the first cycles.
 pub(crate) fn no_version_order_by(
     explainer: &dyn Explainer,
-    what: Finding,
+    what: Phenomenon,
     cycles: &[Cycle],
     of_cycles: &[&dyn Explainer],
 ) -> Anomaly {
@@ -290,19 +287,15 @@ pub(crate) fn no_version_order_by(
 }
 
 /// Returns the strongest consistency models that allow all these anomalies.
-pub(crate) fn strongest_allowed(found: impl Iterator<Item = Finding> + Clone) -> Vec<Isolation> {
-    let left: Vec<Isolation> = Isolation::ALL
-        .into_iter()
-        .filter(|model| !found.clone().any(|what| what.forbidden_by(*model)))
-        .collect();
+pub(crate) fn strongest_allowed(found: impl Iterator<Item = Phenomenon> + Clone) -> Vec<Isolation> {
+    let left: Vec<Isolation> =
+        Isolation::common().filter(|model| !found.clone().any(|what| what.forbidden_by(*model))).collect();
     Isolation::strongest(&left)
 }
 
 /// Returns the weakest consistency models that forbid at least one of these anomalies.
-pub(crate) fn weakest_forbidding(found: impl Iterator<Item = Finding> + Clone) -> Vec<Isolation> {
-    let refuted: Vec<Isolation> = Isolation::ALL
-        .into_iter()
-        .filter(|model| found.clone().any(|what| what.forbidden_by(*model)))
-        .collect();
+pub(crate) fn weakest_forbidding(found: impl Iterator<Item = Phenomenon> + Clone) -> Vec<Isolation> {
+    let refuted: Vec<Isolation> =
+        Isolation::common().filter(|model| found.clone().any(|what| what.forbidden_by(*model))).collect();
     Isolation::weakest(&refuted)
 }

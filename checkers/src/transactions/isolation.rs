@@ -3,7 +3,6 @@
 //! The models form a partial order. [`Isolation::weaker`] lists its direct edges, and [`Isolation::implies`]
 //! follows them transitively. Names such as PL-2 are the portable levels of Adya's thesis.
 
-use super::level::Level;
 use super::phenomenon::{Order, Phenomenon};
 use super::search::saturate::ExecutionKind;
 use crate::names::{did_you_mean, normalize};
@@ -43,6 +42,12 @@ pub enum Isolation {
     CursorStability,
     /// Monotonic atomic view: once a transaction has seen one effect of another, it sees all of them.
     MonotonicAtomicView,
+    /// Monotonic view (PL-2L): after a transaction has read or replaced a version, it misses nothing on which
+    /// that version depends.
+    MonotonicView,
+    /// Monotonic snapshot reads (PL-MSR): each read returns a snapshot of one order of commits, and no
+    /// snapshot is older than an earlier one of the same transaction.
+    MonotonicSnapshotRead,
     /// Read atomic: a transaction sees all effects of another one or none of them, and all effects of earlier
     /// ones in its session.
     ReadAtomic,
@@ -89,7 +94,7 @@ use Isolation::*;
 
 impl Isolation {
     /// All models, no stronger one before a weaker one.
-    pub const ALL: [Isolation; 24] = [
+    pub const ALL: [Isolation; 26] = [
         ReadUncommitted,
         ReadCommitted,
         StrongSessionReadUncommitted,
@@ -99,6 +104,8 @@ impl Isolation {
         RcAtomicVisibility,
         CursorStability,
         MonotonicAtomicView,
+        MonotonicView,
+        MonotonicSnapshotRead,
         ReadAtomic,
         UpdateAtomic,
         Causal,
@@ -128,6 +135,8 @@ impl Isolation {
             RcAtomicVisibility => "rc-atomic-visibility",
             CursorStability => "cursor-stability",
             MonotonicAtomicView => "monotonic-atomic-view",
+            MonotonicView => "monotonic-view",
+            MonotonicSnapshotRead => "monotonic-snapshot-read",
             ReadAtomic => "read-atomic",
             UpdateAtomic => "update-atomic",
             Causal => "causal",
@@ -157,14 +166,16 @@ impl Isolation {
             StrongReadCommitted => &[StrongSessionReadCommitted, StrongReadUncommitted],
             RcAtomicVisibility => &[StrongSessionReadCommitted],
             CursorStability | MonotonicAtomicView => &[ReadCommitted],
+            MonotonicView => &[MonotonicAtomicView],
+            MonotonicSnapshotRead => &[MonotonicView],
             ReadAtomic => &[RcAtomicVisibility, MonotonicAtomicView],
             UpdateAtomic | Causal => &[ReadAtomic],
-            ConsistentView => &[CursorStability, MonotonicAtomicView],
+            ConsistentView => &[CursorStability, MonotonicView],
             ForwardConsistentView => &[ConsistentView],
-            RepeatableRead => &[CursorStability, MonotonicAtomicView],
-            ParallelSnapshotIsolation => &[MonotonicAtomicView],
+            RepeatableRead => &[CursorStability, MonotonicSnapshotRead],
+            ParallelSnapshotIsolation => &[MonotonicView],
             PrefixConsistency => &[Causal],
-            SnapshotIsolation => &[ForwardConsistentView, ParallelSnapshotIsolation],
+            SnapshotIsolation => &[ForwardConsistentView, ParallelSnapshotIsolation, MonotonicSnapshotRead],
             UpdateSerializable => &[ForwardConsistentView],
             Serializable => &[RepeatableRead, SnapshotIsolation, UpdateSerializable],
             StrongSessionSnapshotIsolation => {
@@ -179,6 +190,18 @@ impl Isolation {
     /// Returns whether every history that satisfies this model also satisfies `other`.
     pub fn implies(self, other: Isolation) -> bool {
         self == other || self.weaker().iter().any(|weaker| weaker.implies(other))
+    }
+
+    /// Returns the models among which a report names those that its anomalies rule out or leave possible. Few
+    /// databases claim the two monotonic levels, so a report names them only if they are expected.
+    pub(crate) fn common() -> impl Iterator<Item = Isolation> {
+        Isolation::ALL.into_iter().filter(|model| !matches!(model, MonotonicView | MonotonicSnapshotRead))
+    }
+
+    /// Returns whether a transaction must read its own writes. As in Elle, read committed and read
+    /// uncommitted do not require it.
+    pub(crate) fn requires_own_writes(self) -> bool {
+        !StrongReadCommitted.implies(self)
     }
 
     /// Returns the order of transactions that the model requires in addition to their reads and writes: none,
@@ -255,6 +278,8 @@ const OTHER_NAMES: &[(&str, Isolation)] = &[
     ("pl-1", ReadUncommitted),
     ("pl-2", ReadCommitted),
     ("pl-cs", CursorStability),
+    ("pl-2l", MonotonicView),
+    ("pl-msr", MonotonicSnapshotRead),
     ("pl-2+", ConsistentView),
     ("pl-fcv", ForwardConsistentView),
     ("pl-2.99", RepeatableRead),
@@ -290,10 +315,6 @@ const OTHER_NAMES: &[(&str, Isolation)] = &[
     ("prefix-consistency", PrefixConsistency),
 ];
 
-/// The names of two levels of Adya that [`Isolation`] has no variant for. Reports use the first name of each.
-pub(super) const MONOTONIC_VIEW: [&str; 2] = ["monotonic-view", "pl-2l"];
-pub(super) const MONOTONIC_SNAPSHOT_READ: [&str; 2] = ["monotonic-snapshot-read", "pl-msr"];
-
 /// Names with several meanings, or with no meaning for transactions, and the names to use instead.
 const AMBIGUOUS: &[(&str, &str)] = &[
     (
@@ -315,12 +336,7 @@ pub(crate) fn ambiguous_name_advice(plain: &str) -> Option<&'static str> {
 /// Returns every name by which a model is known.
 pub(crate) fn known_names() -> impl Iterator<Item = &'static str> {
     let others = OTHER_NAMES.iter().map(|(name, _)| *name);
-    Isolation::ALL
-        .into_iter()
-        .map(Isolation::name)
-        .chain(others)
-        .chain(MONOTONIC_VIEW)
-        .chain(MONOTONIC_SNAPSHOT_READ)
+    Isolation::ALL.into_iter().map(Isolation::name).chain(others)
 }
 
 impl FromStr for Isolation {
@@ -339,12 +355,7 @@ impl FromStr for Isolation {
         if let Some(instead) = ambiguous_name_advice(&plain) {
             return Err(format!("{text:?} is not a consistency model of transactions: {instead}"));
         }
-        if MONOTONIC_VIEW.contains(&&*plain) || MONOTONIC_SNAPSHOT_READ.contains(&&*plain) {
-            return Err(format!(
-                "Isolation has no variant for {text:?}: get a checker of this level from catalog::lookup"
-            ));
-        }
-        let names: Vec<&str> = Level::all().into_iter().map(Level::name).collect();
+        let names: Vec<&str> = Isolation::ALL.into_iter().map(Isolation::name).collect();
         let hint = did_you_mean(text, known_names());
         Err(format!("{text:?} is not a consistency model{hint}: there are {}", names.join(", ")))
     }
@@ -366,10 +377,12 @@ mod tests {
 
     #[test]
     fn names_of_elle_are_known() {
-        // Every name of elle.consistency-model that is about transactions and has a variant.
+        // Every name of elle.consistency-model that is about transactions.
         for (name, model) in [
             (":PL-1", ReadUncommitted),
             (":PL-2", ReadCommitted),
+            (":PL-2L", MonotonicView),
+            ("PL_MSR", MonotonicSnapshotRead),
             (":PL-2+", ConsistentView),
             (":PL-2.99", RepeatableRead),
             (":PL-CS", CursorStability),

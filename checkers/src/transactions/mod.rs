@@ -22,10 +22,8 @@ pub mod atomicity;
 mod cycle_analysis;
 mod direct_anomalies;
 mod explainer;
-mod finding;
 mod graph;
 pub(crate) mod isolation;
-mod level;
 mod own_writes;
 mod phenomenon;
 mod recorder;
@@ -44,9 +42,3 @@ pub use append::ListAppend;
 pub use isolation::Isolation;
 pub use phenomenon::{Class, Order, Phenomenon};
 pub use register::RwRegister;
-
-/// What the crates of Tribunal share. It is not part of the offered interface.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::level::Level;
-}

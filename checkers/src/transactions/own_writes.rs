@@ -4,7 +4,7 @@
 //! allowed by more levels, so these levels need to tell the two apart.
 
 use super::explainer::{Explainer, direct_anomaly};
-use super::finding::{Failure, Finding};
+use super::phenomenon::{Failure, Phenomenon};
 use super::txn_table::{MicroOp, NEVER, UNREAD};
 
 /// The number of anomalies that are explained.
@@ -43,7 +43,7 @@ pub(super) fn check(
                 anomalies.push(direct_anomaly(
                     explainer,
                     key,
-                    Finding::MissedOwnWrite,
+                    Phenomenon::MissedOwnWrite,
                     &reason,
                     [txn, NEVER],
                 ));
@@ -51,5 +51,5 @@ pub(super) fn check(
         }
     }
 
-    if anomalies.is_empty() { Ok(()) } else { Err(Failure::Violated(Finding::MissedOwnWrite, anomalies)) }
+    if anomalies.is_empty() { Ok(()) } else { Err(Failure::Violated(Phenomenon::MissedOwnWrite, anomalies)) }
 }

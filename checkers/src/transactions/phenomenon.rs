@@ -1,6 +1,7 @@
 //! The anomalies of transactions, and which consistency models they rule out.
 
 use super::Isolation::{self, *};
+use crate::Anomaly;
 use std::fmt;
 
 /// A kind of anomaly that transactions can show. Each is forbidden by some consistency models.
@@ -44,6 +45,22 @@ pub enum Phenomenon {
     /// No serial order of the transactions explains all reads and respects this [`Order`], although no single
     /// cycle shows it. The search for an order of the versions reports this.
     NoOrder(Order),
+    /// A transaction wrote an object, and then read it without that write.
+    MissedOwnWrite,
+    /// A transaction saw one effect of another and afterwards missed one (Bailis's "observed transaction
+    /// vanishes").
+    VanishedTransaction,
+    /// Another transaction wrote an object between a read of it and the reader's write.
+    GCursor,
+    /// A transaction missed something on which one of its earlier reads or writes depends.
+    GMonotonic,
+    /// No order of commits lets each read return a snapshot that is at least as new as that of the previous
+    /// read of its transaction.
+    GMsr,
+    /// Two transactions wrote one object, and neither saw all effects of the other.
+    WriteConflict,
+    /// The transactions that write, with at most one that only reads, have no serial order.
+    GUpdate,
 }
 
 /// Classes of cycles of dependent transactions, the worst first: each rules out every model that a later one
@@ -73,6 +90,14 @@ pub enum Order {
     Process,
     /// Real time: a transaction that completed before another was invoked comes before it.
     Realtime,
+}
+
+/// Why the expected level could not be confirmed, although no anomaly that it forbids was found at first.
+pub(crate) enum Failure {
+    /// The verdict is unknown, for this reason.
+    Undecided(String),
+    /// There are these anomalies of one kind, which the expected level forbids.
+    Violated(Phenomenon, Vec<Anomaly>),
 }
 
 impl Class {
@@ -111,6 +136,13 @@ impl Phenomenon {
             Phenomenon::NoOrder(Order::Plain) => &[RepeatableRead],
             Phenomenon::NoOrder(Order::Process) => &[StrongSessionSerializable],
             Phenomenon::NoOrder(Order::Realtime) => &[StrictSerializable],
+            Phenomenon::MissedOwnWrite => &[RcAtomicVisibility, CursorStability, MonotonicAtomicView],
+            Phenomenon::VanishedTransaction => &[MonotonicAtomicView],
+            Phenomenon::GCursor => &[CursorStability, UpdateAtomic, ParallelSnapshotIsolation],
+            Phenomenon::GMonotonic => &[MonotonicView],
+            Phenomenon::GMsr => &[MonotonicSnapshotRead],
+            Phenomenon::WriteConflict => &[UpdateAtomic],
+            Phenomenon::GUpdate => &[UpdateSerializable, RepeatableRead],
         }
     }
 
@@ -180,6 +212,13 @@ impl fmt::Display for Phenomenon {
             Phenomenon::NoPrefixes => "no-prefixes",
             Phenomenon::NoSnapshots(order) => return write!(f, "no-snapshots{order}"),
             Phenomenon::NoOrder(order) => return write!(f, "no-order{order}"),
+            Phenomenon::MissedOwnWrite => "missed-own-write",
+            Phenomenon::VanishedTransaction => "vanished-transaction",
+            Phenomenon::GCursor => "G-cursor",
+            Phenomenon::GMonotonic => "G-monotonic",
+            Phenomenon::GMsr => "G-MSR",
+            Phenomenon::WriteConflict => "write-conflict",
+            Phenomenon::GUpdate => "G-update",
         })
     }
 }

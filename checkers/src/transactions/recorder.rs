@@ -4,7 +4,6 @@
 //! appends) in a compact table. A [`TxnChecker`] needs only this record, so [`OnlineTxnChecker`] can check a
 //! history at any time without keeping its events.
 
-use super::level::Level;
 use super::txn_table::TxnTable;
 use crate::checker::violation;
 use crate::{Budget, Checker, OnlineChecker, Report};
@@ -89,22 +88,21 @@ pub(crate) trait TxnChecker: Checker + Copy + 'static {
     /// What the checker records of a history.
     type Recorded: TxnRecorder;
 
-    /// Checks the recorded history against `level`.
-    fn check_recorded(self, level: Level, recorded: &Self::Recorded, budget: &Budget) -> Report;
+    /// Checks the recorded history.
+    fn check_recorded(self, recorded: &Self::Recorded, budget: &Budget) -> Report;
 }
 
 /// Records a history event by event for a checker of transactions, which can check what was recorded at any
 /// time.
 pub(crate) struct OnlineTxnChecker<J: TxnChecker> {
     checker: J,
-    level: Level,
     recorded: J::Recorded,
 }
 
 impl<J: TxnChecker> OnlineTxnChecker<J> {
-    /// Creates a recorder for `checker` and `level` that contains no events yet.
-    pub fn new(checker: J, level: Level) -> OnlineTxnChecker<J> {
-        OnlineTxnChecker { checker, level, recorded: J::Recorded::default() }
+    /// Creates a recorder for `checker` that contains no events yet.
+    pub fn new(checker: J) -> OnlineTxnChecker<J> {
+        OnlineTxnChecker { checker, recorded: J::Recorded::default() }
     }
 }
 
@@ -117,10 +115,10 @@ impl<J: TxnChecker> OnlineChecker for OnlineTxnChecker<J> {
         if !self.checker.supports_online() {
             return None;
         }
-        violation(&self.checker, self.checker.check_recorded(self.level, &self.recorded, budget))
+        violation(&self.checker, self.checker.check_recorded(&self.recorded, budget))
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> Report {
-        self.checker.check_recorded(self.level, &self.recorded, budget)
+        self.checker.check_recorded(&self.recorded, budget)
     }
 }

@@ -2,8 +2,6 @@
 
 use super::Isolation;
 use super::explainer;
-use super::finding::Finding;
-use super::level::Level;
 use super::phenomenon::Phenomenon;
 use super::txn_table::{TxnOutcome, TxnTable};
 use crate::{Anomaly, Report, Verdict};
@@ -14,11 +12,11 @@ pub(crate) struct ReportBuilder<'r> {
     /// The name of the checker.
     pub checker: &'static str,
     /// The consistency model that the history should satisfy.
-    pub expect: Level,
+    pub expect: Isolation,
     /// The transactions of the history.
     pub table: &'r TxnTable,
     /// How often each kind of anomaly was found, including those that the expected model allows.
-    pub found: BTreeMap<Finding, usize>,
+    pub found: BTreeMap<Phenomenon, usize>,
 }
 
 impl<'r> ReportBuilder<'r> {
@@ -26,12 +24,11 @@ impl<'r> ReportBuilder<'r> {
     /// that need no cycle, and one for the cycles.
     pub fn new(
         checker: &'static str,
-        expect: Level,
+        expect: Isolation,
         table: &'r TxnTable,
         counts: [&BTreeMap<Phenomenon, usize>; 2],
     ) -> ReportBuilder<'r> {
-        let found =
-            counts.into_iter().flatten().map(|(what, count)| (Finding::from(*what), *count)).collect();
+        let found = counts.into_iter().flatten().map(|(what, count)| (*what, *count)).collect();
         ReportBuilder { checker, expect, table, found }
     }
 
@@ -92,7 +89,7 @@ fn names(models: &[Isolation]) -> String {
     models.iter().map(|model| model.name()).collect::<Vec<_>>().join(", ")
 }
 
-fn counted(what: Finding, count: usize) -> String {
+fn counted(what: Phenomenon, count: usize) -> String {
     if count == 1 { what.to_string() } else { format!("{what} ×{count}") }
 }
 

@@ -1,8 +1,7 @@
 //! Finds the strongest level that holds for a history that violates the expected one.
 
 use super::Isolation;
-use super::finding::Finding;
-use super::level::Level;
+use super::phenomenon::Phenomenon;
 use crate::{Budget, Report};
 use std::collections::BTreeMap;
 
@@ -11,15 +10,12 @@ use std::collections::BTreeMap;
 /// it has a proof of the level.
 pub(super) fn add_to(
     mut report: Report,
-    expect: Level,
-    found: &BTreeMap<Finding, usize>,
+    expect: Isolation,
+    found: &BTreeMap<Phenomenon, usize>,
     budget: &Budget,
     proves: impl Fn(Isolation, &Budget) -> bool,
 ) -> Report {
-    let weaker = Isolation::ALL
-        .into_iter()
-        .rev()
-        .filter(|level| Level::from(*level) != expect && expect.implies(*level));
+    let weaker = Isolation::ALL.into_iter().rev().filter(|level| *level != expect && expect.implies(*level));
     let mut left = weaker.filter(|level| !found.keys().any(|what| what.forbidden_by(*level)));
     // Read committed needs no proof: without its anomalies, the dependencies of reads on writes have no
     // cycle, and the versions can be in the order of these dependencies.

@@ -2,7 +2,7 @@
 
 use crate::check::read_history::Timed;
 use crate::store::files;
-use checkers::atomicity::Record;
+use checkers::transactions::atomicity::Record;
 use cluster::HarnessError;
 use history::{NodeId, formats};
 use std::fs::File;

@@ -297,7 +297,7 @@ fn try_custom_workload(
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
             let attempt = client.execute(cluster, &call, true)?;
-            let (operation, _) = call.own_text().unwrap_or_default();
+            let operation = call.as_own().map(|custom| custom.name.clone()).unwrap_or_default();
             if let Some(last_result) = untried.get_mut(&operation) {
                 *last_result = described(&call, &attempt, client);
                 if attempt.outcome.is_ok() {

@@ -89,7 +89,7 @@ fn events_keep_their_own_operations_and_faults() {
     let mut faults = Vec::new();
     for entry in &entries {
         match &entry.event {
-            Event::Invoke { call, .. } => operations.extend(call.own_text().map(|(name, _)| name)),
+            Event::Invoke { call, .. } => operations.extend(call.as_own().map(|custom| custom.name.as_str())),
             Event::Inject(fault) => faults.extend(fault.as_own().map(|own| (own.name, own.repair))),
             _ => {}
         }

@@ -1,8 +1,8 @@
 //! Writes histories as Jepsen EDN, for its checkers and other tools that read it.
 
-use crate::internal::{CallName, CallView, Resume, Unfinished};
-use crate::model::compat::balances;
-use crate::{Call, Event, Mop, MopResult, Outcome, ProcessId, Reply, Stamp, TimedEvent, Value};
+use crate::{
+    Call, Event, Mop, MopResult, Outcome, PartialResults, ProcessId, Reply, Resume, Stamp, TimedEvent, Value,
+};
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
@@ -87,31 +87,18 @@ fn stamped(stamp: Stamp) -> String {
 
 /// Returns the `:f` of a call.
 fn function(call: &Call) -> String {
-    let kind = match CallName::of(call) {
-        CallName::Own(name) => return keyword(&name),
-        CallName::Basic(kind) => kind,
-    };
-    if let CallView::Assign { shared: true, .. } = call.view() {
-        return ":subscribe".to_owned();
-    }
-
     match call {
         Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => ":read".to_owned(),
         Call::Increment { .. } => ":add".to_owned(),
         Call::NextId { .. } => ":generate".to_owned(),
-        _ => format!(":{kind}"),
+        Call::Assign { shared: true, .. } => ":subscribe".to_owned(),
+        Call::Custom(custom) => keyword(&custom.name),
+        _ => format!(":{}", call.kind()),
     }
 }
 
 /// Returns the `:value` of an invocation. For a lock with a lease, the field `:lease-ms` follows.
 fn argument(call: &Call) -> String {
-    if let Some(custom) = call.as_own() {
-        return of_json(&custom.arguments);
-    }
-    if let Some((keys, _)) = call.stored_assignment() {
-        return format!("[{}]", joined(keys, |key| key.0));
-    }
-
     match call {
         Call::Write { key, value }
         | Call::Add { key, value }
@@ -137,26 +124,28 @@ fn argument(call: &Call) -> String {
         | Call::Release { key }
         | Call::NextId { key } => format!("[{} nil]", key.0),
         Call::Acquire { key, lease_ms: Some(lease) } => format!("[{} nil], :lease-ms {lease}", key.0),
-        // A read of balances or of the leader has no argument.
-        _ => "nil".to_owned(),
+        Call::Assign { keys, .. } => format!("[{}]", joined(keys, |key| key.0)),
+        Call::Custom(custom) => of_json(&custom.arguments.to_value()),
+        Call::Balances | Call::Leader => "nil".to_owned(),
     }
 }
 
 /// Returns the value of a completion that is no success: the arguments, with the results that the client had
 /// received.
 fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
-    let (Call::Txn { mops }, Some(Unfinished { results, rebalanced, .. })) = (call, Unfinished::of(outcome))
+    let (Call::Txn { mops }, Some(PartialResults { results, rebalanced })) =
+        (call, outcome.partial_results())
     else {
         return argument(call);
     };
     let parts: Vec<_> = mops.iter().enumerate().map(|(place, mop)| (mop, results.get(place))).collect();
     let parts = joined(&parts, |(mop, result)| self::mop(mop, *result));
-    format!("[{parts}], :rebalance-log [{{:keys [{}]}}]", joined(&rebalanced, |key| key.0))
+    format!("[{parts}], :rebalance-log [{{:keys [{}]}}]", joined(rebalanced, |key| key.0))
 }
 
 /// Returns the `:value` of a successful completion, which further fields may follow.
 fn result_value(call: &Call, reply: &Reply) -> String {
-    if let CallView::Assign { .. } = call.view() {
+    if let Call::Assign { .. } = call {
         let seek = match Resume::of(reply) {
             Resume::Kept => "",
             Resume::Beginning => ", :seek-to-beginning? true",
@@ -164,12 +153,10 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         };
         return argument(call) + seek;
     }
-    if let Some(result) = reply.as_own() {
-        return of_json(&result);
-    }
 
     let value = match reply {
-        Reply::Done => return argument(call),
+        Reply::Done | Reply::Resumed(_) => return argument(call),
+        Reply::Custom { value } => return of_json(&value.to_value()),
         Reply::Txn(results) => {
             let Call::Txn { mops } = call else { return argument(call) };
             let parts: Vec<_> = mops.iter().zip(results).collect();
@@ -178,7 +165,7 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         Reply::Balances(all) => {
             return format!(
                 "{{{}}}",
-                joined(all, |(key, balance)| format!("{} {}", key.0, balances::show(*balance)))
+                joined(all, |(key, balance)| format!("{} {}", key.0, value_or_nil(balance.map(Value))))
             );
         }
         Reply::Leader(None) => return "nil".to_owned(),
@@ -194,9 +181,7 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         Reply::Is(yes) => yes.to_string(),
         Reply::Held(Some(token)) => token.to_string(),
         Reply::Held(None) => "nil".to_owned(),
-        // Only the changes of a watch remain.
-        _ => {
-            let changes = reply.stored_changes().unwrap_or_default();
+        Reply::Changes(changes) => {
             format!("[{}]", joined(changes, |(revision, value)| format!("[{revision} {value}]")))
         }
     };

@@ -3,6 +3,7 @@
 use super::{ReadError, Torn, next_event, read_header};
 use crate::TimedEvent;
 use crate::pieces::{Parallel, PieceSource, scan_lines};
+use crate::stored::outcomes::OpenAssignments;
 use std::io::BufRead;
 
 /// Reads a `history.jsonl` event by event like [`scan`](super::scan), but parses it on several cores. It
@@ -21,10 +22,14 @@ pub fn scan_parallel(
 /// Reads a `history.jsonl` in pieces.
 pub(crate) fn scan_pieces(
     mut source: impl PieceSource,
-    visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
+    mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
     let line = read_header(source.reader())?;
-    scan_lines(source, line, next_event, visit)
+    let mut assignments = OpenAssignments::default();
+    scan_lines(source, line, next_event, |line, mut entry: TimedEvent| {
+        assignments.upgrade(&mut entry.event);
+        visit(line, entry)
+    })
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! The requests that a client can make.
 
-use crate::{Key, Value};
+use crate::{CustomCall, Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// One request of a client to the system under test, such as a read of a register. Workloads, systems and
 /// checkers all use this list, so that those that support the same calls can be combined. Each key belongs to
 /// one object, such as a register, a set or a queue, and the object is of the same kind in the whole history.
+///
+/// The log of the reference node numbers the variants, so a new one goes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Call {
@@ -106,8 +108,7 @@ pub enum Call {
         /// The key of the lock.
         key: Key,
         /// The length of the lease in milliseconds, after which another client may acquire the lock. With
-        /// `None` the client holds the lock until it releases it. Histories from before leases existed lack
-        /// this field.
+        /// `None` the client holds the lock until it releases it.
         #[serde(default)]
         lease_ms: Option<u64>,
     },
@@ -160,9 +161,6 @@ pub enum Call {
     },
     /// Selects the logs (partitions in Kafka) from which the client's later polls read. They read from the
     /// offset that the client's consumer group committed last.
-    ///
-    /// This variant also carries the operations that a user defines ([`Call::own`]).
-    #[serde(alias = "own", deserialize_with = "super::compat::own::read_call")]
     Assign {
         /// The keys of the logs.
         keys: Vec<Key>,
@@ -170,6 +168,9 @@ pub enum Call {
         /// subscription.
         shared: bool,
     },
+    /// Makes an operation that the user has defined. [`Call::own`] creates it.
+    #[serde(rename = "own")]
+    Custom(Box<CustomCall>),
 }
 
 /// One micro-operation of a transaction, such as a read or a write of one object.
@@ -210,6 +211,7 @@ pub enum Mop {
 /// which they need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum CallKind {
     /// Reads a register.
     Read,
@@ -259,6 +261,9 @@ pub enum CallKind {
     Ledger,
     /// Selects the logs from which a client polls messages.
     Assign,
+    /// Makes an operation that the user has defined. Files name these operations, and never this kind.
+    #[serde(skip_deserializing)]
+    Custom,
 }
 
 impl Call {
@@ -289,6 +294,7 @@ impl Call {
             Call::Watch { .. } => CallKind::Watch,
             Call::Ledger { .. } => CallKind::Ledger,
             Call::Assign { .. } => CallKind::Assign,
+            Call::Custom(_) => CallKind::Custom,
         }
     }
 
@@ -319,7 +325,8 @@ impl Call {
             | Call::Balances
             | Call::Leader
             | Call::Ledger { .. }
-            | Call::Assign { .. } => None,
+            | Call::Assign { .. }
+            | Call::Custom(_) => None,
         }
     }
 
@@ -351,9 +358,7 @@ impl Call {
             _ => false,
         }
     }
-}
 
-impl Call {
     /// Whether this call reads the state of the node that receives it, so that no other node can answer it.
     pub fn reads_node_state(&self) -> bool {
         matches!(self, Call::Leader | Call::Ledger { .. })
@@ -388,6 +393,7 @@ impl CallKind {
             CallKind::Watch => "watch",
             CallKind::Ledger => "ledger",
             CallKind::Assign => "assign",
+            CallKind::Custom => "custom",
         }
     }
 }
@@ -412,12 +418,6 @@ impl fmt::Display for Mop {
 
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some((name, arguments)) = self.own_text() {
-            if let Some(request) = super::compat::exchange::request_text(&arguments) {
-                return f.write_str(&request);
-            }
-            return if arguments == "{}" { f.write_str(&name) } else { write!(f, "{name} {arguments}") };
-        }
         let kind = self.kind();
         match self {
             Call::Cas { key, expected: Some(expected), new } => write!(f, "cas {key} {expected}→{new}"),
@@ -442,6 +442,7 @@ impl fmt::Display for Call {
                 f.write_str(if *shared { "subscribe " } else { "assign " })?;
                 list(f, keys)
             }
+            Call::Custom(custom) => custom.fmt(f),
             Call::Ledger { after } => write!(f, "{kind} after {after}"),
             Call::Balances | Call::Leader => write!(f, "{kind}"),
             Call::Elements { key } => write!(f, "read {key}"),

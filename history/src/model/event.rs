@@ -17,7 +17,6 @@ pub enum Event {
         /// The node that the client contacts first.
         node: NodeId,
         /// What the client requests, with all arguments.
-        #[serde(serialize_with = "super::compat::own::write_call")]
         call: Call,
     },
     /// The system reported when the open call of a client took effect. Recorded before the call completes.
@@ -32,7 +31,10 @@ pub enum Event {
         /// The client that made the call.
         process: ProcessId,
         /// Whether the call took effect, failed or may have taken effect, with its result.
-        #[serde(serialize_with = "super::compat::own::write_outcome")]
+        #[serde(
+            serialize_with = "crate::stored::outcomes::write",
+            deserialize_with = "crate::stored::outcomes::read"
+        )]
         outcome: Outcome,
     },
     /// An event happened for which a fault waited, such as a new leader. Recorded before the fault.

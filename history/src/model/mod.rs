@@ -3,13 +3,16 @@
 pub(crate) mod awaited_event;
 pub(crate) mod call;
 pub(crate) mod compat;
+pub(crate) mod custom_call;
 pub(crate) mod event;
+mod exchange;
 pub(crate) mod fault;
 pub(crate) mod fault_kind;
 pub(crate) mod history;
 pub(crate) mod id_info;
 pub(crate) mod ids;
 pub mod internal;
+pub(crate) mod logs;
 pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;

@@ -1,9 +1,8 @@
 //! The outcomes of operations. `docs/reference/outcomes.md` decides the hard cases.
 
-use super::compat::balances;
-use super::compat::logs::{Unfinished, plain_reason};
+use super::exchange;
 use crate::ledger::LogPage;
-use crate::{Key, NodeId, ProcessId, Value};
+use crate::{JsonText, Key, NodeId, PartialResults, ProcessId, Resume, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -26,6 +25,7 @@ pub enum Outcome {
 /// The response to a call that took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Reply {
     /// The call was acknowledged and has no result, such as a write.
     Done,
@@ -41,19 +41,24 @@ pub enum Reply {
     Is(bool),
     /// The lock was acquired, with a fencing token if the system issues them.
     Held(Option<u64>),
-    /// The balance of each account.
-    Balances(Vec<(Key, i64)>),
+    /// The balance of each account; `None` for an account that was returned without one.
+    Balances(Vec<(Key, Option<i64>)>),
     /// The leader and its term; `None` if the node reports no leader.
     Leader(Option<(NodeId, u64)>),
     /// The changes of a watched register: the revision and the new value of each.
-    ///
-    /// This variant also carries the results of operations that a user defines ([`Reply::own`]).
-    #[serde(alias = "own", deserialize_with = "super::compat::own::read_reply")]
     Changes(Vec<(u64, Value)>),
     /// The result of each micro-operation, in order.
     Txn(Vec<MopResult>),
     /// A part of a node's transaction log.
     Ledger(LogPage),
+    /// The result of an operation that the user has defined. [`Reply::own`] creates it.
+    #[serde(rename = "own")]
+    Custom {
+        /// The result, which may be any JSON.
+        value: JsonText,
+    },
+    /// The logs were assigned, and the consumer continues at this position.
+    Resumed(Resume),
 }
 
 /// The result of one micro-operation of a transaction.
@@ -79,6 +84,7 @@ pub const PROGRAM_IS_STARTING: &str = "the client program is still starting";
 /// The reason why a call certainly had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum FailReason {
     /// A compare-and-set found another value. The register held `found` at some instant during the call, so
     /// this is also a read.
@@ -103,11 +109,19 @@ pub enum FailReason {
     NotHeld,
     /// Any other reason that excludes an effect, as the system reported it.
     Other(String),
+    /// A transaction on logs ended for `reason`, after its client had received some results.
+    Partial {
+        /// Why the transaction did not succeed.
+        reason: Box<FailReason>,
+        /// What the client had received until then.
+        received: Box<PartialResults>,
+    },
 }
 
 /// The reason why an outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum UnknownReason {
     /// There was no response before the client's timeout.
     Timeout,
@@ -119,6 +133,16 @@ pub enum UnknownReason {
     Unfinished,
     /// Any other reason, as the system reported it.
     Other(String),
+    /// A transaction on logs ended for `reason`, after its client had received some results.
+    Partial {
+        /// Why the transaction did not succeed.
+        reason: Box<UnknownReason>,
+        /// What the client had received until then.
+        received: Box<PartialResults>,
+    },
+    /// A client released a lock that it had acquired as this process. The client has had a new process number
+    /// since another call of unknown outcome, and a history cannot express that it still held the lock.
+    AcquiredAs(ProcessId),
 }
 
 impl Outcome {
@@ -137,6 +161,11 @@ impl Outcome {
         matches!(self, Outcome::Unknown(_))
     }
 
+    /// Returns the changes of a register that a successful watch has read.
+    pub fn changes(&self) -> Option<&[(u64, Value)]> {
+        if let Outcome::Ok(Reply::Changes(changes)) = self { Some(changes) } else { None }
+    }
+
     /// Returns the node that the client should try instead, if the outcome names one.
     pub fn redirect(&self) -> Option<NodeId> {
         match self {
@@ -146,23 +175,9 @@ impl Outcome {
     }
 }
 
-/// The beginning of the reason of [`UnknownReason::acquired_as`]; the number of the process follows.
-const ACQUIRED_AS: &str = "the lock was acquired before another call of unknown outcome, as process ";
-
-impl UnknownReason {
-    /// Returns the reason for the release of a lock by a client that acquired it as `process`. The client has
-    /// a new process number since another call of unknown outcome, and a history cannot express that it still
-    /// holds the lock.
-    pub fn acquired_as(process: ProcessId) -> UnknownReason {
-        UnknownReason::Other(format!("{ACQUIRED_AS}{}", process.0))
-    }
-
-    /// Returns the process in a reason from [`UnknownReason::acquired_as`]; `None` for other reasons.
-    pub fn acquired_by(&self) -> Option<ProcessId> {
-        let UnknownReason::Other(reason) = self else { return None };
-        reason.strip_prefix(ACQUIRED_AS)?.parse().ok().map(ProcessId)
-    }
-}
+/// The beginning of the text of [`UnknownReason::AcquiredAs`]; the number of the process follows.
+pub(crate) const ACQUIRED_AS: &str =
+    "the lock was acquired before another call of unknown outcome, as process ";
 
 fn value_or_nil(value: Option<Value>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
@@ -170,15 +185,16 @@ fn value_or_nil(value: Option<Value>) -> String {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(Unfinished { outcome, results, .. }) = Unfinished::of(self) {
-            return write!(f, "{outcome}, after {}", listed(&results, MopResult::to_string));
-        }
         match self {
-            Outcome::Ok(Reply::Done) => f.write_str("ok"),
-            Outcome::Ok(reply) => write!(f, "ok {reply}"),
-            Outcome::Fail(reason) => write!(f, "fail: {reason}"),
-            Outcome::Unknown(reason) => write!(f, "unknown: {reason}"),
+            Outcome::Ok(Reply::Done) => f.write_str("ok")?,
+            Outcome::Ok(reply) => write!(f, "ok {reply}")?,
+            Outcome::Fail(reason) => write!(f, "fail: {reason}")?,
+            Outcome::Unknown(reason) => write!(f, "unknown: {reason}")?,
         }
+        if let Some(received) = self.partial_results() {
+            write!(f, ", after {}", listed(&received.results, MopResult::to_string))?;
+        }
+        Ok(())
     }
 }
 
@@ -188,9 +204,6 @@ fn listed<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
 
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(text) = self.own_text() {
-            return f.write_str(&super::compat::exchange::answer_text(&text).unwrap_or(text));
-        }
         let text = match self {
             Reply::Done => "done".to_owned(),
             Reply::Read(value) => value_or_nil(*value),
@@ -200,13 +213,15 @@ impl fmt::Display for Reply {
             Reply::Held(None) => "held".to_owned(),
             Reply::Held(Some(token)) => format!("held with token {token}"),
             Reply::Balances(all) => {
-                listed(all, |(key, balance)| format!("{key}:{}", balances::show(*balance)))
+                listed(all, |(key, balance)| format!("{key}:{}", value_or_nil(balance.map(Value))))
             }
             Reply::Leader(None) => "no leader".to_owned(),
             Reply::Leader(Some((node, term))) => format!("{node} in term {term}"),
             Reply::Changes(changes) => listed(changes, |(revision, value)| format!("{revision}:{value}")),
             Reply::Txn(results) => listed(results, MopResult::to_string),
             Reply::Ledger(page) => format!("{} records of {}", page.records.len(), page.node),
+            Reply::Custom { value } => exchange::answer_text(value).unwrap_or_else(|| value.to_string()),
+            Reply::Resumed(resume) => format!("{:?}", resume.text()),
         };
         f.write_str(&text)
     }
@@ -236,7 +251,8 @@ impl fmt::Display for FailReason {
             FailReason::Stopping => f.write_str("the node is shutting down"),
             FailReason::Aborted => f.write_str("aborted"),
             FailReason::NotHeld => f.write_str("the client does not hold the lock"),
-            FailReason::Other(why) => f.write_str(plain_reason(why)),
+            FailReason::Other(why) => f.write_str(why),
+            FailReason::Partial { reason, .. } => reason.fmt(f),
         }
     }
 }
@@ -248,7 +264,9 @@ impl fmt::Display for UnknownReason {
             UnknownReason::Disconnected => f.write_str("disconnected"),
             UnknownReason::Deposed => f.write_str("leader deposed"),
             UnknownReason::Unfinished => f.write_str("run ended"),
-            UnknownReason::Other(why) => f.write_str(plain_reason(why)),
+            UnknownReason::Other(why) => f.write_str(why),
+            UnknownReason::Partial { reason, .. } => reason.fmt(f),
+            UnknownReason::AcquiredAs(process) => write!(f, "{ACQUIRED_AS}{}", process.0),
         }
     }
 }

@@ -267,9 +267,9 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses `account:balance`.
-    fn balance(&mut self) -> Parse<(Key, i64)> {
-        Ok((self.key()?, self.after(":")?.number()?))
+    /// Parses `account:balance` or `account:nil`.
+    fn balance(&mut self) -> Parse<(Key, Option<i64>)> {
+        Ok((self.key()?, self.after(":")?.value_or_nil()?.map(|balance| balance.0)))
     }
 
     /// Parses `revision:value`.

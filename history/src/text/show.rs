@@ -4,7 +4,8 @@ use crate::{Call, EventNumber, FailReason, Key, Mop, MopResult, Op, Outcome, Rep
 use std::fmt::Display;
 
 /// Formats one operation in the compact notation, such as `p0:w k1 5[3,7]`, so that `parse` reads it back.
-/// The text does not contain the reason for a failed or unknown outcome.
+/// The text does not contain the reason for a failed or unknown outcome. The notation has no form for
+/// custom operations and reads of ledgers, which `parse` therefore refuses.
 pub fn show(op: &Op<'_>) -> String {
     let reply = match op.outcome {
         Outcome::Ok(reply) => Some(reply),
@@ -23,11 +24,6 @@ pub fn show(op: &Op<'_>) -> String {
 
 /// Formats a call with its result. `reply` is `None` unless the call succeeded.
 fn call(call: &Call, reply: Option<&Reply>) -> String {
-    // The notation has no form for a custom operation. Its packed keys are read back as the same call.
-    if let Some((keys, shared)) = call.stored_assignment() {
-        return format!("{} [{}]", if shared { "subscribe" } else { "assign" }, joined(keys, Key::to_string));
-    }
-
     match (call, reply) {
         (Call::Write { key, value }, _) => format!("w {key} {value}"),
         (Call::Cas { key, expected, new }, _) => format!("cas {key} ({},{new})", value_or_nil(*expected)),
@@ -50,6 +46,9 @@ fn call(call: &Call, reply: Option<&Reply>) -> String {
             let results = if let Some(Reply::Txn(results)) = reply { &results[..] } else { &[] };
             let parts = mops.iter().enumerate().map(|(index, part)| mop(part, results.get(index)));
             format!("[{}]", parts.collect::<Vec<_>>().join(" "))
+        }
+        (Call::Assign { keys, shared }, _) => {
+            format!("{} [{}]", if *shared { "subscribe" } else { "assign" }, joined(keys, Key::to_string))
         }
         (other, reply) => read_call(other, reply),
     }
@@ -79,10 +78,6 @@ fn read_call(call: &Call, reply: Option<&Reply>) -> String {
 }
 
 fn answer(reply: &Reply) -> String {
-    if let Some(all) = reply.stored_changes() {
-        return format!("{{{}}}", joined(all, |(revision, value)| format!("{revision}:{value}")));
-    }
-
     match reply {
         Reply::Done => "done".to_owned(),
         Reply::Read(value) => value_or_nil(*value),
@@ -90,7 +85,13 @@ fn answer(reply: &Reply) -> String {
         Reply::Count(count) => count.to_string(),
         Reply::Is(true) => "yes".to_owned(),
         Reply::Is(false) => "no".to_owned(),
-        Reply::Balances(all) => format!("{{{}}}", joined(all, |(key, balance)| format!("{key}:{balance}"))),
+        Reply::Balances(all) => format!(
+            "{{{}}}",
+            joined(all, |(key, balance)| format!("{key}:{}", value_or_nil(balance.map(Value))))
+        ),
+        Reply::Changes(all) => {
+            format!("{{{}}}", joined(all, |(revision, value)| format!("{revision}:{value}")))
+        }
         Reply::Leader(None) => "nil".to_owned(),
         Reply::Leader(Some((node, term))) => format!("{node}@{term}"),
         other => other.to_string(),

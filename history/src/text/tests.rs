@@ -113,7 +113,10 @@ fn any_call(rng: &mut Rng) -> (Call, Reply) {
         14 => (Call::Guarded { key, value, token }, Reply::Done),
         15 => (Call::NextId { key }, Reply::Read(Some(value))),
         16 => (Call::Transfer { from: key, to: Key(token), amount: value.0 }, Reply::Done),
-        17 => (Call::Balances, Reply::Balances(few(rng).into_iter().map(|v| (key, v.0)).collect())),
+        17 => (
+            Call::Balances,
+            Reply::Balances(few(rng).into_iter().map(|v| (key, (v.0 % 3 != 0).then_some(v.0))).collect()),
+        ),
         18 => (Call::Leader, Reply::Leader(optional.map(|_| (NodeId(3), token)))),
         19 => {
             let changes = few(rng).into_iter().map(|value| (token, value)).collect();

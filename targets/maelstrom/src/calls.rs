@@ -6,7 +6,6 @@
 //! breaks the protocol is a `Breach`, which ends the run.
 
 use crate::message::Breach;
-use history::internal::CallView;
 use history::{Call, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -159,14 +158,15 @@ fn step(mop: &Mop) -> Json {
 impl Session {
     /// Begins a call of the workload with this name.
     pub fn begin(&mut self, call: &Call, workload: &str) -> Step {
-        if let Some(mut custom) = call.as_own()
-            && custom.arguments.is_object()
+        if let Call::Custom(custom) = call
+            && let mut request = custom.arguments.to_value()
+            && request.is_object()
         {
-            custom.arguments["type"] = custom.name.into();
-            return Step::Request(custom.arguments);
+            request["type"] = custom.name.as_str().into();
+            return Step::Request(request);
         }
-        if let CallView::Assign { keys, shared } = call.view() {
-            return self.assign(keys, shared);
+        if let Call::Assign { keys, shared } = call {
+            return self.assign(keys, *shared);
         }
 
         Step::Request(match call {
@@ -224,7 +224,7 @@ impl Session {
             return failure(call, reply).map(Step::Done);
         }
         check_type(request, reply)?;
-        if let CallView::Assign { keys, .. } = call.view() {
+        if let Call::Assign { keys, .. } = call {
             self.resume(keys, reply)?;
             return Ok(done(Reply::Done));
         }

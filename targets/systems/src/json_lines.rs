@@ -73,16 +73,9 @@ enum Kind {
 /// not support this kind of call. The program's response repeats `id`. `numbers` are given only to a program
 /// that has requested them, because an older one may refuse unknown fields.
 pub fn request(id: u64, call: &Call, numbers: Option<CallId>) -> Option<String> {
-    let mut line = match call.own_text() {
-        Some((name, arguments)) => {
-            format!("{{\"f\":{},\"id\":{id},\"value\":{arguments}}}", Json::from(name))
-        }
-        None => {
-            let mut line = call_as_json(call)?;
-            line["id"] = json!(id);
-            line.to_string()
-        }
-    };
+    let mut request = call_as_json(call)?;
+    request["id"] = json!(id);
+    let mut line = request.to_string();
     if let Some(CallId { process, number }) = numbers {
         line.insert_str(1, &format!("\"client\":{},\"request\":{number},", process.0));
     }
@@ -138,11 +131,6 @@ fn mop_with_result(call: &Mop, result: &MopResult) -> Json {
 }
 
 fn call_as_json(call: &Call) -> Option<Json> {
-    if let Some(custom) = call.as_own() {
-        let mut line = json!({"f": custom.name});
-        line["value"] = custom.arguments;
-        return Some(line);
-    }
     let (f, value) = match call {
         Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => {
             ("read", Json::Null)
@@ -167,7 +155,8 @@ fn call_as_json(call: &Call) -> Option<Json> {
         }
         Call::Leader => ("leader", Json::Null),
         Call::Ledger { .. } => ("ledger", Json::Null),
-        _ => return None,
+        Call::Custom(custom) => (custom.name.as_str(), custom.arguments.to_value()),
+        Call::Watch { .. } | Call::Assign { .. } => return None,
     };
     let mut line = json!({"f": f, "value": value});
     if let Some(key) = call.key() {
@@ -293,7 +282,8 @@ pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
         Call::Acquire { .. } => Reply::Held(fencing_token(value)?),
         Call::Balances => {
             let accounts = value.as_object()?.iter();
-            let balances = accounts.map(|(key, balance)| Some((Key(key.parse().ok()?), balance.as_i64()?)));
+            let balances =
+                accounts.map(|(key, balance)| Some((Key(key.parse().ok()?), Some(balance.as_i64()?))));
             Reply::Balances(balances.collect::<Option<_>>()?)
         }
         Call::Txn { mops } if *value == no_value() && !has_reads(mops) => {

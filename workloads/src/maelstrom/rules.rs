@@ -2,7 +2,6 @@
 
 use super::kafka::is_empty_poll;
 use checkers::{Anomaly, Budget, Checker, Report, SetFull, Verdict};
-use history::internal::CallView;
 use history::{Call, Event, FaultKind, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +56,7 @@ fn stops_node(event: &Event) -> bool {
 }
 
 fn echo_anomaly(op: &Op<'_>, must_answer: bool) -> Option<Anomaly> {
-    let text = op.call.as_own()?.arguments["echo"].take();
+    let text = op.call.as_own()?.arguments.to_value()["echo"].take();
     let (name, result) = match op.outcome {
         Outcome::Ok(reply) if reply.as_own().as_ref() != Some(&text) => ("wrong echo", reply.to_string()),
         other if !other.is_ok() && must_answer && op.completed.is_some() => {
@@ -134,8 +133,8 @@ impl Checker for Unseen {
         let mut ends = BTreeMap::new();
         let mut polled = BTreeSet::new();
         for op in history.ops().filter(|op| op.outcome.is_ok()) {
-            if let CallView::Assign { keys, shared } = op.call.view() {
-                assigned.insert(op.process, if shared { &[] } else { keys });
+            if let Call::Assign { keys, shared } = op.call {
+                assigned.insert(op.process, if *shared { &[] } else { keys.as_slice() });
             } else if is_empty_poll(op.outcome) && is_settled(op.invoked) {
                 for key in assigned.get(&op.process).copied().unwrap_or_default() {
                     ends.insert(*key, op);

@@ -92,7 +92,7 @@ impl MainCalls for OwnCalls {
         {
             recent.truncate(RECENT - 1);
             recent.push_front(Success {
-                arguments: call.arguments,
+                arguments: call.arguments.to_value(),
                 result: reply.as_own().unwrap_or_default(),
             });
         }
@@ -221,7 +221,8 @@ impl Generator for FinalOperations {
             && let Some(operation) = self.workload.operations.get(&call.name)
         {
             let keys = operation.arguments.iter().filter(|(_, argument)| **argument == Argument::Key);
-            self.keys.extend(keys.filter_map(|(name, _)| call.arguments[name].as_u64()));
+            let arguments = call.arguments.to_value();
+            self.keys.extend(keys.filter_map(|(name, _)| arguments[name].as_u64()));
         }
     }
 }

@@ -165,8 +165,7 @@ pub fn for_checking(name: &str, operations: Vec<String>) -> Workload {
 mod tests {
     use super::*;
     use crate::{Context, Generator, GeneratorStep};
-    use history::own::OwnCall;
-    use history::{Event, FailReason, NodeId, Outcome, ProcessId, Reply, Time};
+    use history::{CustomCall, Event, FailReason, NodeId, Outcome, ProcessId, Reply, Time};
     use serde_json::json;
     use std::collections::BTreeSet;
 
@@ -177,7 +176,7 @@ mod tests {
 
     /// Returns the calls of both phases. Those of `buy` with an even order fail, and the others return a
     /// ticket.
-    fn calls(section: &Json, seed: u64) -> [Vec<OwnCall>; 2] {
+    fn calls(section: &Json, seed: u64) -> [Vec<CustomCall>; 2] {
         let settings = Settings { ops: Some(300), ..Settings::default() };
         let workload = parse(section).unwrap().workload("seats", &settings, &Rng::new(seed)).unwrap();
         let mut generators: [Box<dyn Generator>; 2] = [workload.main, workload.finale];
@@ -194,8 +193,8 @@ mod tests {
                         continue;
                     }
                 };
-                let own = call.as_own().unwrap();
-                let outcome = match own.arguments["order"].as_i64() {
+                let own = call.as_own().unwrap().clone();
+                let outcome = match own.arguments.to_value()["order"].as_i64() {
                     Some(order) if own.name == "buy" && order % 2 == 0 => Outcome::Fail(FailReason::Aborted),
                     order => Outcome::Ok(Reply::own(&json!({"ticket": order.map(|order| -order)}))),
                 };
@@ -211,11 +210,11 @@ mod tests {
         })
     }
 
-    fn values(calls: &[OwnCall], operation: &str, argument: &str) -> Vec<Json> {
+    fn values(calls: &[CustomCall], operation: &str, argument: &str) -> Vec<Json> {
         calls
             .iter()
             .filter(|call| call.name == operation)
-            .map(|call| call.arguments[argument].clone())
+            .map(|call| call.arguments.to_value()[argument].clone())
             .collect()
     }
 
@@ -242,8 +241,11 @@ mod tests {
         }
         assert!(values(&main, "buy", "note").iter().all(|note| note.as_str().unwrap().len() == 33));
         for cancel in main.iter().filter(|call| call.name == "cancel") {
-            let order = cancel.arguments["order"].as_i64().unwrap();
-            assert!(order % 2 == 1 && cancel.arguments["code"] == -order, "of one success: {cancel:?}");
+            let order = cancel.arguments.to_value()["order"].as_i64().unwrap();
+            assert!(
+                order % 2 == 1 && cancel.arguments.to_value()["code"] == -order,
+                "of one success: {cancel:?}"
+            );
         }
         // The final phase ends with its first success, and repeats no unique number.
         let orders = values(&finale, "buy", "order");

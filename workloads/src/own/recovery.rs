@@ -106,10 +106,10 @@ impl Recovery {
         for (name, argument) in &operation.arguments {
             if *argument == Argument::Key {
                 self.recent_keys.truncate(RECENT_KEYS - 1);
-                self.recent_keys.push_front(call.arguments[name].clone());
+                self.recent_keys.push_front(call.arguments.to_value()[name].take());
             }
         }
-        self.open.insert(process, (call.name, node));
+        self.open.insert(process, (call.name.clone(), node));
     }
 
     fn note_outcome(&mut self, process: ProcessId, outcome: &Outcome) {

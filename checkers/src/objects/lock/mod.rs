@@ -8,7 +8,7 @@ pub mod reentrant;
 
 use crate::{Budget, FastPath, Interpretation, Item, Model, Object};
 use clients::OwnedLock;
-use history::{Call, History, IdInfo, Key, Op, Outcome, ProcessId, Reply};
+use history::{Call, History, IdInfo, Key, Op, Outcome, ProcessId, Reply, UnknownReason};
 use std::collections::BTreeSet;
 
 /// The model of a lock, initially free. [`Linearizable`](crate::Linearizable) checks histories against it.
@@ -93,7 +93,7 @@ impl Model for Lock {
 /// process that acquired the lock, that process is used in place of the process of the call.
 pub(crate) fn client_of(op: &Op<'_>, ids: &IdInfo) -> ProcessId {
     let process = match op.outcome {
-        Outcome::Unknown(reason) => reason.acquired_by().unwrap_or(op.process),
+        Outcome::Unknown(UnknownReason::AcquiredAs(holder)) => *holder,
         _ => op.process,
     };
     ids.clients.client(process).unwrap_or(process)

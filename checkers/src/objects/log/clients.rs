@@ -10,8 +10,7 @@
 use super::contents::{Logs, Passed};
 use super::operations::Operation;
 use crate::Anomaly;
-use history::internal::{CallView, Resume};
-use history::{Key, Outcome, ProcessId};
+use history::{Call, Key, Outcome, ProcessId, Resume};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -35,10 +34,10 @@ pub(super) fn follow(ops: &[Operation<'_>], logs: &Logs, anomalies: &mut Vec<Ano
         let mut consumer = Consumer::default();
         let mut sent = BTreeMap::new();
         for (index, operation) in of_process.iter().enumerate() {
-            if let CallView::Assign { keys, shared } = operation.op.call.view()
+            if let Call::Assign { keys, shared } = operation.op.call
                 && let Outcome::Ok(reply) = operation.op.outcome
             {
-                consumer.assign(keys, shared, Resume::of(reply));
+                consumer.assign(keys, *shared, Resume::of(reply));
             }
             anomalies.extend(sends(operation, ops, logs, &mut sent));
             anomalies.extend(consumer.polls(operation, of_process.get(index + 1).copied(), logs));
@@ -125,8 +124,8 @@ impl Consumer {
 
     /// Returns the logs that moved during a transaction. `next` is the next operation of its process.
     fn moved<'o>(&self, operation: &'o Operation<'_>, next: Option<&'o Operation<'_>>) -> &'o [Key] {
-        let Some(next) = next.map(|next| &next.op) else { return &operation.rebalanced };
-        let CallView::Assign { keys, shared: true } = next.call.view() else { return &operation.rebalanced };
+        let Some(next) = next.map(|next| &next.op) else { return operation.rebalanced };
+        let Call::Assign { keys, shared: true } = next.call else { return operation.rebalanced };
         let resume = match next.outcome {
             Outcome::Ok(reply) => Resume::of(reply),
             _ => Resume::Committed,
@@ -138,7 +137,7 @@ impl Consumer {
             }
             Resume::Kept | Resume::Beginning => false,
         };
-        if is_rebalance && operation.rebalanced.is_empty() { keys } else { &operation.rebalanced }
+        if is_rebalance && operation.rebalanced.is_empty() { keys } else { operation.rebalanced }
     }
 
     /// Finds the messages of a transaction that do not follow the position in their log.

@@ -1,18 +1,16 @@
 //! Operations on logs with all results that their clients received, whatever the outcome.
 
 use crate::explanation::hints;
-use history::internal::Unfinished;
 use history::{Call, Key, Mop, MopResult, Op, Outcome, Reply, Value};
-use std::borrow::Cow;
 
 /// An operation. Only transactions have micro-operations.
 pub(super) struct Operation<'h> {
     pub op: Op<'h>,
     pub mops: &'h [Mop],
     /// The results of the micro-operations. If the transaction did not finish, only the first ones have one.
-    results: Cow<'h, [MopResult]>,
+    results: &'h [MopResult],
     /// The logs that moved during a transaction that did not succeed.
-    pub rebalanced: Vec<Key>,
+    pub rebalanced: &'h [Key],
     /// If the outcome is unknown: the index of a successful operation that polled one of the messages, which
     /// proves that this transaction has committed.
     pub proved_by: Option<usize>,
@@ -21,10 +19,10 @@ pub(super) struct Operation<'h> {
 impl<'h> Operation<'h> {
     pub fn of(op: Op<'h>) -> Operation<'h> {
         let mops = if let Call::Txn { mops } = op.call { &mops[..] } else { &[] };
-        let (results, rebalanced) = match (op.outcome, Unfinished::of(op.outcome)) {
-            (Outcome::Ok(Reply::Txn(results)), _) => (Cow::Borrowed(&results[..]), Vec::new()),
-            (_, Some(unfinished)) => (Cow::Owned(unfinished.results), unfinished.rebalanced),
-            _ => (Cow::default(), Vec::new()),
+        let (results, rebalanced): (&[MopResult], &[Key]) = match (op.outcome, op.outcome.partial_results()) {
+            (Outcome::Ok(Reply::Txn(results)), _) => (results, &[]),
+            (_, Some(received)) => (&received.results, &received.rebalanced),
+            _ => (&[], &[]),
         };
         Operation { op, mops, results, rebalanced, proved_by: None }
     }
@@ -64,8 +62,6 @@ impl<'h> Operation<'h> {
 
     /// Returns the hint that a failure may have been recorded wrongly, or nothing.
     pub fn failure_hint(&self) -> String {
-        let unfinished = Unfinished::of(self.op.outcome);
-        let outcome = unfinished.as_ref().map_or(self.op.outcome, |unfinished| &unfinished.outcome);
-        hints::misrecorded(hints::ambiguous_failure(outcome))
+        hints::misrecorded(hints::ambiguous_failure(&self.op.outcome.without_partial_results()))
     }
 }

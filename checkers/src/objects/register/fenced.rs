@@ -3,7 +3,8 @@
 //! Acknowledged writes must come in the order of their tokens, which is checked in O(n log n). That decides
 //! histories without reads and without unknown outcomes; others need a search as well.
 
-use crate::{FastPath, Interpretation, Item, Model, Object, stages};
+use crate::objects::stages;
+use crate::{FastPath, Interpretation, Item, Model, Object};
 use history::{Call, Op, Outcome, Reply, Value};
 
 /// The model of a register that the holders of a lock write, initially empty. It rejects a write with a

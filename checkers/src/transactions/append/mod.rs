@@ -39,11 +39,9 @@ mod versions;
 use super::Isolation;
 use super::cycle_analysis::CycleAnalysis;
 use super::direct_anomalies::{DirectAnomalies, NONE};
-use super::finding::Failure;
 use super::graph::Edge;
 use super::graph::order;
-use super::level::Level;
-use super::phenomenon::{Order, Phenomenon};
+use super::phenomenon::{Failure, Order, Phenomenon};
 use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
 use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
 use super::search::saturate::ExecutionKind;
@@ -112,7 +110,7 @@ impl Default for ListAppend {
 impl TxnChecker for ListAppend {
     type Recorded = RecordedLists;
 
-    fn check_recorded(self, level: Level, recorded: &RecordedLists, budget: &Budget) -> Report {
+    fn check_recorded(self, recorded: &RecordedLists, budget: &Budget) -> Report {
         if let Some((event, why)) = &recorded.unsupported {
             return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
         }
@@ -139,10 +137,10 @@ impl TxnChecker for ListAppend {
         drop(scan);
         let analysis = CycleAnalysis::of(vertices as usize, &edges);
 
+        let expect = self.expect;
         let mut report_builder =
-            ReportBuilder::new(self.name(), level, &recorded.table, [&direct.counts, &analysis.counts]);
+            ReportBuilder::new(self.name(), expect, &recorded.table, [&direct.counts, &analysis.counts]);
         let explainer = ListExplainer { recorded, versions: &versions };
-        let expect = level.base();
         let has_internal = direct.counts.contains_key(&Phenomenon::Internal);
         let execution = expect.execution();
         let respects = expect.respects();
@@ -160,7 +158,7 @@ impl TxnChecker for ListAppend {
             report_builder
                 .report(direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles).collect(), None)
         } else if let Some(clean) = dirty_reads::without_failed(recorded) {
-            let clean = self.check_recorded(level, &clean, budget);
+            let clean = self.check_recorded(&clean, budget);
             match clean.verdict {
                 Verdict::Valid => report_builder.report(Vec::new(), None),
                 Verdict::Unknown => report_builder.report(Vec::new(), Some(clean.summary)),
@@ -169,7 +167,7 @@ impl TxnChecker for ListAppend {
                 }
             }
         } else {
-            match analysed.confirm(level, stamps.is_proof(), budget) {
+            match analysed.confirm(expect, stamps.is_proof(), budget) {
                 Ok(()) => report_builder.report(Vec::new(), None),
                 Err(Failure::Undecided(unknown_reason)) => {
                     report_builder.report(Vec::new(), Some(unknown_reason))
@@ -183,9 +181,9 @@ impl TxnChecker for ListAppend {
 
         // After a violation, look for a weaker level that the history does satisfy.
         if report_builder.is_violated() && versions.ambiguous.is_empty() {
-            report = weaker_level::add_to(report, level, &report_builder.found, budget, |weaker, budget| {
+            report = weaker_level::add_to(report, expect, &report_builder.found, budget, |weaker, budget| {
                 weaker.implies(Isolation::SnapshotIsolation)
-                    && analysed.confirm(weaker.into(), false, budget).is_ok()
+                    && analysed.confirm(weaker, false, budget).is_ok()
             });
         }
         stamps.measure(report).measure("committed appends never read", versions.unseen_appends)
@@ -214,7 +212,7 @@ struct Analysed<'a> {
 impl Analysed<'_> {
     /// Confirms a level after no anomaly was found that it forbids. `is_proved` says whether timestamps prove
     /// it.
-    fn confirm(&self, level: Level, is_proved: bool, budget: &Budget) -> Result<(), Failure> {
+    fn confirm(&self, level: Isolation, is_proved: bool, budget: &Budget) -> Result<(), Failure> {
         let recorded = self.explainer.recorded;
         let versions = self.explainer.versions;
         if let Some(unknown_reason) = unknown_reason(recorded, versions) {
@@ -226,7 +224,7 @@ impl Analysed<'_> {
             return Ok(());
         }
 
-        let respects = level.base().respects();
+        let respects = level.respects();
         if self.has_internal {
             own_writes::check(self.explainer, |read: MicroOp, append: MicroOp| {
                 let position = versions.position[append.arg as usize];
@@ -266,7 +264,7 @@ impl Analysed<'_> {
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
             }
             PolygraphResult::NoVersionOrder(cycles) => {
-                let what = Phenomenon::NoSnapshots(respects).into();
+                let what = Phenomenon::NoSnapshots(respects);
                 Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles)]))
             }
             PolygraphResult::LimitReached { choices } => Err(Failure::Undecided(format!(
@@ -339,10 +337,10 @@ impl Checker for ListAppend {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        self.check_recorded(self.expect.into(), &TxnRecorder::of(history), budget)
+        self.check_recorded(&TxnRecorder::of(history), budget)
     }
 
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
-        Some(Box::new(OnlineTxnChecker::new(*self, self.expect.into())))
+        Some(Box::new(OnlineTxnChecker::new(*self)))
     }
 }

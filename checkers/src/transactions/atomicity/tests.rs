@@ -65,7 +65,12 @@ fn the_rules_of_atomic_commitment() {
         ("D11", "1:began(2,3) 2:yes 3:yes 2:pre 3:abort", "A txn w1=7 ?", Verdict::Invalid, "AC4,NB"),
         ("D12", &format!("{sound} 2:applied 2:applied"), "A txn w1=7", Verdict::Invalid, "duplicate effect"),
     ] {
-        let checker = Atomicity { records: records(log), nonblocking: true, grace: Duration::from_secs(5) };
+        let checker = Atomicity {
+            records: records(log),
+            nonblocking: true,
+            grace: Duration::from_secs(5),
+            may_abort: false,
+        };
         let report = checker.check(&with_final(client), &Budget::default());
         let mut names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         names.sort_unstable();

@@ -14,7 +14,6 @@ use crate::transactions::direct_anomalies::{DirectAnomaly, NONE};
 use crate::transactions::explainer::{
     Explainer, NamedTxn, direct_anomaly, events, lines, link, name_among, names, rules_out, txn,
 };
-use crate::transactions::finding::Finding;
 use crate::transactions::graph::cycle_finder::Cycle;
 use crate::transactions::graph::kind;
 use crate::transactions::phenomenon::Phenomenon;
@@ -204,7 +203,7 @@ impl RegisterExplainer<'_> {
 
     /// Creates the anomaly `what` for a cycle of commits, each of which had to come before the next one.
     /// `forced` contains the reasons for their order.
-    pub fn explain_commit_cycle(&self, what: Finding, cycle: &Cycle, forced: &[ForcedOrder]) -> Anomaly {
+    pub fn explain_commit_cycle(&self, what: Phenomenon, cycle: &Cycle, forced: &[ForcedOrder]) -> Anomaly {
         let table = &self.recorded.table;
         let beginning = table.len() as u32;
         let mut steps = Vec::new();

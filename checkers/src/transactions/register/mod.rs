@@ -35,12 +35,10 @@ mod weak;
 use super::Isolation;
 use super::cycle_analysis::CycleAnalysis;
 use super::direct_anomalies::{DirectAnomalies, NONE};
-use super::finding::Failure;
 use super::graph::fan_out::FanOut;
 use super::graph::order;
 use super::graph::{Edge, kind};
-use super::level::Level;
-use super::phenomenon::{Order, Phenomenon};
+use super::phenomenon::{Failure, Order, Phenomenon};
 use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
 use super::search::heuristic_order;
 use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
@@ -99,7 +97,7 @@ impl Default for RwRegister {
 impl TxnChecker for RwRegister {
     type Recorded = RecordedRegisters;
 
-    fn check_recorded(mut self, level: Level, recorded: &RecordedRegisters, budget: &Budget) -> Report {
+    fn check_recorded(mut self, recorded: &RecordedRegisters, budget: &Budget) -> Report {
         self.initial = self.initial.or(recorded.initial);
         if let Some((event, why)) = &recorded.unsupported {
             return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
@@ -119,7 +117,7 @@ impl TxnChecker for RwRegister {
         let known = KnownDependencies::of(recorded, &versions);
         let analysis = CycleAnalysis::of(known.vertices as usize, &known.edges);
         let mut report_builder =
-            ReportBuilder::new(self.name(), level, &recorded.table, [&direct.counts, &analysis.counts]);
+            ReportBuilder::new(self.name(), self.expect, &recorded.table, [&direct.counts, &analysis.counts]);
         let explainer = RegisterExplainer { recorded, versions: &versions };
         let execution = self.expect.execution();
         let respects = self.expect.respects();
@@ -141,7 +139,7 @@ impl TxnChecker for RwRegister {
             self.search_with_repeated_value(&explainer, *version, budget)
         } else {
             drop(analysis);
-            if stamps.is_proof() { Ok(()) } else { self.search(level, &explainer, &known, budget) }
+            if stamps.is_proof() { Ok(()) } else { self.search(&explainer, &known, budget) }
         };
         match decided {
             Ok(()) => {}
@@ -159,10 +157,11 @@ impl TxnChecker for RwRegister {
         }
         let mut report = report_builder.report(self.hinted(&explainer, anomalies), None);
         if versions.ambiguous.is_empty() {
-            report = weaker_level::add_to(report, level, &report_builder.found, budget, |expect, budget| {
-                is_candidate(expect)
-                    && RwRegister { expect, ..self }.search(expect.into(), &explainer, &known, budget).is_ok()
-            });
+            report =
+                weaker_level::add_to(report, self.expect, &report_builder.found, budget, |expect, budget| {
+                    is_candidate(expect)
+                        && RwRegister { expect, ..self }.search(&explainer, &known, budget).is_ok()
+                });
         }
         stamps.measure(report)
     }
@@ -212,12 +211,11 @@ impl RwRegister {
     /// Decides what the known dependencies leave open.
     fn search(
         self,
-        level: Level,
         explainer: &RegisterExplainer<'_>,
         known: &KnownDependencies,
         budget: &Budget,
     ) -> Result<(), Failure> {
-        if !level.requires_own_writes() {
+        if !self.expect.requires_own_writes() {
             return Ok(());
         }
         if !Phenomenon::Internal.forbidden_by(self.expect) {
@@ -226,29 +224,25 @@ impl RwRegister {
 
         let recorded = explainer.recorded;
         let versions = explainer.versions;
-        match level {
-            Level::Isolation(Isolation::MonotonicAtomicView) => {
+        match self.expect {
+            Isolation::MonotonicAtomicView => {
                 RwRegister::explain_weak(explainer, weak::check_atomic_view(recorded, versions), budget)
             }
-            Level::Isolation(Isolation::RcAtomicVisibility) => {
+            Isolation::RcAtomicVisibility => {
                 RwRegister::check_weak(explainer, Phenomenon::NonMonotonicRead, budget)
             }
-            Level::Isolation(Isolation::ReadAtomic) => {
-                RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget)
-            }
-            Level::Isolation(Isolation::Causal) => {
-                RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget)
-            }
+            Isolation::ReadAtomic => RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget),
+            Isolation::Causal => RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget),
             // A violation is reported as that of the weakest model that is violated.
-            Level::Isolation(Isolation::UpdateAtomic) => {
+            Isolation::UpdateAtomic => {
                 RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget)?;
-                self.find_version_order(level, explainer, known, budget)
+                self.find_version_order(explainer, known, budget)
             }
-            Level::Isolation(Isolation::PrefixConsistency) => {
+            Isolation::PrefixConsistency => {
                 RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget)?;
-                self.find_version_order(level, explainer, known, budget)
+                self.find_version_order(explainer, known, budget)
             }
-            _ => self.find_version_order(level, explainer, known, budget),
+            _ => self.find_version_order(explainer, known, budget),
         }
     }
 
@@ -288,7 +282,6 @@ impl RwRegister {
     /// Looks for an order of all versions.
     fn find_version_order(
         self,
-        level: Level,
         explainer: &RegisterExplainer<'_>,
         known: &KnownDependencies,
         budget: &Budget,
@@ -304,7 +297,7 @@ impl RwRegister {
             let places = guess_places(&recorded.table, &index, known, ExecutionKind::Snapshots, &[]);
             let accesses = accesses::of(recorded, versions);
             return visibility::decide(
-                level,
+                self.expect,
                 &accesses,
                 explainer,
                 &|txn| u64::from(places[txn as usize]),
@@ -338,8 +331,7 @@ impl RwRegister {
                     ExecutionKind::Serial => Phenomenon::NoOrder(respects),
                     ExecutionKind::Snapshots => Phenomenon::NoSnapshots(respects),
                     ExecutionKind::Prefixes => Phenomenon::NoPrefixes,
-                }
-                .into();
+                };
                 Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles)]))
             }
             PolygraphResult::LimitReached { choices } => Err(Failure::Undecided(format!(
@@ -576,10 +568,10 @@ impl Checker for RwRegister {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        self.check_recorded(self.expect.into(), &TxnRecorder::of(history), budget)
+        self.check_recorded(&TxnRecorder::of(history), budget)
     }
 
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
-        Some(Box::new(OnlineTxnChecker::new(*self, self.expect.into())))
+        Some(Box::new(OnlineTxnChecker::new(*self)))
     }
 }

@@ -10,7 +10,7 @@ use super::explain_registers::RegisterExplainer;
 use super::recorded::RecordedRegisters;
 use crate::consistency::linearizable::{Linearized, NoOrder, linearize_reducing};
 use crate::transactions::explainer;
-use crate::transactions::finding::Failure;
+use crate::transactions::phenomenon::Failure;
 use crate::transactions::phenomenon::{Order, Phenomenon};
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable, UNREAD};
 use crate::{Anomaly, Budget, Interpretation, Item, Model, NEVER, Object};
@@ -104,7 +104,7 @@ pub(super) fn find_order(
             Linearized::Valid => {}
             Linearized::Invalid(evidence) => {
                 let what = Phenomenon::NoOrder(Order::Realtime);
-                return Err(Failure::Violated(what.into(), vec![explain(explainer, what, &evidence)]));
+                return Err(Failure::Violated(what, vec![explain(explainer, what, &evidence)]));
             }
             Linearized::Unknown(why) => result = result.and(Err(Failure::Undecided(why))),
         }

@@ -10,7 +10,6 @@
 use super::recorded::RecordedRegisters;
 use super::versions::RegisterVersions;
 use crate::Budget;
-use crate::transactions::finding::Finding;
 use crate::transactions::graph::cycle_finder::{Cycle, CycleFinder};
 use crate::transactions::graph::cycles::{CycleFinding, mask};
 use crate::transactions::graph::{Edge, Graph, kind};
@@ -41,7 +40,7 @@ pub(crate) enum WeakResult {
     Valid,
     /// The anomaly that was found, with cycles of commits that show it and the reasons for the order of these
     /// commits.
-    Invalid(Finding, Vec<Cycle>, Vec<ForcedOrder>),
+    Invalid(Phenomenon, Vec<Cycle>, Vec<ForcedOrder>),
     /// The check needs more memory than the budget allows.
     TooLarge,
 }
@@ -67,7 +66,7 @@ pub(crate) fn check_recorded(
         };
         let cycles = facts.cycles(&forced);
         if !cycles.is_empty() {
-            return WeakResult::Invalid(what.into(), cycles, forced);
+            return WeakResult::Invalid(what, cycles, forced);
         }
         if what == until {
             break;
@@ -85,7 +84,7 @@ pub(crate) fn check_atomic_view(recorded: &RecordedRegisters, versions: &Registe
     if cycles.is_empty() {
         WeakResult::Valid
     } else {
-        WeakResult::Invalid(Finding::VanishedTransaction, cycles, forced)
+        WeakResult::Invalid(Phenomenon::VanishedTransaction, cycles, forced)
     }
 }
 

@@ -10,7 +10,6 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::internal::NO_BALANCE;
 use history::{Call, EventNumber, History, Key, Op, Outcome, Reply};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +96,7 @@ impl Bank {
             let counted: Vec<_> = balances
                 .iter()
                 .copied()
-                .filter(|(_, balance)| checks_accounts || *balance != NO_BALANCE)
+                .filter(|(_, balance)| checks_accounts || balance.is_some())
                 .collect();
             let is_account = |key: &Key| match &self.accounts {
                 Some(accounts) => accounts.contains(key),
@@ -135,7 +134,7 @@ impl Bank {
 
 /// Returns each account with the index of the event after which it may exist: 0 for the accounts of the
 /// `first` read, and otherwise the invocation of the first transfer that names it.
-fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usize> {
+fn named_accounts(history: &History, first: &[(Key, Option<i64>)]) -> BTreeMap<Key, usize> {
     let mut accounts: BTreeMap<Key, usize> = first.iter().map(|(key, _)| (*key, 0)).collect();
     for op in history.ops() {
         if let Call::Transfer { from, to, .. } = op.call {
@@ -147,7 +146,7 @@ fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usiz
 }
 
 /// A successful read of all accounts, with the balances.
-type Read<'h> = (Op<'h>, &'h [(Key, i64)]);
+type Read<'h> = (Op<'h>, &'h [(Key, Option<i64>)]);
 
 fn is_transfer(op: &Op<'_>) -> bool {
     matches!(op.call, Call::Transfer { .. })
@@ -208,12 +207,8 @@ fn most_frequent(totals: impl Iterator<Item = i128>) -> i128 {
     seen.into_iter().max_by_key(|(_, seen)| *seen).map_or(0, |(total, _)| total)
 }
 
-fn sum(balances: &[(Key, i64)]) -> i128 {
-    balances
-        .iter()
-        .filter(|(_, balance)| *balance != NO_BALANCE)
-        .map(|(_, balance)| i128::from(*balance))
-        .sum()
+fn sum(balances: &[(Key, Option<i64>)]) -> i128 {
+    balances.iter().filter_map(|(_, balance)| balance.map(i128::from)).sum()
 }
 
 impl Bank {
@@ -221,7 +216,7 @@ impl Bank {
     /// total and returns what may explain it.
     fn anomalies_of(
         &self,
-        all: &[(Key, i64)],
+        all: &[(Key, Option<i64>)],
         total: i128,
         is_account: impl Fn(&Key) -> bool,
         hint: impl FnOnce(i128) -> String,
@@ -235,9 +230,12 @@ impl Bank {
             } else if !shown.insert(*key) {
                 found.push(("unexpected account", format!("A read returned {key} twice.")));
             }
-            if *balance == NO_BALANCE {
+            if balance.is_none() {
                 found.push(("missing account", format!("A read returned no balance for {key}.")));
-            } else if *balance < 0 && !self.overdraft {
+            } else if let Some(balance) = balance
+                && *balance < 0
+                && !self.overdraft
+            {
                 found
                     .push(("negative balance", format!("A read returned a balance of {balance} for {key}.")));
             }

@@ -6,7 +6,7 @@
 
 use super::txn::{End, OracleMop, Txn};
 use crate::Isolation::*;
-use crate::transactions::level::Level;
+use crate::transactions::Isolation;
 
 type Set = u32;
 
@@ -20,7 +20,7 @@ enum Op {
 
 /// Returns for each of `levels` whether it holds. A transaction of unknown outcome has committed if it was
 /// read.
-pub(super) fn holding(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> {
+pub(super) fn holding(txns: &[Txn], lists: bool, levels: &[Isolation]) -> Vec<bool> {
     let ops: Vec<Vec<Op>> = txns.iter().map(ops).collect();
     let writer = |key: u64, value: i64| {
         let wrote = |op: &Op| matches!(op, Op::Write(k, v) if (*k, *v) == (key, value));
@@ -185,21 +185,21 @@ impl Execution {
         Some(Execution { count: order.len(), events, session, time, is_committed, reads_own_writes })
     }
 
-    fn satisfies(&self, level: Level) -> bool {
+    fn satisfies(&self, level: Isolation) -> bool {
         use Axiom::*;
         let respects = |earlier: &[Set]| (0..self.count).all(|txn| earlier[txn] & !before(txn) == 0);
         let model = match level {
-            Level::Isolation(ReadUncommitted) => return true,
-            Level::Isolation(StrongSessionReadUncommitted) => return respects(&self.session),
-            Level::Isolation(StrongReadUncommitted) => return respects(&self.time),
+            ReadUncommitted => return true,
+            StrongSessionReadUncommitted => return respects(&self.session),
+            StrongReadUncommitted => return respects(&self.time),
             _ if !self.is_committed => return false,
-            Level::Isolation(ReadCommitted) => return true,
-            Level::Isolation(StrongSessionReadCommitted) => return respects(&self.session),
-            Level::Isolation(StrongReadCommitted) => return respects(&self.time),
+            ReadCommitted => return true,
+            StrongSessionReadCommitted => return respects(&self.session),
+            StrongReadCommitted => return respects(&self.time),
             _ if !self.reads_own_writes => return false,
-            Level::MonotonicView => return !self.has_g_monotonic(),
-            Level::MonotonicSnapshotRead => return self.reads_growing_snapshots(),
-            Level::Isolation(model) => model,
+            MonotonicView => return !self.has_g_monotonic(),
+            MonotonicSnapshotRead => return self.reads_growing_snapshots(),
+            model => model,
         };
         let all = before(self.count);
         let writers =

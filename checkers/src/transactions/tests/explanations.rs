@@ -2,7 +2,6 @@
 //! intended change, `just renew` writes the new texts; read them before you commit.
 
 use crate::Budget;
-use crate::transactions::level::Level;
 use history::{History, Time, text};
 use std::fmt::Write;
 
@@ -22,10 +21,10 @@ fn explanations(model: &str, expect: &str, text: &str) -> String {
     for (at, entry) in text::parse(text).expect(text).entries().iter().enumerate() {
         slow.push(Time::from_millis(100 * at as u64), entry.event.clone()).unwrap();
     }
-    let expect = Level::all().into_iter().find(|level| level.name() == expect).unwrap();
-    let checker = match model {
-        "list-append" => expect.list_checker(),
-        _ => expect.register_checker(),
+    let expect = expect.parse().unwrap();
+    let checker: Box<dyn crate::Checker> = match model {
+        "list-append" => Box::new(crate::ListAppend::new(expect)),
+        _ => Box::new(crate::RwRegister::new(expect)),
     };
     let report = checker.check(&slow, &Budget::default());
     let mut page = String::new();

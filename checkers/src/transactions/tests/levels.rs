@@ -6,15 +6,14 @@ use super::txn::{self, Txn};
 use super::{cases, random, replicas, tally};
 use crate::synthetic::replicated::{self, Lag};
 use crate::synthetic::transactions::{Database, Objects, Shape, simulate};
-use crate::transactions::level::Level;
-use crate::{Isolation, Report, Verdict};
+use crate::{Checker, Isolation, ListAppend, Report, RwRegister, Verdict};
 use history::{History, text};
 
-const LEVELS: usize = 26;
+const LEVELS: usize = Isolation::ALL.len();
 
-fn check(level: Level, lists: bool, history: &History) -> Report {
-    let checker = if lists { level.list_checker() } else { level.register_checker() };
-    let report = checker.report(history);
+fn check(level: Isolation, lists: bool, history: &History) -> Report {
+    let report =
+        if lists { ListAppend::new(level).report(history) } else { RwRegister::new(level).report(history) };
     for anomaly in &report.anomalies {
         let is_explained = !anomaly.story.contains("the data show it") && anomaly.rule().is_some();
         assert!(is_explained && !anomaly.events.is_empty(), "{level}: {anomaly:?}");
@@ -23,7 +22,7 @@ fn check(level: Level, lists: bool, history: &History) -> Report {
 }
 
 /// Checks a history at every level, and returns for each whether its definition holds.
-fn compare(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> {
+fn compare(txns: &[Txn], lists: bool, levels: &[Isolation]) -> Vec<bool> {
     let history = txn::history(txns);
     let holds = holding(txns, lists, levels);
     for (level, holds) in levels.iter().zip(&holds) {
@@ -46,7 +45,7 @@ fn compare(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> {
 }
 
 /// Returns whether the same histories without predicates and start times satisfy both levels.
-fn are_equivalent(one: Level, other: Level, lists: bool) -> bool {
+fn are_equivalent(one: Isolation, other: Isolation, lists: bool) -> bool {
     use Isolation::*;
     // Every order of the versions of registers fits their reads if these may be dirty.
     let dirty: &[Isolation] =
@@ -56,15 +55,13 @@ fn are_equivalent(one: Level, other: Level, lists: bool) -> bool {
         &[RepeatableRead, Serializable][..],
         dirty,
     ];
-    classes
-        .iter()
-        .any(|class| [one, other].iter().all(|level| class.iter().any(|model| Level::from(*model) == *level)))
+    classes.iter().any(|class| [one, other].iter().all(|level| class.contains(level)))
 }
 
 /// Compares random histories with the definitions. With enough of them, it also requires that they tell any
 /// two levels apart.
 fn random_histories_agree(lists: bool) {
-    let levels = Level::all();
+    let levels = Isolation::ALL;
     let count = cases(tiers::scaled(10_000, 100_000));
     assert_eq!(levels.len(), LEVELS);
     // For each pair of levels, the number of histories that satisfy the first but not the second.
@@ -76,7 +73,7 @@ fn random_histories_agree(lists: bool) {
             (Isolation::SnapshotIsolation, snapshot(&txns, Respect::Nothing)),
         ];
         for (model, expected) in by_execution {
-            let place = levels.iter().position(|level| *level == model.into()).unwrap();
+            let place = levels.iter().position(|level| *level == model).unwrap();
             assert_eq!(holds[place], expected, "the oracles disagree on {model}: {txns:?}");
         }
         std::array::from_fn(|pair| {
@@ -166,7 +163,7 @@ const SEPARATIONS: &[(&str, &str, &str, &str)] = &[
 
 #[test]
 fn each_level_is_told_from_its_neighbours() {
-    let levels = Level::all();
+    let levels = Isolation::ALL;
     for (text, violated, anomaly, satisfied) in SEPARATIONS {
         let history = text::parse(text).expect(text);
         let lists = !text.contains('w');
@@ -180,8 +177,7 @@ fn each_level_is_told_from_its_neighbours() {
 
 #[test]
 fn a_list_must_not_lack_an_earlier_append_of_a_transaction_that_it_shows() {
-    let report =
-        check(Isolation::ReadUncommitted.into(), true, &text::parse("A:[ax1 ax2]; B:[rx2]").unwrap());
+    let report = check(Isolation::ReadUncommitted, true, &text::parse("A:[ax1 ax2]; B:[rx2]").unwrap());
     assert!(report.anomalies[0].story.contains("saw 2 in k0 without the element"), "{report}");
 }
 
@@ -189,7 +185,7 @@ fn a_list_must_not_lack_an_earlier_append_of_a_transaction_that_it_shows() {
 fn a_check_that_runs_out_of_time_is_unknown() {
     let history = text::parse("A:[ax1]; B:[ay1]; C:[rx1 ry]; D:[rx ry1]").unwrap();
     let budget = crate::Budget::new(std::time::Duration::ZERO, 1 << 30);
-    let report = Level::from(Isolation::Causal).list_checker().check(&history, &budget);
+    let report = ListAppend::new(Isolation::Causal).check(&history, &budget);
     assert!(report.verdict == Verdict::Unknown && report.summary.contains("--time-budget"), "{report}");
 }
 
@@ -201,8 +197,8 @@ fn long_histories_of_snapshot_isolation_satisfy_exactly_the_levels_that_it_impli
     for (objects, lists) in [(Objects::Lists, true), (Objects::Registers, false)] {
         let history = simulate(Shape { txns, objects, database: Database::Snapshot, planted: false }, 1);
         let stale = simulate(Shape { txns, objects, database: Database::Stale(3), planted: false }, 1);
-        for level in Level::all() {
-            let holds = Level::from(Isolation::StrongSnapshotIsolation).implies(level);
+        for level in Isolation::ALL {
+            let holds = Isolation::StrongSnapshotIsolation.implies(level);
             let report = check(level, lists, &history);
             assert_eq!(
                 report.verdict,
@@ -223,8 +219,7 @@ fn long_histories_with_lagging_reads_satisfy_the_levels_of_their_database() {
     for (objects, lists) in [(Objects::Lists, true), (Objects::Registers, false)] {
         for lag in Lag::ALL {
             let history = replicated::simulate(txns, objects, lag, 1);
-            for level in Level::all().into_iter().filter(|level| lists || level.base().execution().is_none())
-            {
+            for level in Isolation::ALL.into_iter().filter(|level| lists || level.execution().is_none()) {
                 let report = check(level, lists, &history);
                 let agrees = match report.verdict {
                     // Registers hide the order of their versions, and another order may satisfy more levels.

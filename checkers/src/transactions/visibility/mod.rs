@@ -15,9 +15,9 @@ mod rule;
 mod view_graph;
 mod violations;
 
+use super::Isolation;
 use super::explainer::{self, Explainer};
-use super::finding::Failure;
-use super::level::Level;
+use super::phenomenon::Failure;
 use super::search::order_chooser::{OrderChooser, Searched};
 use super::search::refutation;
 use super::search::saturate::ForbiddenCycle;
@@ -35,14 +35,14 @@ const EXPLAINED: usize = 20;
 const PER_ROUND: usize = 20_000;
 
 /// Returns whether [`decide`] is needed for a level.
-pub(crate) fn has_rule(level: Level) -> bool {
+pub(crate) fn has_rule(level: Isolation) -> bool {
     !rule::ladder(level).is_empty()
 }
 
 /// Decides whether a history satisfies a level. The history must be read committed, and its transactions must
 /// read their own writes. `guess` returns the presumed position of a transaction in the commit order.
 pub(crate) fn decide(
-    level: Level,
+    level: Isolation,
     accesses: &Accesses<'_>,
     explainer: &dyn Explainer,
     guess: &dyn Fn(u32) -> u64,

@@ -10,15 +10,13 @@
 //! follows the `..`. The module `view_graph` turns a rule into a graph.
 
 use crate::transactions::Isolation;
-use crate::transactions::finding::Finding;
-use crate::transactions::level::Level;
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 
 /// What the reads of a transaction must see. It always sees the writers of what it read.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rule {
     /// The anomaly that is reported if the rule is violated.
-    pub finding: Finding,
+    pub finding: Phenomenon,
     /// Whether a transaction sees the earlier transactions of its process.
     pub sessions: bool,
     /// Whether visibility is transitive: if T3 sees T2 and T2 sees T1, then T3 sees T1.
@@ -49,7 +47,7 @@ pub(super) enum Reads {
 
 /// The base of all rules: a transaction sees only the writers of the values that it read.
 const DIRECT: Rule = Rule {
-    finding: Finding::VanishedTransaction,
+    finding: Phenomenon::VanishedTransaction,
     sessions: false,
     transitive: false,
     writes_see: false,
@@ -62,48 +60,41 @@ const DIRECT: Rule = Rule {
 // (OOPSLA 2019). The only difference is that Biswas and Enea require the order of commits to contain session
 // order. That is checked elsewhere, as the absence of G1c-process.
 const ATOMIC_VIEW: Rule = Rule { gradual: true, ..DIRECT };
-const MONOTONIC_READS: Rule =
-    Rule { finding: Finding::Phenomenon(Phenomenon::NonMonotonicRead), ..ATOMIC_VIEW };
+const MONOTONIC_READS: Rule = Rule { finding: Phenomenon::NonMonotonicRead, ..ATOMIC_VIEW };
 
 // The next four levels are from Cerone, Bernardi and Gotsman (CONCUR 2015), with session order.
-const READ_ATOMIC: Rule =
-    Rule { finding: Finding::Phenomenon(Phenomenon::FracturedRead), sessions: true, ..DIRECT };
-const UPDATE_ATOMIC: Rule = Rule { finding: Finding::WriteConflict, writes_see: true, ..READ_ATOMIC };
-const CAUSAL: Rule =
-    Rule { finding: Finding::Phenomenon(Phenomenon::CausalityViolation), transitive: true, ..READ_ATOMIC };
-const PREFIX: Rule =
-    Rule { finding: Finding::Phenomenon(Phenomenon::NoPrefixes), ordered: Reads::All, ..CAUSAL };
+const READ_ATOMIC: Rule = Rule { finding: Phenomenon::FracturedRead, sessions: true, ..DIRECT };
+const UPDATE_ATOMIC: Rule = Rule { finding: Phenomenon::WriteConflict, writes_see: true, ..READ_ATOMIC };
+const CAUSAL: Rule = Rule { finding: Phenomenon::CausalityViolation, transitive: true, ..READ_ATOMIC };
+const PREFIX: Rule = Rule { finding: Phenomenon::NoPrefixes, ordered: Reads::All, ..CAUSAL };
 
 // The remaining levels are from Adya (1999). A transaction sees every transaction on which it depends through
 // a path of write-write and write-read dependencies.
 const CONSISTENT_VIEW: Rule = Rule {
-    finding: Finding::Phenomenon(Phenomenon::Cycle(Class::GSingle, Order::Plain)),
+    finding: Phenomenon::Cycle(Class::GSingle, Order::Plain),
     transitive: true,
     writes_see: true,
     ..DIRECT
 };
 const CURSOR: Rule = Rule {
-    finding: Finding::GCursor,
+    finding: Phenomenon::GCursor,
     ordered: Reads::BeforeUpdate,
     others_see_all: false,
     ..CONSISTENT_VIEW
 };
-const UPDATES: Rule = Rule { finding: Finding::GUpdate, ordered: Reads::OfWriters, ..CONSISTENT_VIEW };
-const MONOTONIC_VIEW: Rule = Rule { finding: Finding::GMonotonic, gradual: true, ..CONSISTENT_VIEW };
-const SNAPSHOT_READS: Rule = Rule { finding: Finding::GMsr, ordered: Reads::All, ..MONOTONIC_VIEW };
+const UPDATES: Rule = Rule { finding: Phenomenon::GUpdate, ordered: Reads::OfWriters, ..CONSISTENT_VIEW };
+const MONOTONIC_VIEW: Rule = Rule { finding: Phenomenon::GMonotonic, gradual: true, ..CONSISTENT_VIEW };
+const SNAPSHOT_READS: Rule = Rule { finding: Phenomenon::GMsr, ordered: Reads::All, ..MONOTONIC_VIEW };
 
 /// Returns the rules for a level, the weakest first. The last rule defines the level. The weaker rules only
 /// serve to report a violation as an anomaly that is easier to understand.
 ///
 /// The result is empty for the levels that are decided without such a rule: by the absence of cycles of
 /// dependencies, or by finding an execution.
-pub(super) fn ladder(level: Level) -> &'static [Rule] {
-    let model = match level {
-        Level::MonotonicView => return &[MONOTONIC_VIEW],
-        Level::MonotonicSnapshotRead => return &[SNAPSHOT_READS],
-        Level::Isolation(model) => model,
-    };
-    match model {
+pub(super) fn ladder(level: Isolation) -> &'static [Rule] {
+    match level {
+        Isolation::MonotonicView => &[MONOTONIC_VIEW],
+        Isolation::MonotonicSnapshotRead => &[SNAPSHOT_READS],
         Isolation::MonotonicAtomicView => &[ATOMIC_VIEW],
         Isolation::RcAtomicVisibility => &[MONOTONIC_READS],
         Isolation::ReadAtomic => &[MONOTONIC_READS, READ_ATOMIC],

@@ -2,7 +2,7 @@
 
 use crate::cli::args::{STORE, TargetName, store};
 use crate::spec::{self, Faults, Input, Operations, Setting, TestSpec, TxnLength};
-use checkers::transactions::internal::Level;
+use checkers::Isolation;
 use cluster::HarnessError;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -236,7 +236,7 @@ impl MaelstromArgs {
     fn isolation(&self) -> Result<Option<String>, HarnessError> {
         let mut levels = Vec::new();
         for name in &self.consistency_models {
-            levels.push(history::typed::name(name).parse::<Level>().map_err(isolation_error)?);
+            levels.push(history::typed::name(name).parse::<Isolation>().map_err(isolation_error)?);
         }
         if levels.is_empty() {
             return Ok(None);

@@ -218,7 +218,7 @@ impl Cell {
         // With --swarm, runs can have different workloads, and the last one is recorded.
         measured.level = result.file.level();
 
-        let in_doubt = checkers::atomicity::longest_time_in_doubt(&result.history)
+        let in_doubt = checkers::transactions::atomicity::longest_time_in_doubt(&result.history)
             .or(result.longest_time_in_doubt)
             .map(|time| (Metric::BlockedMs, time.as_secs_f64() * 1e3));
         for (metric, value) in

@@ -11,7 +11,7 @@ use crate::spec::environment;
 use crate::spec::operations::Operations;
 use crate::spec::{Faults, Input, TestSpec, faults};
 use crate::store::run_directory::TestFile;
-use history::internal::{CallView, Fault, Kind, OpenFault};
+use history::internal::{Fault, Kind, OpenFault};
 use history::{Call, FaultKind, History, NodeId, Time};
 use nemesis::internal::{Action, Need, Step, Strike, describe};
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,9 +115,9 @@ impl Candidate {
     pub fn beginning_at(mut self, from: Time) -> Candidate {
         // Earlier assignments of keys to a consumer stay, because later polls depend on them. Likewise `ends`
         // keeps earlier membership changes.
-        self.operations.main.retain(|scheduled| {
-            scheduled.time >= from || matches!(scheduled.call.view(), CallView::Assign { .. })
-        });
+        self.operations
+            .main
+            .retain(|scheduled| scheduled.time >= from || matches!(scheduled.call, Call::Assign { .. }));
         let mut kept: Vec<Step> = Vec::new();
         for step in std::mem::take(&mut self.faults) {
             if step.at < from {

@@ -279,8 +279,8 @@ impl Shrinker {
             // A request refers to the answer of an earlier step as `${ID/…}`.
             let texts: String = kept
                 .iter()
-                .filter_map(|scheduled| scheduled.call.own_text())
-                .map(|(_, arguments)| arguments)
+                .filter_map(|scheduled| scheduled.call.as_own())
+                .map(|custom| custom.arguments.as_str())
                 .collect();
             let has_all_answers =
                 all.iter().all(|id| rest.contains(id) || !texts.contains(&format!("${{{id}/")));

@@ -304,8 +304,8 @@ impl Writer<'_> {
 /// Returns a call as a scenario has it; `None` if scenarios lack it. Written values are left out unless the
 /// run `refers_to_values`, so that the call can be tried again.
 fn call_text(call: &Call, refers_to_values: bool) -> Option<String> {
-    if let Some((name, arguments)) = call.own_text() {
-        return Some(format!("{name} {arguments}"));
+    if let Call::Custom(custom) = call {
+        return Some(format!("{} {}", custom.name, custom.arguments));
     }
     let (name, key, value) = match call {
         Call::Read { key } => ("read", key, None),

@@ -25,7 +25,7 @@ impl LargeResults {
         if size > MAX_RESULT {
             return Some(format!("{TOO_LARGE}: its result would take more than 16 MiB in the history"));
         }
-        if size >= LARGE && reply.own_text().is_some() {
+        if size >= LARGE && matches!(reply, Reply::Custom { .. }) {
             if self.0 + size > MAX_OF_LARGE {
                 let limit = MAX_OF_LARGE >> 20;
                 return Some(format!("{TOO_LARGE}: the history has {limit} MiB of large results already"));
@@ -64,7 +64,7 @@ mod tests {
         assert!(results.refusal(&Reply::List(vec![Value(i64::MAX); 900_000])).is_some());
         assert_eq!(results.refusal(&Reply::List(vec![Value(1); 900_000])), None);
 
-        let large = Reply::own(&"x".repeat(LARGE / 2).into());
+        let large = Reply::own(&"x".repeat(LARGE).into());
         assert_eq!(results.refusal(&large), None);
         assert!(results.refusal(&large).unwrap().contains("already"));
         assert_eq!(results.refusal(&Reply::own(&"small".into())), None);

@@ -49,10 +49,10 @@ impl Scenario {
         let default = setup::default_workload(spec, system, &rules);
 
         if let Some((_, call)) = self.calls().find(|(_, call)| call.is_own()) {
-            let name = call.as_own()?.name;
+            let name = &call.as_own()?.name;
             let mut custom = rules.workloads.iter();
             return custom
-                .find(|(_, workload)| workload.names().contains(&name))
+                .find(|(_, workload)| workload.names().contains(name))
                 .map(|(name, _)| name.clone());
         }
         if self.calls().any(|(_, call)| appends_in_transaction(call)) {

@@ -20,7 +20,7 @@ pub fn of(history: &History) -> Vec<String> {
     let mut candidates = Vec::new();
     let mut sent_in_headers = BTreeSet::new();
     for op in history.ops() {
-        let Some((name, arguments)) = op.call.own_text() else { continue };
+        let Some(custom) = op.call.as_own() else { continue };
         let mut returned = Vec::new();
         if let Some(request) = Request::of(op.call) {
             sent_in_headers.extend(header_words(&request));
@@ -28,14 +28,16 @@ pub fn of(history: &History) -> Vec<String> {
                 add_of_answer(request.role, &answer, &mut returned);
             }
         } else if let Outcome::Ok(reply) = op.outcome
-            && is_login(&name)
-            && let Some(result) = reply.own_text()
+            && is_login(&custom.name)
+            && let Some(result) = reply.as_own()
         {
-            add_texts("token", &serde_json::from_str(&result).unwrap_or_default(), &mut returned);
+            add_texts("token", &result, &mut returned);
         }
 
         // What the client has sent itself, such as the name of a user, is no new token.
-        returned.retain(|candidate| candidate.text.len() >= SHORTEST && !arguments.contains(&candidate.text));
+        returned.retain(|candidate| {
+            candidate.text.len() >= SHORTEST && !custom.arguments.as_str().contains(&candidate.text)
+        });
         candidates.append(&mut returned);
     }
 

@@ -15,8 +15,6 @@ const IMPORTED_ONLY_BY: &[(&str, &str, &[&str])] = &[
     ("targets/live", "platforms", &["warden"]),
     ("targets/live", "faults", &["live_cluster", "lost_hosts"]),
     ("targets/live", "cluster_state", &["faults", "live_cluster", "worker"]),
-    // Old names refer to everything, including the catalog.
-    ("checkers", "deprecated", &[]),
 ];
 
 /// Collects the paths in a module that begin with `crate` or `super`. Tests do not count.

@@ -10,8 +10,7 @@ use super::dialect::is_txn;
 use super::record::{Record, is_true};
 use crate::formats::ReadError;
 use crate::formats::syntax::lexer::{Node, Tape};
-use crate::internal::{Resume, Unfinished};
-use crate::{Call, Event, Key, Mop, MopResult, NodeId, Outcome, ProcessId};
+use crate::{Call, Event, Key, Mop, MopResult, NodeId, Outcome, PartialResults, ProcessId, Resume};
 
 impl RecordConverter<'_> {
     /// Returns where a consumer continues after the assignment that a record completes. `seeks` is whether
@@ -78,7 +77,7 @@ impl RecordConverter<'_> {
                     .iter()
                     .any(|result| matches!(result, MopResult::Offset(Some(_)) | MopResult::Messages(_))) =>
             {
-                return Unfinished { outcome, results, rebalanced }.pack();
+                return outcome.with_partial_results(PartialResults { results, rebalanced });
             }
             (Ok(_), Ok(_)) => {}
             (Err(why), _) | (_, Err(why)) => {

@@ -16,7 +16,6 @@ use crate::formats::numbering::SourceRecord;
 use crate::formats::processes::INITIATOR;
 use crate::formats::syntax::lexer::Tape;
 use crate::formats::{ReadError, forms};
-use crate::internal::CallView;
 use crate::{
     Call, Event, FailReason, Key, Malformed, Mop, MopResult, NodeId, Outcome, Phase, ProcessId, Reply,
     TimedEvent, UnknownReason,
@@ -125,9 +124,9 @@ impl RecordConverter<'_> {
                 if let Some(stamp) = record.stamp(tape) {
                     self.add_event(line, Event::Stamped { process: ProcessId(process), stamp })?;
                 }
-                match invocation.call.view() {
-                    CallView::Assign { .. } => reply = self.resume(seeks, tape, record).reply(),
-                    CallView::Plain(Call::Txn { .. }) => {
+                match invocation.call {
+                    Call::Assign { .. } => reply = self.resume(seeks, tape, record).reply(),
+                    Call::Txn { .. } => {
                         rebalanced = self.rebalanced(tape, record).map_err(ReadError::garbled_at(line))?
                     }
                     _ => {}
@@ -195,7 +194,7 @@ impl RecordConverter<'_> {
             }
             Call::Release { key } if !outcome.is_fail() => match self.release(process, *key) {
                 Some(owner) if owner != process => {
-                    Outcome::Unknown(UnknownReason::acquired_as(ProcessId(owner)))
+                    Outcome::Unknown(UnknownReason::AcquiredAs(ProcessId(owner)))
                 }
                 None if outcome.is_ok() && self.calls.names.processes.continues(process) => {
                     let why = "the lock may have been acquired by a call of unknown outcome";

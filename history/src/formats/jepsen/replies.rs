@@ -11,7 +11,6 @@ use super::record::{Record, natural};
 use crate::formats::names::NameKind;
 use crate::formats::syntax::lexer::{Node, Syntax, Tape};
 use crate::formats::{Naming, forms};
-use crate::internal::NO_BALANCE;
 use crate::{Call, Key, Mop, MopResult, NodeId, Reply, Value};
 use std::sync::Arc;
 
@@ -272,7 +271,7 @@ impl CallParser {
     }
 
     /// Parses balances by account, or as a list.
-    fn balances(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(Key, i64)>> {
+    fn balances(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(Key, Option<i64>)>> {
         let mut balances = Vec::new();
         let Some(place) = place else { return Ok(balances) };
         let accounts: Vec<(Option<usize>, usize)> = match tape.node(place) {
@@ -288,8 +287,8 @@ impl CallParser {
                 None => self.names.number_key(number as i64)?,
             };
             let balance = match tape.node(balance) {
-                Node::Nil => NO_BALANCE,
-                _ => forms::integer(tape, balance).ok_or("a balance must be a 64-bit integer")?,
+                Node::Nil => None,
+                _ => Some(forms::integer(tape, balance).ok_or("a balance must be a 64-bit integer")?),
             };
             balances.push((key, balance));
         }

@@ -4,12 +4,6 @@
 //! triggers and the links of clients are encoded in them. Only this module knows how. All other code converts
 //! to the types of [`internal`](super::internal).
 
-pub(crate) mod balances;
 mod clients;
-pub(super) mod exchange;
-pub(crate) mod logs;
-pub mod own;
 pub mod own_fault;
-pub(crate) mod renamed;
 mod triggers;
-pub(crate) mod views;

@@ -15,9 +15,9 @@ pub enum CallName {
 impl CallName {
     /// Returns the name of a call.
     pub fn of(call: &Call) -> CallName {
-        match call.own_text() {
-            Some((name, _)) => CallName::Own(name),
-            None => CallName::Basic(call.kind()),
+        match call {
+            Call::Custom(custom) => CallName::Own(custom.name.clone()),
+            _ => CallName::Basic(call.kind()),
         }
     }
 }

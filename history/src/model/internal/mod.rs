@@ -9,9 +9,6 @@ mod place;
 mod traffic;
 mod trigger;
 
-pub use super::compat::balances::NO_BALANCE;
-pub use super::compat::logs::{Resume, Unfinished};
-pub use super::compat::views::{CallView, ReplyView};
 pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;

@@ -18,8 +18,8 @@ impl Bank {
     /// The initial balance of each account.
     pub const INITIAL_BALANCE: i64 = 10;
 
-    pub(super) fn balances(&self) -> Vec<(Key, i64)> {
-        self.balances.iter().map(|(key, balance)| (*key, *balance)).collect()
+    pub(super) fn balances(&self) -> Vec<(Key, Option<i64>)> {
+        self.balances.iter().map(|(key, balance)| (*key, Some(*balance))).collect()
     }
 
     /// Transfers an amount from one account to another. Fails if the balance is too low. `bug` is the planted

@@ -123,7 +123,7 @@ fn a_bank_transfers_only_what_an_account_has() {
     let Outcome::Ok(Reply::Balances(all)) = bench.call(Call::Balances) else {
         panic!("balances are returned")
     };
-    let balances: Vec<i64> = all.iter().map(|(_, balance)| *balance).collect();
+    let balances: Vec<i64> = all.iter().map(|(_, balance)| balance.unwrap()).collect();
     assert_eq!(balances, [6, 14, 10, 10, 10, 10, 10, 10]);
 }
 
@@ -288,7 +288,7 @@ fn planted_bugs_of_reads_have_the_described_effect() {
 fn planted_bugs_of_transfers_watches_and_leases_have_the_described_effect() {
     let transfer = Call::Transfer { from: Key(0), to: Key(0), amount: 4 };
     let balances = both(Bug::TransferToSelf, &[transfer, Call::Balances]).map(|outcome| match outcome {
-        Outcome::Ok(Reply::Balances(all)) => all[0].1,
+        Outcome::Ok(Reply::Balances(all)) => all[0].1.unwrap(),
         other => panic!("{other:?}"),
     });
     assert_eq!(balances, [Bank::INITIAL_BALANCE, Bank::INITIAL_BALANCE + 4]);

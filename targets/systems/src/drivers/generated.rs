@@ -32,7 +32,7 @@ impl Generated {
         struct Arguments {
             request: Generated,
         }
-        let arguments = call.own_text().and_then(|(_, text)| serde_json::from_str(&text).ok());
+        let arguments = call.as_own().and_then(|custom| custom.arguments.parse());
         let Arguments { mut request } = arguments.ok_or_else(|| Outcome::Ok(Reply::own(&json!(null))))?;
 
         let texts = [&mut request.line, &mut request.body].into_iter().chain(request.headers.values_mut());

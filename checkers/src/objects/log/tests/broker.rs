@@ -1,9 +1,8 @@
 //! Small random histories of a broker with transactions and a consumer group, which is sound or has a bug.
 
-use history::internal::{Resume, Unfinished};
 use history::{
-    Call, Event, FailReason, History, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Rng, Time,
-    UnknownReason, Value,
+    Call, Event, FailReason, History, Key, Mop, MopResult, NodeId, Outcome, PartialResults, ProcessId, Reply,
+    Resume, Rng, Time, UnknownReason, Value,
 };
 use std::collections::BTreeMap;
 
@@ -262,7 +261,7 @@ impl Broker<'_> {
         } else {
             Outcome::Unknown(UnknownReason::Timeout)
         };
-        let outcome = Unfinished { outcome, results, rebalanced }.pack();
+        let outcome = outcome.with_partial_results(PartialResults { results, rebalanced });
         self.push(Event::Complete { process: ProcessId(process), outcome });
         if !is_known {
             let process = process + WORKERS as u32;

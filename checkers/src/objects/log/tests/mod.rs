@@ -5,8 +5,7 @@ use super::*;
 use crate::Verdict;
 use crate::testing::cases::cases;
 use crate::testing::script::script;
-use history::internal::Resume;
-use history::{Event, Outcome, Rng, TimedEvent};
+use history::{Event, Outcome, Resume, Rng, TimedEvent};
 use std::collections::BTreeMap;
 
 fn shown(history: &History) -> String {

@@ -4,8 +4,7 @@
 //! committed, and some order of all transactions. Each message must be sent only once.
 
 use crate::Verdict;
-use history::internal::{Resume, Unfinished};
-use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
+use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Resume, Value};
 
 type Placed = (Key, u64, Value);
 
@@ -19,9 +18,9 @@ struct Txn<'h> {
 
 impl<'h> Txn<'h> {
     fn of(op: Op<'h>, history: &History) -> Txn<'h> {
-        let (results, mut moved) = match (op.outcome, Unfinished::of(op.outcome)) {
+        let (results, mut moved) = match (op.outcome, op.outcome.partial_results()) {
             (Outcome::Ok(Reply::Txn(results)), _) => (results.clone(), Vec::new()),
-            (_, Some(unfinished)) => (unfinished.results, unfinished.rebalanced),
+            (_, Some(received)) => (received.results.clone(), received.rebalanced.clone()),
             _ => (Vec::new(), Vec::new()),
         };
         if let Some(next) = history.ops().find(|next| next.process == op.process && next.invoked > op.invoked)

@@ -289,8 +289,8 @@ impl Connection {
     async fn execute(&mut self, id: CallId, call: &Call) -> Result<Outcome, Outcome> {
         let operations = Arc::clone(&self.driver.operations);
         let custom = Arc::clone(&self.driver.custom);
-        let operation = match call.own_text() {
-            Some((name, _)) => custom.get(&name),
+        let operation = match call.as_own() {
+            Some(own) => custom.get(&own.name),
             None => operations.get(&call.kind()),
         };
         let Some(operation) = operation else { return self.execute_generated(call).await };

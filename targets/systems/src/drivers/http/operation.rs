@@ -144,7 +144,7 @@ impl TemplateValues<'_> {
             value,
             expected,
             mops: if let Call::Txn { mops } = call { Some(mops.clone()) } else { None },
-            arguments: call.as_own().map(|own| own.arguments),
+            arguments: call.as_own().map(|own| own.arguments.to_value()),
             ..TemplateValues::default()
         }
     }

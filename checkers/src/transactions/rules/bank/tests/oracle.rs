@@ -3,7 +3,6 @@
 use super::Bank;
 use crate::testing::cases::cases;
 use crate::{Checker, Verdict};
-use history::internal::NO_BALANCE;
 use history::{
     Call, Event, FailReason, History, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, UnknownReason,
 };
@@ -28,8 +27,8 @@ fn random(rng: &mut Rng, errors: f64) -> History {
             let outcome = if rng.coin(0.3) { Outcome::Unknown(UnknownReason::Timeout) } else { known };
             (Call::Transfer { from: Key(from), to: Key(to), amount }, outcome)
         } else {
-            let mut read: Vec<(Key, i64)> =
-                (0..).map(Key).zip(balances).filter(|it| !hides_empty || it.1 != 0).collect();
+            let mut read: Vec<(Key, Option<i64>)> =
+                (0..).map(Key).zip(balances.map(Some)).filter(|it| !hides_empty || it.1 != Some(0)).collect();
             if rng.coin(errors) {
                 spoil(&mut read, rng);
             }
@@ -41,19 +40,23 @@ fn random(rng: &mut Rng, errors: f64) -> History {
     history
 }
 
-fn spoil(read: &mut Vec<(Key, i64)>, rng: &mut Rng) {
+fn spoil(read: &mut Vec<(Key, Option<i64>)>, rng: &mut Rng) {
     let at = rng.below(read.len() as u64) as usize;
     let last = read.len() - 1;
     match rng.below(5) {
-        0 => read[at].1 += 1,
-        1 => read[at].1 = NO_BALANCE,
+        0 => add(&mut read[at].1, 1),
+        1 => read[at].1 = None,
         2 => drop(read.remove(at)),
-        3 => read.push((Key(rng.below(6)), 0)),
+        3 => read.push((Key(rng.below(6)), Some(0))),
         _ => {
-            read[at].1 -= 3;
-            read[last].1 += 3;
+            add(&mut read[at].1, -3);
+            add(&mut read[last].1, 3);
         }
     }
+}
+
+fn add(balance: &mut Option<i64>, amount: i64) {
+    *balance = balance.map(|balance| balance + amount);
 }
 
 fn verdict(history: &History) -> Verdict {
@@ -70,10 +73,10 @@ fn verdict(history: &History) -> Verdict {
         }
     }
 
-    let is_right = |read: &[(Key, i64)], accounts: &[Key], total: i64| {
+    let is_right = |read: &[(Key, Option<i64>)], accounts: &[Key], total: i64| {
         let is_once = |key: &Key| read.iter().filter(|(other, _)| other == key).count() == 1;
-        read.iter().all(|(key, balance)| accounts.contains(key) && is_once(key) && *balance >= 0)
-            && read.iter().map(|(_, balance)| balance).sum::<i64>() == total
+        read.iter().all(|(key, balance)| accounts.contains(key) && is_once(key) && *balance >= Some(0))
+            && read.iter().filter_map(|(_, balance)| *balance).sum::<i64>() == total
     };
     match (0..20).any(|total| reads.iter().all(|(read, accounts)| is_right(read, accounts, total))) {
         _ if reads.is_empty() => Verdict::Unknown,

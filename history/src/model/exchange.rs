@@ -1,5 +1,6 @@
 //! Shows the calls and replies of the workload for any API as the requests and answers that they are.
 
+use crate::JsonText;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -32,14 +33,14 @@ struct Answer {
 }
 
 /// Returns a text such as `POST /issues {"title":"a"}`, if these arguments hold a generated request.
-pub fn request_text(arguments: &str) -> Option<String> {
-    let Arguments { request, .. } = serde_json::from_str(arguments).ok()?;
+pub fn request_text(arguments: &JsonText) -> Option<String> {
+    let Arguments { request, .. } = arguments.parse()?;
     Some(on_one_line(&request.line, &request.body))
 }
 
 /// Returns a text such as `201 {"id":1}`, if this result holds the answer to a generated request.
-pub fn answer_text(result: &str) -> Option<String> {
-    let Answer { status, body, .. } = serde_json::from_str(result).ok()?;
+pub fn answer_text(result: &JsonText) -> Option<String> {
+    let Answer { status, body, .. } = result.parse()?;
     Some(on_one_line(&status.to_string(), &body))
 }
 
