@@ -51,7 +51,7 @@ fn halves() -> Fault {
 
 fn median_and_p99(mut times: Vec<Duration>) -> String {
     times.sort();
-    let at = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize].as_secs_f64() * 1e3;
+    let at = |share: f64| history::quantile(&times, share).unwrap_or_default().as_secs_f64() * 1e3;
     format!("median {:.2} ms, p99 {:.2} ms", at(0.5), at(0.99))
 }
 

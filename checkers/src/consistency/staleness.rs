@@ -203,25 +203,25 @@ impl Checker for Staleness {
             }
             None => Report::valid(self.name(), summary),
         };
-        measured(report, &mut stale)
+        measured(report, &stale)
     }
 }
 
-/// Returns the median, the 99th percentile and the last of sorted reads.
-fn quantiles(sorted: &[StaleRead]) -> [Option<&StaleRead>; 3] {
-    [0.5, 0.99, 1.0].map(|share| sorted.get((sorted.len() as f64 * share) as usize).or(sorted.last()))
-}
-
 /// Adds the quantiles of staleness to the report, in missed writes and in time.
-fn measured(report: Report, stale: &mut [StaleRead]) -> Report {
-    stale.sort_unstable_by_key(|read| read.missed);
-    let [median, p99, max] = quantiles(stale).map(|read| read.map_or(0, |read| read.missed));
+fn measured(report: Report, stale: &[StaleRead]) -> Report {
+    const SHARES: [f64; 3] = [0.5, 0.99, 1.0];
+
+    let mut missed: Vec<_> = stale.iter().map(|read| read.missed).collect();
+    missed.sort_unstable();
+    let [median, p99, max] = SHARES.map(|share| history::quantile(&missed, share).unwrap_or(0));
     let report = report
         .measure("stale reads", stale.len())
         .measure("newer writes missed by them: median, p99, max", format!("{median}, {p99}, {max}"));
 
-    stale.sort_unstable_by_key(|read| read.behind);
-    let [median, p99, max] = quantiles(stale).map(|read| read.map_or(0.0, |read| read.behind.as_secs_f64()));
+    let mut behind: Vec<_> = stale.iter().map(|read| read.behind).collect();
+    behind.sort_unstable();
+    let [median, p99, max] =
+        SHARES.map(|share| history::quantile(&behind, share).unwrap_or_default().as_secs_f64());
     report.measure("staleness in time: median, p99, max", format!("{median:.3} s, {p99:.3} s, {max:.3} s"))
 }
 

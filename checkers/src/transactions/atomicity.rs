@@ -230,16 +230,12 @@ impl Atomicity {
 
         let mut times_in_doubt: Vec<u64> = attempts.values().flat_map(Attempt::times_in_doubt).collect();
         times_in_doubt.sort_unstable();
-        let [median, high, longest] = [50, 99, 100].map(|percent| percentile(&times_in_doubt, percent));
+        let [median, high, longest] =
+            [0.5, 0.99, 1.0].map(|share| history::quantile(&times_in_doubt, share).unwrap_or(0));
         let blocked = times_in_doubt.iter().filter(|time_in_doubt| **time_in_doubt > BLOCKED_MS).count();
         let report = report.measure("votes that were in doubt for more than a second", blocked);
         report.measure("time in doubt, 50/99/100 %, in ms", format!("{median} {high} {longest}"))
     }
-}
-
-/// Returns a percentile of sorted values, or 0 if there are none.
-fn percentile(sorted: &[u64], percent: usize) -> u64 {
-    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied().unwrap_or(0)
 }
 
 /// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the

@@ -164,13 +164,9 @@ fn without_faults(result: &Simulated) -> WithoutFaults {
     let ok = history.ops().filter(|op| op.outcome.is_ok()).count().max(1) as f64;
     WithoutFaults {
         ok_per_second: latencies_us.len() as f64 / FAULTLESS_SECONDS as f64,
-        latency_us: [percentile(&latencies_us, 50), percentile(&latencies_us, 99)],
+        latency_us: [0.5, 0.99].map(|share| history::quantile(&latencies_us, share).unwrap_or_default()),
         messages_per_ok: result.messages_sent as f64 / ok,
     }
-}
-
-fn percentile(sorted: &[u64], percent: usize) -> u64 {
-    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied().unwrap_or(0)
 }
 
 /// Returns when an operation has completed, if it has succeeded.

@@ -124,13 +124,9 @@ impl ClientMeasurement {
 
         ClientMeasurement {
             operations_per_second: latencies_ms.len() as f64 / half.as_secs_f64().max(1e-3),
-            latency_ms: [percentile(&latencies_ms, 50), percentile(&latencies_ms, 99)],
+            latency_ms: [0.5, 0.99].map(|share| history::quantile(&latencies_ms, share).unwrap_or_default()),
         }
     }
-}
-
-fn percentile(sorted: &[f64], percent: usize) -> f64 {
-    sorted.get(sorted.len() * percent / 100).copied().unwrap_or(0.0)
 }
 
 impl ClientKind {
