@@ -20,6 +20,9 @@ jobs:
       DOCKER_HOST: unix:///run/docker-of-tests.sock
     steps:
       - uses: actions/checkout@v4
+        with:
+          # A test takes the examples of a release from its commit.
+          fetch-depth: 0
       - uses: ./.github/actions/tools
       - run: .ci/tools soak
       - run: just soak ${{ matrix.part }}

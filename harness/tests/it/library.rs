@@ -84,33 +84,60 @@ fn valid_seeds_leave_no_files_and_mistakes_are_errors() {
     assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0);
 }
 
+/// The release with the examples that must keep working unchanged: 0.3.0.
+const RELEASE: &str = "d11f6c5d";
+
+/// The examples that the manual shows. Each has tests.
+const EXAMPLES: [&str; 6] = [
+    "harness/examples/partitions.rs",
+    "harness/examples/own_protocol.rs",
+    "harness/examples/own_workload.rs",
+    "checkers/examples/mailbox.rs",
+    "checkers/examples/request_log.rs",
+    "checkers/tests/concurrent_map.rs",
+];
+
 #[test]
-#[ignore = "soak: builds the library again"]
+#[ignore = "soak: builds the library again, and needs redis-server and the history of the repository"]
 fn soak_a_crate_outside_the_checkout_runs_the_examples() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let user = tempfile::tempdir().unwrap();
     let manifest = format!(
         "[package]\nname = \"user\"\nedition = \"2024\"\n[profile.dev]\ndebug = false\n\
-         [dev-dependencies]\ntribunal = {{ git = \"file://{}\", default-features = false }}\n",
+         [dev-dependencies]\ntribunal = {{ git = \"file://{0}\", default-features = false }}\n\
+         tribunal-checkers = {{ git = \"file://{0}\" }}\n",
         root.display()
     );
     fs::write(user.path().join("Cargo.toml"), manifest).unwrap();
     fs::copy(root.join("Cargo.lock"), user.path().join("Cargo.lock")).unwrap();
     fs::create_dir(user.path().join("tests")).unwrap();
-    for name in ["partitions.rs", "own_protocol.rs"] {
-        fs::copy(root.join("harness/examples").join(name), user.path().join("tests").join(name)).unwrap();
+
+    let mut tests = 0;
+    for example in EXAMPLES {
+        let mut git = std::process::Command::new("git");
+        git.args(["show", &format!("{RELEASE}:{example}")]).current_dir(root);
+        let source = crate::test_program::ProgramResult::of(git.output().unwrap());
+        assert_eq!(source.code, Some(0), "{}", source.transcript());
+        tests += source.out.lines().filter(|line| line.trim() == "#[test]").count();
+        fs::write(user.path().join("tests").join(Path::new(example).file_name().unwrap()), source.out)
+            .unwrap();
     }
+
     let test = |program: &str| {
         let mut cargo = std::process::Command::new(env!("CARGO"));
         cargo
-            .arg("test")
+            .args(["test", "--tests", "--", "--include-ignored"])
             .current_dir(user.path())
             .env("TRIBUNAL_PROGRAM", program)
             .env_remove("CARGO_TARGET_DIR");
         crate::test_program::ProgramResult::of(cargo.output().unwrap())
     };
     let passed = test(env!("CARGO_BIN_EXE_tribunal"));
-    assert!(passed.code == Some(0) && passed.out.matches("1 passed").count() == 2, "{}", passed.transcript());
+    assert!(
+        passed.code == Some(0) && passed.out.matches("... ok").count() == tests,
+        "{}",
+        passed.transcript()
+    );
     let failed = test("/bin/true");
     assert!(
         failed.code != Some(0) && failed.transcript().contains("set TRIBUNAL_PROGRAM"),
