@@ -73,7 +73,6 @@ mod checker_set;
 mod consistency;
 mod explanation;
 mod faults;
-mod names;
 pub mod objects;
 #[doc(hidden)]
 pub mod own_model;

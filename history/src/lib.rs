@@ -31,6 +31,7 @@ mod quantile;
 mod recorder;
 mod rng;
 mod stored;
+pub mod suggest;
 pub mod text;
 pub mod typed;
 #[doc(hidden)]

@@ -41,6 +41,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn all_spellings_of_a_name_are_equal() {
+        for text in ["cas-register", ":cas-register", " CAS_Register ", ":Cas Register"] {
+            assert_eq!(name(text), "cas-register");
+        }
+    }
+
+    #[test]
     fn whole_numbers_may_be_written_in_several_ways() {
         for text in ["1000", " +1000 ", "1000.0", "1000.", "1000.00", "1_000", "1e3", "1.0E+3"] {
             assert_eq!(whole_number(text), Some(1000), "{text}");

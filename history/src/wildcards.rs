@@ -1,18 +1,12 @@
 //! Patterns in which `*` stands for any text.
 
-/// Returns whether a text is a pattern with any text in place of each `*`.
-pub fn matches_pattern(pattern: &str, text: &str) -> bool {
-    let parts: Vec<&str> = pattern.split('*').collect();
-    let [first, middle @ .., last] = &parts[..] else { return pattern == text };
+use wildmatch::WildMatchPattern;
 
-    let Some(mut rest) = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else {
-        return false;
-    };
-    for part in middle {
-        let Some((_, after)) = rest.split_once(part) else { return false };
-        rest = after;
-    }
-    true
+/// Returns whether a text is a pattern with any text in place of each `*`. All other characters stand for
+/// themselves, because paths and messages contain `?` and `[`.
+pub fn matches_pattern(pattern: &str, text: &str) -> bool {
+    // The library needs a wildcard for one character. `char::MAX` is a noncharacter, which no text contains.
+    WildMatchPattern::<'*', { char::MAX }>::new(pattern).matches(text)
 }
 
 #[cfg(test)]
@@ -23,6 +17,9 @@ mod tests {
     fn a_star_stands_for_any_text() {
         for (pattern, fitting, other) in [
             ("/a", "/a", "/a/"),
+            ("/a?b=[*]", "/a?b=[1]", "/a/b=[1]"),
+            ("a*a", "aa", "a"),
+            ("", "", "a"),
             ("/a*", "/a", "/b/a"),
             ("/*/pay", "/x/7/pay", "/pay"),
             ("*/b/*/d", "a/b/c/d", "a/b/d"),

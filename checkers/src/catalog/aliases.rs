@@ -18,7 +18,7 @@ pub(super) enum Alias {
 use Alias::{Instead, Level, Model};
 
 /// The names that other tools use, each with its meaning. They are in the normal form that
-/// [`normalize`](crate::names::normalize) returns.
+/// [`history::typed::name`] returns.
 pub(super) const ALIASES: &[(&str, Alias)] = &[
     // Knossos.
     ("cas-register", Model("register")),

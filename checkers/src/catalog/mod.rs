@@ -11,7 +11,6 @@ mod aliases;
 mod filtered_checker;
 mod guess;
 
-use crate::names::{did_you_mean, normalize};
 use crate::objects::eventual::{EventualCounter, EventualSet};
 use crate::objects::lock::mutex::Mutex;
 use crate::objects::lock::reentrant::{FencingTokens, ReentrantLock};
@@ -29,6 +28,7 @@ use aliases::{ALIASES, Alias};
 pub(crate) use guess::CallFilter;
 pub use guess::Guess;
 use history::NodeId;
+use history::{suggest, typed};
 
 /// A model that a history can be checked against, such as `register` or `fifo-queue`, with its checkers.
 #[derive(Clone, Copy)]
@@ -342,7 +342,7 @@ fn find_model(name: &str) -> Option<&'static ModelInfo> {
 /// # Errors
 /// If there is no such model. The error lists the models or proposes a better name.
 pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
-    let plain = normalize(name);
+    let plain = typed::name(name);
     if let Some(model) = find_model(&plain) {
         return Ok(model);
     }
@@ -362,7 +362,7 @@ pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
             );
         }
         let known: Vec<&str> = MODELS.iter().map(|model| model.name).collect();
-        let hint = did_you_mean(name, known.iter().copied().chain(ALIASES.iter().map(|(name, _)| *name)));
+        let hint = suggest::hint(name, known.iter().copied().chain(ALIASES.iter().map(|(name, _)| *name)));
         format!("unknown model {name:?}{hint}; the models are: {}", known.join(", "))
     })
 }
@@ -382,7 +382,7 @@ impl ModelInfo {
 
     /// Returns the level of this name, or of a name that other tools use for it.
     fn level(&self, name: &str, levels: &[&'static str]) -> Result<&'static str, String> {
-        let plain = normalize(name);
+        let plain = typed::name(name);
         let choice = levels.join(", ");
         // First translate the name to that of a level. `isolated` is true if the model has isolation levels.
         let isolated = levels.iter().any(|level| level.parse::<Isolation>().is_ok());
@@ -411,8 +411,8 @@ impl ModelInfo {
                 " (this level needs real time, but the file contains no times)".to_owned()
             }
             Some(advice) => format!(" ({advice})"),
-            None if isolated => did_you_mean(name, known_names()),
-            None => did_you_mean(name, levels.iter().copied()),
+            None if isolated => suggest::hint(name, known_names()),
+            None => suggest::hint(name, levels.iter().copied()),
         };
         Err(format!(
             "the model {} cannot check this history for {name:?}{hint}; choose one of its levels with \

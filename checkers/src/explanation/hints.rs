@@ -46,7 +46,7 @@ pub(crate) fn ends_early(cause: impl std::fmt::Display) -> String {
 /// Returns the reason of a failed operation, if the operation may have taken effect all the same.
 pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {
     let Outcome::Fail(FailReason::Other(reason)) = outcome else { return None };
-    let plain = crate::names::normalize(reason);
+    let plain = history::typed::name(reason);
     let is_unclear = UNCLEAR.iter().any(|part| plain.contains(part))
         && !NEVER_SENT.iter().any(|part| plain.contains(part));
     if is_unclear { Some(reason) } else { None }

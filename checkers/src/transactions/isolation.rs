@@ -5,7 +5,7 @@
 
 use super::phenomenon::{Order, Phenomenon};
 use super::search::saturate::ExecutionKind;
-use crate::names::{did_you_mean, normalize};
+use history::{suggest, typed};
 use std::fmt;
 use std::str::FromStr;
 
@@ -344,7 +344,7 @@ impl FromStr for Isolation {
 
     /// Parses any known name, in any case, with or without the colon of a keyword.
     fn from_str(text: &str) -> Result<Isolation, String> {
-        let plain = normalize(text);
+        let plain = typed::name(text);
         if let Some(model) = Isolation::ALL.into_iter().find(|model| model.name() == plain) {
             return Ok(model);
         }
@@ -356,7 +356,7 @@ impl FromStr for Isolation {
             return Err(format!("{text:?} is not a consistency model of transactions: {instead}"));
         }
         let names: Vec<&str> = Isolation::ALL.into_iter().map(Isolation::name).collect();
-        let hint = did_you_mean(text, known_names());
+        let hint = suggest::hint(text, known_names());
         Err(format!("{text:?} is not a consistency model{hint}: there are {}", names.join(", ")))
     }
 }

@@ -2,8 +2,8 @@
 //! `doctor` both check it here.
 
 use crate::spec::rules::Rules;
-use crate::spec::suggest;
 use cluster::HarnessError;
+use history::suggest;
 use history::{CallKind, Rng};
 use std::path::Path;
 use systems::drivers::RunFacts;

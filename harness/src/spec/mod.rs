@@ -28,7 +28,6 @@ pub(crate) mod scenario;
 pub(crate) mod secret_forms;
 pub(crate) mod secrets;
 pub(crate) mod setup;
-pub(crate) mod suggest;
 pub(crate) mod suite;
 pub(crate) mod swarm;
 pub(crate) mod syntax;

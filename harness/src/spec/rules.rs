@@ -8,8 +8,9 @@
 //! Commands are templates. To find out whether a command uses a variable, this module renders the command
 //! with two different values of the variable and compares the results.
 
+use super::TestSpec;
 use super::suite::{InService, SuiteOptions};
-use super::{TestSpec, suggest};
+use history::suggest;
 use history::{NodeId, typed};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

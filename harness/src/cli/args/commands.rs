@@ -8,10 +8,10 @@ use super::{
     RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs, TestArgs, Topic, WardenArgs, help, test,
     test_options,
 };
-use crate::spec::suggest;
 use clap::builder::ArgPredicate;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
+use history::suggest;
 use std::ffi::OsString;
 use std::path::PathBuf;
 

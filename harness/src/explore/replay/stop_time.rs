@@ -1,8 +1,8 @@
 //! The time at which `tribunal replay --until` stops a run: a given one, or shortly before an event of the
 //! recorded run.
 
-use crate::spec::suggest;
 use history::AwaitedEvent;
+use history::suggest;
 use std::str::FromStr;
 use std::time::Duration;
 

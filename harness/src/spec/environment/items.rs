@@ -1,9 +1,9 @@
 //! Reads the items of an environment from the command line and from files.
 
 use super::refused;
-use crate::spec::suggest;
 use cluster::HarnessError;
 use history::formats::decode_text;
+use history::suggest;
 use history::typed;
 use std::collections::BTreeMap;
 use std::fs::File;

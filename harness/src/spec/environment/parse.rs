@@ -2,8 +2,9 @@
 
 use super::Environment;
 use super::items::{self, DRAWN, ONE_ZONE, THREE_REGIONS};
-use crate::spec::{suggest, values};
+use crate::spec::values;
 use cluster::internal::{Layout, Zone};
+use history::suggest;
 use history::typed;
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -5,9 +5,10 @@
 
 use super::registry;
 use crate::backends::interface::Disks;
-use crate::spec::{Faults, Input, TestSpec, preset, suggest};
+use crate::spec::{Faults, Input, TestSpec, preset};
 use cluster::HarnessError;
 use history::internal::{Kind, Trigger};
+use history::suggest;
 use history::{FaultKind, MessageKind, Rng};
 use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! The calls of a scenario, and what it expects of their outcomes.
 
-use crate::spec::suggest;
+use history::suggest;
 use history::{Call, Key, Mop, MopResult, Outcome, Reply, Value};
 use serde_json::{Value as Json, json};
 

@@ -55,7 +55,7 @@ impl Source {
                 let hint = if typed.contains(',') {
                     "; --scenario takes one file or name, or `classic` for all classic scenarios".to_owned()
                 } else {
-                    super::suggest::hint(&typed, classics::ALL.iter().map(|classic| classic.name))
+                    history::suggest::hint(&typed, classics::ALL.iter().map(|classic| classic.name))
                 };
                 Err(HarnessError::new(format!("read the scenario {typed}"), format!("{why}{hint}")))
             }

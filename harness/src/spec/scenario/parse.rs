@@ -2,7 +2,8 @@
 
 use super::calls::{CallTemplate, Expectation};
 use super::{ALL, Length, Line, Mistake, Nodes, Pick, Scenario, Step, Target, Wait};
-use crate::spec::{setup, suggest};
+use crate::spec::setup;
+use history::suggest;
 use history::{Call, CallKind};
 use std::time::Duration;
 

@@ -3,33 +3,7 @@
 /// Returns whether a text matches a pattern, in which `*` stands for any characters and `?` for one. Case
 /// matters.
 pub fn matches(text: &str, pattern: &str) -> bool {
-    let text: Vec<char> = text.chars().collect();
-    let pattern: Vec<char> = pattern.chars().collect();
-    let mut in_text = 0;
-    let mut in_pattern = 0;
-    // The position of the last `*` in the pattern, and where the text that it matches so far ends.
-    let mut last_star: Option<(usize, usize)> = None;
-
-    while in_text < text.len() {
-        match pattern.get(in_pattern) {
-            Some('*') => {
-                last_star = Some((in_pattern, in_text));
-                in_pattern += 1;
-            }
-            Some(letter) if *letter == '?' || *letter == text[in_text] => {
-                in_text += 1;
-                in_pattern += 1;
-            }
-            _ => {
-                // After a mismatch, the last `*` takes one more character.
-                let Some((star, end)) = last_star else { return false };
-                in_text = end + 1;
-                in_pattern = star + 1;
-                last_star = Some((star, in_text));
-            }
-        }
-    }
-    pattern[in_pattern..].iter().all(|letter| *letter == '*')
+    wildmatch::WildMatch::new(pattern).matches(text)
 }
 
 /// Returns whether a name matches one of these patterns. A pattern that begins with `!` excludes every name

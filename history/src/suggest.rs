@@ -28,13 +28,13 @@ const SYNONYMS: [(&str, &str); 18] = [
 /// Returns the one of the `known` names that is most similar to a misspelt one; `None` if none is similar
 /// enough.
 pub fn closest<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
-    let typed = typed.to_lowercase();
+    let typed = crate::typed::name(typed);
     let known: Vec<&str> = known.into_iter().collect();
     if let Some(meant) = known.iter().find(|name| SYNONYMS.contains(&(&typed, name))) {
         return Some(meant);
     }
 
-    let similarity = known.iter().map(|name| (strsim::jaro(&typed, &name.to_lowercase()), *name));
+    let similarity = known.iter().map(|name| (strsim::jaro(&typed, &crate::typed::name(name)), *name));
     let best = similarity
         .filter(|(similarity, _)| *similarity > MIN_SIMILARITY)
         .max_by(|(one, _), (other, _)| one.total_cmp(other));
@@ -66,5 +66,14 @@ mod tests {
         ] {
             assert_eq!(closest(typed, known), meant, "{typed}");
         }
+    }
+
+    #[test]
+    fn only_close_names_are_proposed_in_any_spelling() {
+        let known = ["register", "lock", "set", "set-full"];
+        assert_eq!(hint("regsiter", known), " (did you mean \"register\"?)");
+        assert_eq!(hint(":Set_ful", known), " (did you mean \"set-full\"?)");
+        assert_eq!(hint("frob", known), "");
+        assert_eq!(hint("x", known), "");
     }
 }
