@@ -1,4 +1,31 @@
 //! Upgrades what earlier releases have stored to today's form. No other module knows about these releases.
+//!
+//! Where possible, the JSON of a file is upgraded before it is parsed. Some old forms lack what today's have,
+//! so they stay valid forms of their files:
+//!
+//! * The corpora of 417a6f0d name places that were `missed`.
+//! * The baselines of suites in 0.2.0 have no `ending`, and only the short names of tests.
+//! * Up to 0.3.0, results lay only in the store itself, and the marks of their runs were empty.
+//! * In the reports of 417a6f0d, each failure of a suite has the name of its check.
+
+use crate::backends::Disks;
+use crate::check::{panic_places, rules, signs};
+use crate::report::results::variant;
+use crate::spec::{TestSpec, command, environment};
+use crate::store::run_directory::{Host, TestFile};
+use checkers::Anomaly;
+use history::FaultKind;
+use jiff::tz::TimeZone;
+use linux::disk::internal::DiskModel;
+use live::internal::FirstStart;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
+
+/// The options that name a program or file of this machine, for a `test.json` that has only its arguments.
+pub const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
 /// The options that count only with `--on ssh` and take a value.
 const SSH_OPTIONS: [&str; 8] = [
@@ -40,31 +67,191 @@ pub fn arguments(words: &[String]) -> Vec<String> {
 
 /// Returns the flags that a test with these options has ignored.
 fn ignored_options(options: &[String]) -> Vec<&'static str> {
-    let on = value_of(options, "--on");
+    let on = command::value_of(options, "--on");
     let mut ignored = Vec::new();
     if on != Some("ssh") {
         ignored.extend(SSH_OPTIONS);
         ignored.extend(SSH_FLAGS);
     }
-    let unpacks_image = on == Some("vm") && value_of(options, "--image").is_some();
+    let unpacks_image = on == Some("vm") && command::value_of(options, "--image").is_some();
     if on != Some("docker") && !unpacks_image {
         ignored.push("--docker-command");
     }
-    if let Some(containers) = value_of(options, "--containers")
-        && value_of(options, "--nodes") != Some(&containers.split(',').count().to_string())
+    if let Some(containers) = command::value_of(options, "--containers")
+        && command::value_of(options, "--nodes") != Some(&containers.split(',').count().to_string())
     {
         ignored.push("--nodes");
     }
-    if value_of(options, "--plan").is_some() {
+    if command::value_of(options, "--plan").is_some() {
         ignored.push("--nemesis-interval");
     }
     ignored
 }
 
-/// Returns the last value of an option.
-fn value_of<'o>(options: &'o [String], flag: &str) -> Option<&'o str> {
-    let words: Vec<&str> = options.iter().flat_map(|word| word.splitn(2, '=')).collect();
-    words.windows(2).rfind(|pair| pair[0] == flag).map(|pair| pair[1])
+/// Parses a JSON object after `upgrade`, one of the functions of this module, has changed it.
+///
+/// # Errors
+/// If it is no JSON, or not that of a `T`.
+pub fn parse<T: DeserializeOwned>(bytes: &[u8], upgrade: fn(&mut Value)) -> serde_json::Result<T> {
+    let mut json: Value = serde_json::from_slice(bytes)?;
+    if json.is_object() {
+        upgrade(&mut json);
+    }
+    serde_json::from_value(json)
+}
+
+/// Returns a list of words; none if the JSON is something else.
+fn words(json: &Value) -> Vec<String> {
+    Vec::deserialize(json).unwrap_or_default()
+}
+
+/// Applies [`arguments`] to a field of an object, if that is a list of words.
+fn upgrade_arguments(object: &mut Value, field: &str) {
+    let stored = words(&object[field]);
+    if !stored.is_empty() {
+        object[field] = json!(arguments(&stored));
+    }
+}
+
+/// Applies [`arguments`] to a field of each object in the list at this JSON pointer.
+fn upgrade_arguments_in_list(file: &mut Value, pointer: &str, field: &str) {
+    for object in file.pointer_mut(pointer).and_then(Value::as_array_mut).into_iter().flatten() {
+        upgrade_arguments(object, field);
+    }
+}
+
+/// Upgrades `test.json`. Its seal covers `again` as it is stored.
+pub fn test_file(file: &mut Value) {
+    upgrade_arguments(file, "again");
+
+    // The first releases recorded the given faults and seed only in the command line.
+    if file["given"].is_null() {
+        let argv = words(&file["argv"]);
+        let faults = command::value_of(&argv, "--nemesis").map(str::to_owned);
+        let seed = command::value_of(&argv, "--seed").map(str::to_owned);
+        file["given"] = json!(variant(faults, seed));
+    }
+}
+
+/// Gives the test that repeats a run the values which were no options when the run was recorded.
+pub fn complete_test(spec: &mut TestSpec, file: &TestFile) {
+    // Before test.json recorded the disk model, power cuts kept only what was synced.
+    let cuts_power = file.nemesis.contains(&FaultKind::Crash);
+    let cuts_real_disks = cuts_power && spec.on.properties().disks != Disks::Simulated;
+    if file.disk_model.is_none() && cuts_real_disks {
+        spec.disk_model.get_or_insert(DiskModel::Posix);
+    }
+    // Newer runs have `--first-start` among their options.
+    if cuts_real_disks || (cuts_power && file.simulated_servers) {
+        spec.first_start.get_or_insert(FirstStart::Untracked);
+    }
+    // Before test.json recorded the processors, each node saw one.
+    if file.simulated_servers && spec.on.name() == file.target {
+        spec.processors.get_or_insert(file.processors.unwrap_or(1));
+    }
+
+    // In 0.3.0, the lists of an environment could have any length.
+    let has_spares = file.nemesis.contains(&FaultKind::Members);
+    environment::fit(spec, file.nodes, file.concurrency, has_spares);
+}
+
+/// Fits the environment of a shrunk scenario to its nodes: 0.3.0 wrote the list of the whole cluster.
+pub fn complete_shrunk_scenario(spec: &mut TestSpec, nodes: u16, file: &Path) {
+    let stated = spec.environment.as_deref().map(environment::without_replaced);
+    environment::fit(spec, nodes, u32::MAX, false);
+    if spec.environment != stated {
+        let items = spec.environment.as_deref().unwrap_or_default();
+        tracing::warn!("{} is written for {nodes} nodes, so its environment is {items}", file.display());
+    }
+}
+
+/// Returns whether a directory was created on this host when its run started. That takes the place of the
+/// seal, which the first releases did not write.
+pub fn was_created_at_start(directory: &Path, test: &TestFile) -> Option<bool> {
+    let born = jiff::Timestamp::try_from(fs::metadata(directory).ok()?.created().ok()?).ok()?;
+    let started = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S%.f", &test.started).ok()?;
+    let started = started.to_zoned(TimeZone::system()).ok()?.timestamp();
+    Some(test.host.name == Host::here().name && born.duration_since(started).as_millis().abs() < 1_000)
+}
+
+/// Returns the isolation level of a `scenario.json` that has none. Only built-in protocols had records of
+/// transactions then.
+pub fn isolation_of_scenario() -> Option<String> {
+    Some("strict-serializable".to_owned())
+}
+
+/// Upgrades `sweep.json`.
+pub fn sweep_plan(file: &mut Value) {
+    upgrade_arguments_in_list(file, "/suite/test", "options");
+    upgrade_arguments_in_list(file, "/scenarios", "test");
+}
+
+/// Upgrades a line of `results.jsonl`. The first releases recorded only the arguments of a test.
+pub fn test_line(line: &mut Value) {
+    upgrade_arguments(line, "test");
+    if line["system"].is_null() {
+        let test = words(&line["test"]);
+        line["system"] = json!(test.get(1).cloned().unwrap_or_default());
+        line["bug"] = json!(command::value_of(&test, "--bug"));
+        line["seed"] = json!(test.last().and_then(|seed| seed.parse::<u64>().ok()));
+    }
+}
+
+/// Upgrades `triage.json`.
+pub fn triage(file: &mut Value) {
+    upgrade_arguments_in_list(file, "/shrunk", "test");
+}
+
+/// Returns the less exact names that the known findings of 417a6f0d may have for a symptom: a Go panic had
+/// no place, and the failure of a suite had only its test, or else its last line.
+pub fn names_of_symptom(checker: &str, anomaly: &Anomaly, symptom: &str) -> Option<[String; 2]> {
+    if let (_, Some(place)) = panic_places::split(&anomaly.story)
+        && let Some(name) = symptom.strip_suffix(&format!(" at {place}"))
+    {
+        return Some([name.to_owned(), name.to_owned()]);
+    }
+
+    let (test, last_line) = rules::test_and_last_line(anomaly)?;
+    let first_word = test.split([' ', '(']).next().unwrap_or(test);
+    let messages = [first_word.to_owned(), signs::masked(last_line, &["0", "1"])];
+    Some(messages.map(|message| {
+        format!("{checker}: {}", signs::shortened(&message)).trim_end_matches(": ").to_owned()
+    }))
+}
+
+/// Upgrades `compare.json`.
+pub fn comparison(file: &mut Value) {
+    // Each seed drew the environment before a comparison recorded one.
+    if file["environment"].is_null() {
+        file["environment"] = json!(environment::DRAWN);
+    }
+    // Up to 417a6f0d there were no scenarios, and only the outcome `ok` was a success.
+    if file["scenarios"].as_array().is_none_or(Vec::is_empty) {
+        file["counts_only_ok"] = json!(true);
+    }
+
+    // The first releases recorded the workload only with each system.
+    upgrade_arguments(file, "options");
+    let mut options = words(&file["options"]);
+    let names_workload = ["--workload", "--swarm"].iter().any(|flag| command::has_option(&options, flag));
+    if !names_workload && let Some(workload) = common_workload(file) {
+        options.insert(0, format!("--workload={workload}"));
+        file["options"] = json!(options);
+    }
+}
+
+/// Returns the workload of a comparison, if all its columns have the same.
+fn common_workload(file: &Value) -> Option<&str> {
+    let columns = file.pointer("/scenarios/0/cells").unwrap_or(&file["systems"]).as_array()?;
+    let mut workloads = columns.iter().map(|column| column["level"].as_str()?.split(':').next());
+    let first = workloads.next()??;
+    workloads.all(|workload| workload == Some(first)).then_some(first)
+}
+
+/// Returns the faults of a comparison whose options choose none. The first releases recorded only the options
+/// that the user had given.
+pub fn faults_of_comparison() -> [&'static str; 2] {
+    ["--nemesis", "partition,kill,pause,packets"]
 }
 
 #[cfg(test)]
@@ -85,5 +272,24 @@ mod tests {
             let words: Vec<String> = stored.split(' ').map(str::to_owned).collect();
             assert_eq!(arguments(&words).join(" "), today);
         }
+    }
+
+    #[test]
+    fn the_given_faults_and_seed_of_a_run_are_taken_from_its_command_line() {
+        let mut file = json!({"argv": ["tribunal", "test", "raft", "--seed", "7", "--nemesis=kill,pause"]});
+        test_file(&mut file);
+        assert_eq!(file["given"], ", faults kill,pause, seed 7");
+    }
+
+    #[test]
+    fn the_plan_and_the_results_of_a_sweep_still_name_the_same_test() {
+        let mut plan = json!({"suite": {"test": [{"options": ["--flaw", "b", "--sudo"]}]}});
+        let mut line = json!({"test": ["test", "raft", "--flaw", "b", "--sudo", "--seed", "3"]});
+        sweep_plan(&mut plan);
+        test_line(&mut line);
+
+        assert_eq!(plan["suite"]["test"][0]["options"], json!(["--bug", "b"]));
+        let test = ["test", "raft", "--bug", "b", "--seed", "3"];
+        assert_eq!(line, json!({"test": test, "system": "raft", "bug": "b", "seed": 3}));
     }
 }

@@ -8,7 +8,7 @@ pub mod extra_input;
 pub mod fault_results;
 pub(crate) mod limits;
 pub mod original_names;
-mod panic_places;
+pub mod panic_places;
 pub(crate) mod pipes;
 pub(crate) mod reach;
 pub mod read_ahead;

@@ -224,7 +224,7 @@ impl Reach {
         }
     }
 
-    /// Returns whether nothing was counted, as in the results of older versions.
+    /// Returns whether nothing was counted.
     pub fn is_empty(&self) -> bool {
         *self == Reach::default()
     }

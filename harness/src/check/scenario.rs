@@ -43,13 +43,8 @@ pub struct Course {
     pub has_load: bool,
     pub likely_mistake: Option<String>,
     /// The isolation level that the system documents for transactions on registers, if there is one.
-    #[serde(default = "isolation_of_older_runs")]
+    #[serde(default = "crate::stored::isolation_of_scenario")]
     pub isolation: Option<String>,
-}
-
-/// Only built-in protocols had records when runs did not store their isolation level.
-fn isolation_of_older_runs() -> Option<String> {
-    Some("strict-serializable".to_owned())
 }
 
 /// What has happened at a step.

@@ -11,6 +11,7 @@ use super::panic_places;
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
 use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
+use crate::stored;
 use checkers::{Anomaly, Report, Verdict, fault_spans};
 use history::{Event, History};
 use regex::{Captures, Regex};
@@ -60,8 +61,7 @@ pub struct Signs {
     /// `gets append, sends ack`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub steps: BTreeSet<String>,
-    /// For each symptom of a suite or of a Go panic, the names that it may have in known findings of earlier
-    /// versions.
+    /// For each symptom of a suite or of a Go panic, the less exact names that a known finding may have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, [String; 2]>,
     /// The failures of the command after `--` that `--expect recovery` has excused, although they could be
@@ -117,14 +117,8 @@ impl Signs {
                 if found.len() >= MAX_SYMPTOMS {
                     symptom = format!("{checker}: further anomalies");
                 }
-                if let Some(messages) = rules::earlier_messages(anomaly) {
-                    let names = messages.map(|message| earlier_name(checker, &message));
+                if let Some(names) = stored::names_of_symptom(checker, anomaly, &symptom) {
                     self.earlier_names.insert(symptom.clone(), names);
-                }
-                if let (_, Some(place)) = panic_places::split(&anomaly.story)
-                    && let Some(name) = symptom.strip_suffix(&format!(" at {place}"))
-                {
-                    self.earlier_names.insert(symptom.clone(), [name; 2].map(str::to_owned));
                 }
                 found.entry(symptom).or_insert_with(|| shortened(&anomaly.story));
             }
@@ -143,11 +137,6 @@ impl Signs {
     pub fn had(&self, need: &str) -> bool {
         self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
     }
-}
-
-/// Returns the name that version 417a6f0d gave to a symptom with this message.
-fn earlier_name(checker: &str, message: &str) -> String {
-    format!("{checker}: {}", shortened(message)).trim_end_matches(": ").to_owned()
 }
 
 /// Returns the summaries of the checkers that could not decide, unless an anomaly has ended the work of the
@@ -193,7 +182,7 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
         Regex::new(r"(?m)^(?:    )?(?:(?:FAILED|ERROR) ([^ (\n]+)|(?:--- FAIL|FAIL|ERROR): ([^ \n]+) \(|test ([^ \n]+) \.\.\. FAILED)").expect("the pattern is constant")
     });
     let plain = title(checker, name);
-    if rules::earlier_messages(anomaly).is_some() {
+    if rules::test_and_last_line(anomaly).is_some() {
         return vec![plain];
     }
 

@@ -27,7 +27,7 @@ use crate::explore::sweep::{Limits, Outcome, Sweep, detection, directory};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::report::{markup, results::PAGE};
-use crate::spec::TestSpec;
+use crate::spec::{TestSpec, command};
 use crate::store::files;
 use cluster::HarnessError;
 use serde_json::json;
@@ -140,8 +140,8 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
 
 /// Refuses the options that the tests would ignore, as they do if a file or an earlier sweep describes them.
 fn refuse_ignored_test_options(options: &Options) -> Result<(), HarnessError> {
-    let uses_cluster =
-        options.job.image.is_some() || plan::target(&options.plan.test_options) == Some("kubernetes");
+    let uses_cluster = options.job.image.is_some()
+        || command::value_of(&options.plan.test_options, "--on") == Some("kubernetes");
     if options.job.context.is_some() && !uses_cluster {
         return Err(HarnessError::new(
             "use --kube-context",

@@ -14,7 +14,7 @@ impl Syntax for CommandLine {
     }
 
     fn parse(&self, words: &[String]) -> Result<TestSpec, String> {
-        TestArgs::parse(crate::stored::arguments(words)).map(|args| args.outline())
+        TestArgs::parse(words).map(|args| args.outline())
     }
 
     fn outline(&self, words: &[String]) -> Result<TestSpec, String> {

@@ -9,7 +9,6 @@ use super::code::{self, Code};
 use super::trust::{self, Consent};
 use crate::backends::Disks;
 use crate::check::analyze;
-use crate::spec::environment;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
 use crate::spec::{Setting, Target, TestSpec, operations, passwords, scenario};
@@ -17,10 +16,9 @@ use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
 use crate::store::{files, scripts, seal};
+use crate::stored;
 use cluster::HarnessError;
-use history::{FaultKind, History};
-use linux::disk::internal::DiskModel;
-use live::internal::FirstStart;
+use history::History;
 use serde_json::Value;
 use std::path::Path;
 use systems::internal::SystemSpec;
@@ -224,24 +222,7 @@ impl RecordedRun {
         let mut spec = on_this_machine(spec, &run.path);
         let missing_definition = if spec.system == original { None } else { Some(original) };
 
-        // Fill in the behaviour of older releases. Before test.json recorded the disk model, power cuts kept
-        // only what was synced.
-        let cuts_real_disks =
-            test.nemesis.contains(&FaultKind::Crash) && spec.on.properties().disks != Disks::Simulated;
-        if test.disk_model.is_none() && cuts_real_disks {
-            spec.disk_model.get_or_insert(DiskModel::Posix);
-        }
-        // Newer runs record `--first-start` among their options, so this default affects only older runs.
-        if test.nemesis.contains(&FaultKind::Crash) && (cuts_real_disks || test.simulated_servers) {
-            spec.first_start.get_or_insert(FirstStart::Untracked);
-        }
-
-        if test.simulated_servers && spec.on.name() == test.target {
-            spec.processors.get_or_insert(test.processors.unwrap_or(1));
-        }
-
-        let has_spares = test.nemesis.contains(&FaultKind::Members);
-        environment::fit(&mut spec, test.nodes, test.concurrency, has_spares);
+        stored::complete_test(&mut spec, &test);
 
         let verdict = files::optional(files::read(&run.path, "verdict.json"));
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -259,7 +240,7 @@ impl RecordedRun {
     }
 }
 
-/// Returns the test that repeats a run. Early versions recorded only its command line.
+/// Returns the test that repeats a run.
 fn recorded_spec(test: &TestFile, syntax: &dyn Syntax) -> Result<TestSpec, String> {
     if let Some(spec) = test.spec() {
         return Ok(spec);

@@ -5,10 +5,10 @@
 use super::code;
 use super::trust::{self, Consent};
 use crate::spec::TestSpec;
-use crate::spec::environment;
 use crate::spec::scenario::{EXTENSION, Source};
 use crate::spec::syntax::Syntax;
 use crate::store::{files, portable};
+use crate::stored;
 use cluster::HarnessError;
 use std::path::{Path, PathBuf};
 
@@ -60,13 +60,7 @@ pub fn open(
     if let Some(nodes) = scenario.nodes
         && source.text.contains(SHRUNK_COMMENT)
     {
-        // 0.3.0 has written the list of the whole cluster for a shrunk one.
-        let stated = spec.environment.as_deref().map(environment::without_replaced);
-        environment::fit(&mut spec, nodes, u32::MAX, false);
-        if spec.environment != stated {
-            let items = spec.environment.as_deref().unwrap_or_default();
-            tracing::warn!("{} is written for {nodes} nodes, so its environment is {items}", path.display());
-        }
+        stored::complete_shrunk_scenario(&mut spec, nodes, path);
     }
     spec.store = store;
     trust::confirm_written(&doing, &spec, consent)?;

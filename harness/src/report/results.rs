@@ -98,22 +98,7 @@ fn suite_of_error(name: &str, error: &HarnessError) -> Suite {
 /// Runs with different options need different names, because GitLab shows only the first test case of each
 /// name. A random seed is left out, because it would change the names in each pipeline.
 fn suite_name(test: &TestFile) -> String {
-    let variant = match &test.given {
-        // `given` is the suffix that was recorded with the run.
-        Some(given) => given.clone(),
-        // Older versions recorded only their arguments.
-        None => variant(value_of(&test.argv, "--nemesis"), value_of(&test.argv, "--seed")),
-    };
-    test.title() + &variant
-}
-
-/// Returns the value of an option, which is written as `--option value` or `--option=value`.
-fn value_of(arguments: &[String], option: &str) -> Option<String> {
-    let mut words = arguments.iter().skip_while(|word| word.split('=').next() != Some(option));
-    match words.next()?.split_once('=') {
-        Some((_, value)) => Some(value.to_owned()),
-        None => words.next().cloned(),
-    }
+    test.title() + test.given.as_deref().unwrap_or_default()
 }
 
 /// Returns the suffix that distinguishes runs with the same title, such as `, faults kill,pause, seed 7`.
@@ -270,12 +255,13 @@ mod tests {
     #[test]
     fn runs_with_other_faults_or_seeds_have_other_names_in_ci_systems() {
         let recorded = include_str!("../../tests/version-0.1/valid/test.json");
-        let mut test: TestFile = serde_json::from_str(recorded).unwrap();
+        let mut file: serde_json::Value = serde_json::from_str(recorded).unwrap();
         for (words, more) in [
             ("tribunal test raft --on sim", ""),
             ("tribunal test raft --seed 7 --on sim --nemesis=kill,pause", ", faults kill,pause, seed 7"),
         ] {
-            test.argv = words.split(' ').map(str::to_owned).collect();
+            file["argv"] = words.split(' ').collect();
+            let test = crate::stored::parse(file.to_string().as_bytes(), crate::stored::test_file).unwrap();
             assert_eq!(suite_name(&test), format!("raft on sim, workload register{more}"));
         }
     }

@@ -1,4 +1,4 @@
-//! Builds the command line that repeats a run.
+//! Builds the command line that repeats a run, and finds options in such a line.
 //!
 //! An option is left out if it has its default, unless `--swarm` or a scenario would then choose another
 //! value. The order of the options must not change: a stored test is accepted only if it still produces the
@@ -100,6 +100,52 @@ fn exact_duration(span: Duration) -> String {
     } else {
         format!("{}ns", span.as_nanos())
     }
+}
+
+/// Returns the options among the arguments of a test, without the user's command after `--`.
+fn options(words: &[String]) -> &[String] {
+    &words[..words.iter().position(|word| word == "--").unwrap_or(words.len())]
+}
+
+/// Returns whether the arguments of a test have an option, also as `--option=value`.
+pub fn has_option(words: &[String], flag: &str) -> bool {
+    options(words).iter().any(|word| word.split('=').next() == Some(flag))
+}
+
+/// Returns each value that the arguments of a test have for an option.
+pub fn values_of<'w>(words: &'w [String], flag: &str) -> Vec<&'w str> {
+    let mut values = Vec::new();
+    let mut options = options(words).iter();
+    while let Some(word) = options.next() {
+        if word == flag {
+            values.extend(options.next().map(String::as_str));
+        } else if let Some((option, value)) = word.split_once('=')
+            && option == flag
+        {
+            values.push(value);
+        }
+    }
+    values
+}
+
+/// Returns the last value that the arguments of a test have for an option.
+pub fn value_of<'w>(words: &'w [String], flag: &str) -> Option<&'w str> {
+    values_of(words, flag).pop()
+}
+
+/// Returns the arguments of a test without an option that takes a value.
+pub fn without_option(words: &[String], flag: &str) -> Vec<String> {
+    let options = options(words);
+    let mut kept = Vec::new();
+    let mut is_value = false;
+    for word in options {
+        if !is_value && word.split('=').next() != Some(flag) {
+            kept.push(word.clone());
+        }
+        is_value = word == flag;
+    }
+    kept.extend_from_slice(&words[options.len()..]);
+    kept
 }
 
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.

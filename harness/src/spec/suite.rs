@@ -46,7 +46,7 @@ pub struct Baseline {
     pub requests: Vec<u64>,
     /// The full names of the tests that fail.
     pub failing: BTreeSet<String>,
-    /// It is `None` in runs of 0.2.0, whose `failing` has short names.
+    /// How a pass ends. If it is `None`, `failing` has short names.
     #[serde(default)]
     pub ending: Option<Ending>,
 }

@@ -11,6 +11,7 @@ use super::scripts::{self, Scripts};
 use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
 use crate::spec::{Target, operations, scenario};
+use crate::stored;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -34,10 +35,6 @@ const FILES: [&str; 9] = [
     CHECKS_FILE,
     maelstrom::ENVIRONMENT_FILE,
 ];
-
-/// The options that name a program or file of this machine, in runs of versions that recorded only a command
-/// line.
-const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
 /// The prefix of the temporary directory into which a portable file is unpacked.
 pub(super) const UNPACKED: &str = "tribunal-unpacked-";
@@ -179,7 +176,7 @@ fn cannot_write_configuration(error: serde_json::Error) -> HarnessError {
 fn without_own_programs(text: &str) -> Result<String, HarnessError> {
     let mut test: Value = serde_json::from_str(text).map_err(cannot_write_configuration)?;
 
-    let mut dropped = Vec::from(OWN_PROGRAMS.map(str::to_owned));
+    let mut dropped = Vec::from(stored::OWN_PROGRAMS.map(str::to_owned));
     if let Some(on) = test.pointer_mut("/spec/on")
         && let Ok(mut target) = Target::deserialize(&*on)
     {

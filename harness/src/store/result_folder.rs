@@ -109,7 +109,7 @@ impl ResultFolder {
         if !name.is_empty() {
             return name == self.name();
         }
-        // The marks of 0.3.0 and earlier releases are empty.
+        // An empty mark names no results, so the results must name the run.
         let place = run.strip_prefix(self.store()).unwrap_or(run);
         let data = files::read_text(&self.path, self.kind.files[0]).unwrap_or_default();
         data.contains(&format!("\"{}\"", place.display()))
@@ -141,8 +141,7 @@ impl ResultFolder {
         files::replace(&self.path, name, bytes)
     }
 
-    /// Gives the latest results a folder if they are no copy: 0.3.0 and earlier releases wrote only into the
-    /// store itself.
+    /// Gives the latest results a folder if they lie only in the store itself.
     fn keep_results_without_folder(&self) -> Result<(), HarnessError> {
         let store = self.store();
         let Ok(latest) = files::metadata(store, self.kind.files[0]) else { return Ok(()) };

@@ -8,6 +8,7 @@
 use super::{files, in_use};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{TestSpec, TxnLength, command};
+use crate::stored;
 use cluster::HarnessError;
 use history::internal::Kind;
 use linux::disk::internal::DiskModel;
@@ -123,8 +124,7 @@ pub struct TestFile {
     /// Where the nodes were, if the name of the target does not say that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
-    /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of
-    /// older versions.
+    /// The faults and the seed, as far as the user has given them, such as `, seed 7`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) given: Option<String>,
     #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
@@ -188,8 +188,7 @@ pub struct TestFile {
     /// Whether the main phase is extended if a fault has not taken effect by its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub extensible: bool,
-    /// What real disks keep in a power cut; `None` without power cuts, and in runs from before there was a
-    /// choice.
+    /// What real disks keep in a power cut; `None` without power cuts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) disk_model: Option<DiskModel>,
     /// The number of nodes.
@@ -216,10 +215,10 @@ pub struct TestFile {
     /// Whether the simulator ran the programs of a definition, and no protocol or program for Maelstrom.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) simulated_servers: bool,
-    /// The revision of the simulator that ran them; `None` before the first revision.
+    /// The revision of the simulator that ran them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) simulator_revision: Option<u32>,
-    /// How many processors each of their nodes saw; `None` in runs from the time when that was always one.
+    /// How many processors each of their nodes saw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) processors: Option<u32>,
     /// Whether faults were repaired before the final reads.
@@ -229,8 +228,7 @@ pub struct TestFile {
     /// The virtual machine in which the run took place, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm: Option<vm::Identity>,
-    /// Shows that the run was recorded in its directory, and not copied there; `None` in runs of older
-    /// versions.
+    /// Shows that the run was recorded in its directory, and not copied there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal: Option<String>,
 }
@@ -254,8 +252,8 @@ impl TestFile {
         NamedFaults::join(&self.left_out, &self.named_faults.left_out)
     }
 
-    /// Returns the test that repeats the run, with only the paths of its files. Returns `None` for runs of
-    /// older versions, and for runs that used parts of a Rust program. Also returns `None` if
+    /// Returns the test that repeats the run, with only the paths of its files. Returns `None` if the
+    /// file has only its arguments, and for runs that used parts of a Rust program. Also returns `None` if
     /// [`TestFile::reproduce`] was edited, because the edited arguments take precedence.
     pub fn spec(&self) -> Option<TestSpec> {
         let spec = TestSpec::deserialize(self.spec.as_ref()?).ok()?;
@@ -456,7 +454,7 @@ impl RunDirectory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(HarnessError::new(doing, error)),
         };
-        serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing, error))
+        stored::parse(&bytes, stored::test_file).map(Some).map_err(|error| HarnessError::new(doing, error))
     }
 }
 
@@ -509,7 +507,7 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
 
     // A program in Rust may write the start in another way.
     let test = at.parent().and_then(|directory| files::read(directory, to.join("test.json")).ok());
-    let test = test.and_then(|bytes| serde_json::from_slice::<TestFile>(&bytes).ok());
+    let test = test.and_then(|bytes| stored::parse::<TestFile>(&bytes, stored::test_file).ok());
     test.is_some_and(|test| is_named_after(name, &test.started))
 }
 

@@ -6,8 +6,10 @@
 //! `sudo`, `chown` and `mv`.
 
 use super::files;
-use super::run_directory::{DEFINITION_FILE, Host, TestFile};
-use jiff::tz::TimeZone;
+use super::run_directory::{DEFINITION_FILE, TestFile};
+use crate::stored;
+use serde::Deserialize;
+use serde_json::Value;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::SystemTime;
@@ -36,16 +38,42 @@ pub fn seal_of_run(directory: &Path, arguments: &[String], definition: &str) -> 
 /// Returns whether Tribunal has recorded this run in this directory, with these arguments and this
 /// definition.
 pub fn is_own(directory: &Path, test: &TestFile) -> bool {
-    let Some(seal) = &test.seal else { return was_created_at_start(directory, test).unwrap_or(false) };
+    let Some(seal) = &test.seal else {
+        return stored::was_created_at_start(directory, test).unwrap_or(false);
+    };
+    let Some(arguments) = sealed_arguments(directory) else { return false };
     let definition = files::read_text(directory, DEFINITION_FILE).unwrap_or_default();
-    *seal == seal_of_run(directory, &test.reproduce, &definition)
+    stored::arguments(&arguments) == test.reproduce
+        && *seal == seal_of_run(directory, &arguments, &definition)
 }
 
-/// Returns whether a directory was created on this host when its run started. Runs of older versions have no
-/// seal.
-fn was_created_at_start(directory: &Path, test: &TestFile) -> Option<bool> {
-    let born = jiff::Timestamp::try_from(fs::metadata(directory).ok()?.created().ok()?).ok()?;
-    let started = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S%.f", &test.started).ok()?;
-    let started = started.to_zoned(TimeZone::system()).ok()?.timestamp();
-    Some(test.host.name == Host::here().name && born.duration_since(started).as_millis().abs() < 1_000)
+/// Returns the arguments of a run as its file has them. A [`TestFile`] has them in today's form.
+fn sealed_arguments(directory: &Path) -> Option<Vec<String>> {
+    let file: Value = serde_json::from_slice(&files::read(directory, "test.json").ok()?).ok()?;
+    Vec::deserialize(&file["again"]).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::run_directory::RunDirectory;
+
+    #[test]
+    fn the_seal_covers_the_arguments_as_they_are_stored() {
+        let directory = tempfile::tempdir().unwrap();
+        let run = RunDirectory { path: directory.path().to_owned() };
+        let mut file: Value =
+            serde_json::from_str(include_str!("../../tests/version-0.1/invalid/test.json")).unwrap();
+        let mut arguments = Vec::<String>::deserialize(&file["again"]).unwrap();
+        file["seal"] = seal_of_run(&run.path, &arguments, "").into();
+        run.write_json("test.json", &file).unwrap();
+
+        let test = run.read_test_file().unwrap().unwrap();
+        assert!(test.reproduce != arguments && is_own(&run.path, &test));
+
+        arguments.push("--retry".to_owned());
+        file["again"] = arguments.into();
+        run.write_json("test.json", &file).unwrap();
+        assert!(!is_own(&run.path, &run.read_test_file().unwrap().unwrap()));
+    }
 }

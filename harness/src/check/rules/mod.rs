@@ -35,8 +35,8 @@ pub use finding::PRINTED;
 pub use look::environment;
 pub(crate) use suite::first_group;
 pub use suite::log::{
-    EXECUTED, FOLDER as SUITE_FOLDER, LAST_LINE, OF_NODE_LOG, OF_SUITE, SuiteLog, earlier_messages,
-    failed_test, is_lasting, is_outage,
+    EXECUTED, FOLDER as SUITE_FOLDER, LAST_LINE, OF_NODE_LOG, OF_SUITE, SuiteLog, failed_test, is_lasting,
+    is_outage, test_and_last_line,
 };
 
 use crate::check::analyze::{self, Analysis, CheckSpec};

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 impl TestArgs {
     /// Returns the test that the words of a stored or typed command line describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
-        let args = TestArgs::parse(crate::stored::arguments(words))?;
+        let args = TestArgs::parse(words)?;
         args.refuse_ignored().map_err(|error| error.to_string())?;
         Ok(args.outline())
     }

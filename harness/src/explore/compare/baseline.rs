@@ -7,13 +7,14 @@
 use super::measure::{Metric, quantile};
 use super::output::number;
 use super::plan::{CompareOptions, ComparePlan};
-use super::recorded_options::{choose_faults, has_option, in_one_spelling, value_of};
+use super::recorded_options::{choose_faults, in_one_spelling};
 use super::scenario::{self, NO_FAULT, RANDOM};
 use super::{Cell, Comparison, Row, SystemMeasurement};
 use crate::check::claims::Claims;
-use crate::spec::command::quote_for_shell;
-use crate::spec::environment::{DRAWN, Environment, ONE_ZONE, without_replaced};
+use crate::spec::command::{has_option, quote_for_shell, value_of};
+use crate::spec::environment::{Environment, ONE_ZONE, without_replaced};
 use crate::spec::syntax::Syntax;
+use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::formats::read_text;
@@ -72,13 +73,6 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
         options.push(format!("--environment={}", without_replaced(environment)));
     }
 
-    // The first releases recorded the workload only with each system.
-    let names_workload = has_option(given, "--workload")
-        || has_option(recorded, "--workload")
-        || has_option(recorded, "--swarm");
-    if !names_workload && let Some(workload) = common_workload(baseline) {
-        options.push(format!("--workload={workload}"));
-    }
     request.test_options.splice(0..0, options);
 
     if request.scenarios.is_empty() {
@@ -96,18 +90,7 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
 
 /// Returns the items of the environment that all columns of a comparison have.
 fn environment_of(comparison: &Comparison) -> &str {
-    match comparison.environment.as_deref() {
-        None => DRAWN,
-        Some("") => ONE_ZONE,
-        Some(items) => items,
-    }
-}
-
-/// Returns the workload of a comparison, if all its columns have the same.
-fn common_workload(comparison: &Comparison) -> Option<&str> {
-    let columns = comparison.columns();
-    let first = columns.first()?.workload();
-    if columns.iter().all(|column| column.workload() == first) { Some(first) } else { None }
+    if comparison.environment.is_empty() { ONE_ZONE } else { &comparison.environment }
 }
 
 /// Reads the baseline of a comparison.
@@ -115,8 +98,9 @@ fn common_workload(comparison: &Comparison) -> Option<&str> {
 /// # Errors
 /// If it cannot be read.
 pub fn read(path: &Path) -> Result<Comparison, HarnessError> {
-    let baseline =
-        read_text(path).and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string()));
+    let baseline = read_text(path).and_then(|text| {
+        stored::parse(text.as_bytes(), stored::comparison).map_err(|error| error.to_string())
+    });
     baseline.map_err(|why| HarnessError::new(format!("read the baseline {}", path.display()), why))
 }
 
@@ -199,8 +183,7 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
             found.push(format!("{place}: {} instead of {}", cell.measured.verdict, before.verdict));
         }
 
-        // A baseline without scenarios is of a release that counted successes differently.
-        let metrics = if baseline.scenarios.is_empty() { &cell.old_values } else { &cell.measured.values };
+        let metrics = if baseline.counts_only_ok { &cell.values_of_ok } else { &cell.measured.values };
         for (metric, values) in metrics {
             let old = before.values(*metric);
             let Some(noise) = noise(*metric, &row.name) else { continue };
@@ -342,7 +325,6 @@ mod tests {
         let differences =
             |systems, level, options| differences(&before, &plan(systems, level, options), &CommandLine);
         assert_eq!(differences("raft", "", ""), Ok(Vec::new()));
-        // Earlier versions recorded no defaults.
         let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
         assert_eq!(differences("raft", "", recorded), Ok(Vec::new()));
         assert_eq!(differences("raft etcd", "", "--rate 5").unwrap().len(), 2);

@@ -1,6 +1,6 @@
 //! A column of a comparison: a system, perhaps with a variant, as in `raft:nodes=3,pre_vote=off`.
 
-use super::recorded_options::without_option;
+use crate::spec::command::without_option;
 use crate::spec::{Target, compose, environment, passwords};
 use cluster::HarnessError;
 use history::suggest;

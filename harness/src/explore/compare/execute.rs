@@ -227,7 +227,7 @@ impl Cell {
             measured.values.entry(metric).or_default().push(value);
         }
         for (metric, value) in measure(result, Outcome::is_ok) {
-            self.old_values.entry(metric).or_default().push(value);
+            self.values_of_ok.entry(metric).or_default().push(value);
         }
 
         for (kind, counts) in counts_by_label(&result.analysis.faults) {

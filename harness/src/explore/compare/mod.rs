@@ -35,7 +35,7 @@ pub struct Comparison {
     pub options: Vec<String>,
     /// The measurements of each system under the random mix of faults, in the order of the command line.
     pub systems: Vec<SystemMeasurement>,
-    /// The rows of the matrix. Files of 417a6f0d and earlier have none.
+    /// The rows of the matrix.
     #[serde(default)]
     pub scenarios: Vec<Row>,
     /// The target, and the numbers of nodes, runs and operations, in words.
@@ -47,10 +47,11 @@ pub struct Comparison {
     /// The option or setting for whose values each system has a column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub axis: Option<Axis>,
-    /// The items of the environment that all columns have, without files; empty for the default. It is
-    /// `None` in the files of releases in which each seed drew the environment.
-    #[serde(default)]
-    pub environment: Option<String>,
+    /// The items of the environment that all columns have, without files; empty for the default.
+    pub environment: String,
+    /// Whether only operations with the outcome `ok` count as successes in its values.
+    #[serde(default, skip_serializing)]
+    pub counts_only_ok: bool,
     /// For each column, the guarantee and the timeouts in which it differs from others.
     #[serde(default)]
     pub differences: Vec<String>,
@@ -90,9 +91,9 @@ pub struct Cell {
     pub failovers_ms: Vec<f64>,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
-    /// The values as 417a6f0d and earlier releases counted them, for their baselines.
+    /// The values for a baseline that [`Comparison::counts_only_ok`].
     #[serde(skip)]
-    pub old_values: BTreeMap<Metric, Vec<f64>>,
+    pub values_of_ok: BTreeMap<Metric, Vec<f64>>,
 }
 
 /// The measurements of one system, over all of its runs in a scenario.

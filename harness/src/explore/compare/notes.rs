@@ -1,10 +1,11 @@
 //! Describes the conditions of a comparison, and what a reader must know to compare its columns.
 
 use super::plan::{CompareOptions, PreparedColumn};
-use super::recorded_options::{choose_faults, has_option};
+use super::recorded_options::choose_faults;
 use super::scenario::{NO_FAULT, RANDOM, Scenario};
 use super::workload;
 use crate::report::count::counted;
+use crate::spec::command::has_option;
 use crate::spec::environment::{Environment, has_simulated_hardware};
 use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::setup;

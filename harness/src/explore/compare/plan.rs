@@ -8,10 +8,11 @@
 use super::axis::Axis;
 use super::column::Column;
 use super::common_faults::CommonFaults;
-use super::recorded_options::{choose_faults, default_target, has_option, values_of};
+use super::recorded_options::{choose_faults, default_target};
 use super::scenario::{self, NO_FAULT, RANDOM, Scenario};
 use super::{Cell, Comparison, Row, SystemMeasurement, load, notes, workload};
 use crate::run::Test;
+use crate::spec::command::{has_option, values_of};
 use crate::spec::environment::{self, Environment};
 use crate::spec::syntax::Syntax;
 use crate::spec::{Faults, TestSpec, passwords};
@@ -86,7 +87,7 @@ impl ComparePlan {
         let outline = Comparison {
             options: passwords::hide(&options),
             conditions: notes::conditions(request, &columns, common.as_ref()),
-            environment: Some(environment),
+            environment,
             differences: notes::differences(&columns),
             notes,
             axis,

@@ -1,47 +1,13 @@
 //! Reads and normalises the options of `tribunal test` that a comparison records in `compare.json`.
 
+use crate::spec::command::has_option;
 use crate::spec::syntax::Syntax;
 use crate::spec::{STORE, Target, TestSpec, command, passwords, programs};
+use crate::stored;
 use std::path::PathBuf;
 
 /// The options that choose faults.
 const FAULT_OPTIONS: [&str; 4] = ["--nemesis", "--nemesis-file", "--plan", "--swarm"];
-/// The default faults of earlier versions, which recorded only the options that the user had given.
-const UNRECORDED_FAULTS: &str = "partition,kill,pause,packets";
-
-/// Returns whether an option is among these, also as `--option=value`.
-pub fn has_option(options: &[String], flag: &str) -> bool {
-    options.iter().any(|word| word.split('=').next() == Some(flag))
-}
-
-/// Returns the value of an option that takes one.
-pub fn value_of<'o>(options: &'o [String], flag: &str) -> Option<&'o str> {
-    let mut words = options.iter().skip_while(|word| word.split('=').next() != Some(flag));
-    match words.next()?.split_once('=') {
-        Some((_, value)) => Some(value),
-        None => words.next().map(String::as_str),
-    }
-}
-
-/// Returns the values of an option that can be repeated. The user's command after `--` does not count.
-pub fn values_of<'o>(options: &'o [String], flag: &str) -> Vec<&'o str> {
-    let end = options.iter().position(|word| word == "--").unwrap_or(options.len());
-    let places = (0..end).filter(|place| has_option(&options[*place..=*place], flag));
-    places.filter_map(|place| value_of(&options[place..], flag)).collect()
-}
-
-/// Removes an option that takes a value.
-pub fn without_option(options: &[String], flag: &str) -> Vec<String> {
-    let mut kept = Vec::new();
-    let mut is_value = false;
-    for word in options {
-        if !is_value && word.split('=').next() != Some(flag) {
-            kept.push(word.clone());
-        }
-        is_value = word == flag;
-    }
-    kept
-}
 
 /// Returns whether the options choose faults.
 pub fn choose_faults(options: &[String]) -> bool {
@@ -55,8 +21,8 @@ pub fn default_target(systems: &[String]) -> Target {
 }
 
 /// Returns the options of a comparison of these systems in one spelling, so that options with the same
-/// meaning are equal: ordered, without defaults and passwords, and with the faults and the target that
-/// earlier versions did not record. The workload and the consistency model are left out, because each system
+/// meaning are equal: ordered, without defaults and passwords, and with the faults and the target.
+/// The workload and the consistency model are left out, because each system
 /// can have its own. The environment is recorded separately. `None` if this version does not support an
 /// option.
 pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Syntax) -> Option<Vec<String>> {
@@ -66,7 +32,7 @@ pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Synt
         words.extend(["--on", default_target(systems).name()]);
     }
     if !choose_faults(options) {
-        words.extend(["--nemesis", UNRECORDED_FAULTS]);
+        words.extend(stored::faults_of_comparison());
     }
     let words: Vec<String> =
         words.into_iter().map(str::to_owned).chain(passwords::replace(options)).collect();

@@ -4,7 +4,7 @@
 //! protocol, the workload is `commit`. Otherwise it is the first workload that all systems support.
 
 use super::column::Column;
-use super::recorded_options::has_option;
+use crate::spec::command::has_option;
 use crate::spec::setup::{documented_level, supports};
 use protocols::internal::commits_across_nodes;
 

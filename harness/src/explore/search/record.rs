@@ -18,7 +18,7 @@ pub enum Record {
         scope: String,
         seed: u64,
         pairs: Vec<(String, Action)>,
-        /// A place that was no longer reached. Only corpora of 417a6f0d have it.
+        /// A place that the run did not reach, although an earlier one had.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         missed: Option<String>,
         /// The strikes of each strategy.

@@ -52,7 +52,7 @@ impl WantedAnomaly {
 
     /// Returns whether an anomaly of the right checker has the wanted name and symptom.
     fn matches(&self, anomaly: &Anomaly) -> bool {
-        // Earlier versions gave each failure of a suite the name of its check.
+        // The name of a check stands for any of its failures.
         let has_name = anomaly.name == self.name || self.name == self.checker;
         has_name
             && self

@@ -7,10 +7,10 @@
 //! For example, finds at the seeds 3, 4 and 11 of 20 give the samples 3, 1 and 7, so the median is 3. The
 //! last nine runs found nothing, which is longer than any sample, so the worst is shown as `> 9`.
 
-use super::results::{TestLine, bug_and_others, combination};
+use super::results::{TestLine, combination};
 use crate::explore::Conclusion;
 use crate::report::count::counted;
-use crate::spec::command::quote_for_shell;
+use crate::spec::command::{quote_for_shell, without_option};
 use protocols::Bug;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -102,7 +102,7 @@ fn searches(results: &[TestLine]) -> BTreeMap<Subject, Search> {
 /// Returns the text of the column `test`, such as `raft --swarm`: the command line without the subcommand,
 /// the seed, the bug, and the options `--on` and `--black-box`, for which a sweep has defaults.
 fn label(test: &[String]) -> String {
-    let (_bug, command) = bug_and_others(combination(test));
+    let command = without_option(combination(test), "--bug");
     let mut words = command.into_iter().skip(1);
     let mut others = Vec::new();
     while let Some(word) = words.next() {

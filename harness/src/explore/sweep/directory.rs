@@ -12,6 +12,7 @@ use crate::spec::syntax::Syntax;
 use crate::store::files;
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
+use crate::stored;
 use cluster::HarnessError;
 use std::collections::BTreeSet;
 use std::io;
@@ -106,7 +107,7 @@ pub fn refuse_foreign_links(sweep: &Path) -> Result<(), HarnessError> {
 /// If it is not the directory of a sweep.
 pub fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
     let plan = match files::read(sweep, PLAN) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| error.to_string()),
+        Ok(bytes) => stored::parse(&bytes, stored::sweep_plan).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
     plan.map_err(|why| {

@@ -7,6 +7,7 @@
 
 use super::classics::{self, SystemScenarios};
 use super::shard;
+use crate::spec::command::{has_option, value_of};
 use crate::spec::syntax::Syntax;
 use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
 use cluster::HarnessError;
@@ -305,7 +306,8 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
         + ",sparse";
     let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
 
-    let added = usual.into_iter().filter(|(flag, _)| !has_flag(given, flag)).chain([("--nemesis", &*faults)]);
+    let added =
+        usual.into_iter().filter(|(flag, _)| !has_option(given, flag)).chain([("--nemesis", &*faults)]);
     added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
 }
 
@@ -313,7 +315,7 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
 /// to run.
 fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     let given = &args.test_options;
-    if args.no_swarm && has_flag(given, SWARM) {
+    if args.no_swarm && has_option(given, SWARM) {
         return Err(HarnessError::new(
             "use --no-swarm",
             "the options of the tests have --swarm; remove one of them",
@@ -321,12 +323,12 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     }
 
     let mut options = Vec::new();
-    if args.search.is_some() && !has_flag(given, "--on") {
+    if args.search.is_some() && !has_option(given, "--on") {
         options.extend(["--on".to_owned(), "sim".to_owned()]);
     }
     let choices =
         [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations", "--scenario"];
-    if !args.no_swarm && !choices.iter().any(|flag| has_flag(given, flag)) {
+    if !args.no_swarm && !choices.iter().any(|flag| has_option(given, flag)) {
         options.push(SWARM.to_owned());
     }
     options.extend(given.iter().cloned());
@@ -337,7 +339,7 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
 fn scenarios(args: &PlanOptions, syntax: &dyn Syntax) -> Result<Vec<SystemScenarios>, HarnessError> {
     let has_choice = args.suite.is_some()
         || args.no_swarm
-        || has_flag(&args.test_options, SWARM)
+        || has_option(&args.test_options, SWARM)
         || !args.workloads.is_empty()
         || !args.bugs.is_empty();
     if has_choice || !args.allows_scenarios {
@@ -393,18 +395,6 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
     Ok(combinations)
 }
 
-/// Returns whether the options of a test have a flag. The arguments of its test suite do not count.
-fn has_flag(options: &[String], flag: &str) -> bool {
-    options.iter().take_while(|word| *word != "--").any(|option| option.split('=').next() == Some(flag))
-}
-
-/// Returns the value of `--on` among the options of a test.
-pub fn target(options: &[String]) -> Option<&str> {
-    let words: Vec<_> =
-        options.iter().take_while(|word| *word != "--").flat_map(|word| word.splitn(2, '=')).collect();
-    words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1])
-}
-
 /// Gives each scenario of the systems a combination of its own, unless the options say what to test. A
 /// scenario's faults may be too harsh for other nodes or settings than its own.
 fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
@@ -429,7 +419,7 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
         return vec![all];
     }
 
-    let on = target(&all.options);
+    let on = value_of(&all.options, "--on");
     let mut combinations = Vec::new();
     for system in std::mem::take(&mut all.systems) {
         let scenarios = match systems::internal::find(&system) {
@@ -479,7 +469,7 @@ impl Combination {
         for system in &self.systems {
             // Options of the user come later and so take precedence.
             let target = if programs::is_simulated(system) { "sim" } else { "auto" };
-            let chosen = has_flag(&self.options, "--on");
+            let chosen = has_option(&self.options, "--on");
             let on = if chosen { Vec::new() } else { vec!["--on".to_owned(), target.to_owned()] };
             for workload in choices("--workload", &self.workloads) {
                 for bug in choices("--bug", &self.bugs) {
@@ -497,7 +487,7 @@ impl Combination {
             ("--seed", "Choose the seeds with --seeds, or in the file of --combinations."),
             ("--store", "Use the option --store of `tribunal sweep`."),
         ] {
-            if has_flag(&self.options, flag) {
+            if has_option(&self.options, flag) {
                 let why = "the sweep sets it for each of them";
                 return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
             }

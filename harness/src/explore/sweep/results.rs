@@ -8,6 +8,7 @@ use crate::explore::Conclusion;
 use crate::explore::search::Record;
 use crate::spec::command;
 use crate::store::{files, in_use};
+use crate::stored;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -63,7 +64,7 @@ pub struct TestLine {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Subject {
-    /// The system under test; empty in the files of older versions.
+    /// The system under test.
     pub system: String,
     /// The planted bug that was enabled in it.
     pub bug: Option<String>,
@@ -76,21 +77,13 @@ impl Subject {
     pub fn name(&self) -> String {
         self.bug.as_ref().map_or(self.system.clone(), |bug| format!("{} with {bug}", self.system))
     }
-
-    /// Returns the subject of a result of an older version, which recorded only the arguments.
-    fn of_arguments(test: &[String]) -> Subject {
-        Subject {
-            system: test.get(1).cloned().unwrap_or_default(),
-            bug: bug_and_others(test).0,
-            seed: seed(test),
-        }
-    }
 }
 
 impl TestLine {
     #[cfg(test)]
     pub fn of(test: Vec<String>, verdict: &str, what: &str) -> TestLine {
-        let subject = Subject::of_arguments(&test);
+        let bug = command::value_of(&test, "--bug").map(str::to_owned);
+        let subject = Subject { system: test[1].clone(), bug, seed: seed(&test) };
         let verdict = serde_json::from_value(verdict.into()).unwrap();
         let what = what.to_owned();
         TestLine {
@@ -124,8 +117,7 @@ impl TestLine {
         line
     }
 
-    /// Returns at least one reason why the test is not valid. The symptom of its first anomaly comes first;
-    /// older versions recorded no other.
+    /// Returns at least one reason why the test is not valid. The symptom of its first anomaly comes first.
     pub fn symptoms(&self) -> impl Iterator<Item = &str> {
         let mut all = Vec::new();
         if self.verdict == Conclusion::Invalid {
@@ -235,16 +227,18 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     };
     let mut lines = Vec::new();
     for (line, number) in bytes.split(|byte| *byte == b'\n').zip(1..) {
-        match serde_json::from_slice(line) {
+        match stored::parse(line, stored::test_line) {
             Ok(line) => lines.push(line),
             Err(error) if error.is_eof() => {}
             Err(error) => {
                 // The error also has a position, in which each line is the first one.
                 let text = error.to_string();
-                let column = error.column();
                 let why = text.split(" at line ").next().unwrap_or_default();
                 let advice = "Restore the file, or delete this line to run its test again with --resume.";
-                let why = format!("line {number}, column {column}: {why}");
+                let why = match error.column() {
+                    0 => format!("line {number}: {why}"),
+                    column => format!("line {number}, column {column}: {why}"),
+                };
                 return Err(HarnessError::new(format!("read {}", path.display()), why).advise(advice));
             }
         }
@@ -252,9 +246,6 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     let mut results = without_repeated_errors(lines);
     for line in &mut results {
         line.run = line.run.take().map(|run| found_in(sweep, run, DEPTH_OF_RUN));
-        if line.subject.system.is_empty() {
-            line.subject = Subject::of_arguments(&line.test);
-        }
     }
     Ok(results)
 }
@@ -301,26 +292,6 @@ pub fn combination(test: &[String]) -> &[String] {
 /// Returns the seed of a test.
 pub fn seed(test: &[String]) -> Option<u64> {
     test.last()?.parse().ok()
-}
-
-/// Returns the bug that is enabled in a test, and its other arguments.
-pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
-    let mut bug = None;
-    let mut others = Vec::new();
-    let mut words = test.iter();
-    while let Some(word) = words.next() {
-        let (option, name) = match word.split_once('=') {
-            Some((option, name)) => (option, Some(name)),
-            None => (word.as_str(), None),
-        };
-        // `--flaw` is the earlier name of the option.
-        if ["--bug", "--flaw"].contains(&option) {
-            bug = name.map(str::to_owned).or_else(|| words.next().cloned());
-        } else {
-            others.push(word.clone());
-        }
-    }
-    (bug, others)
 }
 
 /// Returns the conclusion of the worst test among these results; at best unknown if one of their [`claims`]

@@ -104,7 +104,7 @@ pub fn nodes_in_place_of(spec: &TestSpec, usual: u16) -> Option<u16> {
 }
 
 /// Gives the environment of a test lists for a cluster of this size, in which each node and client keeps its
-/// zone. Shrinking needs that, and so do the runs of 0.3.0, whose lists could have any length.
+/// zone.
 pub fn fit(spec: &mut TestSpec, nodes: u16, clients: u32, has_spares: bool) {
     let Some(text) = &spec.environment else { return };
     let spares = if has_spares { spec.on.backend().spares(nodes).unwrap_or_default() } else { 0 };

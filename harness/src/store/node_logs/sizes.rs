@@ -66,7 +66,7 @@ impl Size {
 }
 
 impl LogSizes {
-    /// Reads the sizes of the log in the [`folder`] of a node; older runs have none.
+    /// Reads the sizes of the log in the [`folder`] of a node, if it has any.
     pub fn read(run: &Path, folder: &Path) -> LogSizes {
         LogSizes(read_sizes(run, &folder.join(FILE)))
     }

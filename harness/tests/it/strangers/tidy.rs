@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders and files of `harness/src` that handle runs which were recorded earlier.
-const GUARDED: [&str; 11] = [
+const GUARDED: [&str; 12] = [
     "store",
+    "stored.rs",
     "recorded",
     "check",
     "report",

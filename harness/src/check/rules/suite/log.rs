@@ -12,7 +12,6 @@
 use super::super::clock::Period;
 use super::super::finding::{anomaly, faults_between};
 use super::failures::{self, CONNECTION_ERROR, Failure, UNNAMED};
-use crate::check::signs::masked;
 use crate::spec::rules::{Check, OF_COMMAND};
 use crate::spec::suite::{Baseline, Ending};
 use crate::store::files;
@@ -122,7 +121,7 @@ impl FailedPass {
     /// Leaves out the tests that also fail without faults. `output` is that of this pass.
     pub fn set_aside(&mut self, baseline: &Baseline, output: &str) {
         let Some(usual) = baseline.ending else {
-            // A baseline that an earlier version has recorded has no ending, and only short names.
+            // A baseline without an ending has only short names.
             self.failures.retain(|failure| !baseline.failing.contains(&failure.test));
             return;
         };
@@ -171,13 +170,11 @@ pub fn is_lasting(name: &str) -> bool {
     name.ends_with(&format!("; {AFTER}]"))
 }
 
-/// Returns the messages by which version 417a6f0d may have known the failure of a suite: its test, or else
-/// its last line. Returns `None` for other anomalies.
-pub fn earlier_messages(Anomaly { name, story, .. }: &Anomaly) -> Option<[String; 2]> {
+/// Returns the failed test of a suite and the last line of its output; `None` for other anomalies.
+pub fn test_and_last_line(Anomaly { name, story, .. }: &Anomaly) -> Option<(&str, &str)> {
     let (test, _) = parts(name)?;
     let (_, last_line) = story.rsplit_once(LAST_LINE)?;
-    let first_word = test.split([' ', '(']).next().unwrap_or(test);
-    Some([first_word.to_owned(), masked(last_line, &["0", "1"])])
+    Some((test, last_line))
 }
 
 /// Returns whether a text contains a name that is not just a part of a longer identifier.

@@ -3,11 +3,11 @@
 use super::chart;
 use super::matrix::{self, Summary};
 use super::{axis, plots, table};
-use crate::explore::compare::recorded_options::without_option;
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
 use crate::explore::compare::{Cell, Comparison, Row, SystemMeasurement};
 use crate::report::{markup, results};
 use crate::spec::command::quote_for_shell;
+use crate::spec::command::without_option;
 use minijinja::{Value, context};
 
 /// Returns the page, which has the text `csv` for download.

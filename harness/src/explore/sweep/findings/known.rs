@@ -257,7 +257,7 @@ impl Entry {
         }
     }
 
-    /// Returns whether it lists a symptom by the less exact name that version 417a6f0d gave it.
+    /// Returns whether it lists a symptom by one of its less exact names.
     fn has_earlier_name(&self, line: &TestLine, symptom: &str) -> bool {
         line.signs.earlier_names.get(symptom).is_some_and(|names| names.iter().any(|name| self.lists(name)))
     }

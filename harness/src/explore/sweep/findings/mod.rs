@@ -162,7 +162,7 @@ impl Triage {
         let mut all = Triage::default();
         for sweep in sweeps {
             let stored = files::optional(files::read(sweep, FILE))
-                .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+                .and_then(|bytes| crate::stored::parse(&bytes, crate::stored::triage).ok());
             let Triage { known, shrunk, retried, places, has_stopped, excesses, is_biased } =
                 stored.unwrap_or_default();
             for shrunk in shrunk {

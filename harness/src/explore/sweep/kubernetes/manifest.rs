@@ -25,7 +25,7 @@ const DEADLINE_SECONDS: u32 = 7 * 24 * 3600;
 const KEPT_SECONDS: u32 = 3600;
 
 /// The exit codes that a retry would not change, so that they fail the Job at once. 126 to 128 mean that the
-/// program cannot be started. `REFUSED` means wrong arguments, also in older versions of Tribunal.
+/// program cannot be started. `REFUSED` means wrong arguments.
 const FINAL_EXIT_CODES: [u8; 4] = [126, 127, 128, child::REFUSED];
 
 /// What network namespaces and clock faults need.
