@@ -1,15 +1,19 @@
 //! `tribunal compare`: tests several systems in the same way, and prints their measurements side by side.
 
-use super::args::CompareArgs;
+use super::args::{CompareArgs, TestArgs};
 use super::exit::Exit;
-use super::syntax::CommandLine;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, signals};
-use crate::explore::compare::plan::{CompareOptions, ComparePlan};
+use crate::explore::compare::plan::{CompareOptions, ComparePlan, Matrix};
+use crate::explore::compare::recorded_options::{choose_faults, default_target};
 use crate::explore::compare::{Comparison, baseline, output};
+use crate::spec::command::{self, has_option, quote_for_shell};
+use crate::spec::{STORE, TestSpec, passwords};
 use crate::store::result_folder::{COMPARISON, ResultFolder};
+use crate::stored;
 use cluster::HarnessError;
 use serde_json::json;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 fn options(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>) -> CompareOptions {
@@ -73,14 +77,83 @@ fn prepare(
     if let Some(baseline) = &baseline {
         baseline::inherit(baseline, &mut request);
     }
-    let plan = ComparePlan::of(&request, &CommandLine)?;
+    let plan = plan(&request)?;
 
     if let Some(baseline) = &baseline {
-        for warning in baseline::differences(baseline, &plan, &CommandLine)? {
+        let differences = baseline::differences(baseline, &plan)?;
+        for warning in differences.into_iter().chain(other_options(baseline, &plan.outline)) {
             terminal::warn(&warning);
         }
     }
     Ok((plan, baseline))
+}
+
+/// Parses the test of each column, and plans the runs.
+///
+/// # Errors
+/// If a test is invalid.
+pub fn plan(request: &CompareOptions) -> Result<ComparePlan, HarnessError> {
+    let matrix = Matrix::of(request)?;
+    // All targets are chosen before a test is prepared, because that needs a process with a single thread.
+    let mut specs = Vec::new();
+    for words in matrix.command_lines() {
+        let args =
+            TestArgs::parse(&words).map_err(|why| HarnessError::new("use the options of the runs", why))?;
+        let (args, _) = args.resolved()?;
+        specs.push(args.spec()?);
+    }
+    ComparePlan::of(request, matrix, specs)
+}
+
+/// Returns a warning unless the options of a comparison mean the same as those of its baseline.
+fn other_options(baseline: &Comparison, planned: &Comparison) -> Option<String> {
+    let before = in_one_spelling(&baseline.options, &baseline.column_names());
+    let now = in_one_spelling(&planned.options, &planned.column_names());
+    let (Some(before), Some(now)) = (before, now) else {
+        return Some(format!(
+            "the options of the baseline cannot be compared, because this version does not support all of them: {}",
+            quote_for_shell(&baseline.options)
+        ));
+    };
+    (before != now).then(|| {
+        format!(
+            "the baseline was measured with other options. It has `{}`, and this comparison has `{}`",
+            quote_for_shell(&before),
+            quote_for_shell(&now)
+        )
+    })
+}
+
+/// Returns the options of a comparison of these systems in one spelling, so that options with the same
+/// meaning are equal: ordered, without defaults and passwords, and with the faults and the target.
+/// The workload and the consistency model are left out, because each system
+/// can have its own. The environment is recorded separately. `None` if this version does not support an
+/// option.
+fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<String>> {
+    // Parse the options as a test, and print that test again. `raft` is only a placeholder for the system.
+    let mut words = vec!["test", "raft"];
+    if !has_option(options, "--on") {
+        words.extend(["--on", default_target(systems).name()]);
+    }
+    if !choose_faults(options) {
+        words.extend(stored::faults_of_comparison());
+    }
+    let words: Vec<String> =
+        words.into_iter().map(str::to_owned).chain(passwords::replace(options)).collect();
+
+    let spec = TestArgs::parse(&words).ok()?.outline();
+    let spec = TestSpec {
+        workload: None,
+        expect: None,
+        environment: None,
+        // The first seed of a comparison is 1 by default.
+        seed: spec.seed.filter(|seed| *seed != 1),
+        store: PathBuf::from(STORE),
+        ..spec
+    };
+
+    // Without `test` and the system.
+    Some(passwords::hide(&command::words(&spec)[2..]))
 }
 
 /// Prints what is worse than in the baseline, and stores a complete comparison.
@@ -107,5 +180,45 @@ fn publish(comparison: &Comparison, baseline: Option<&Comparison>, folder: &Resu
             exit
         }
         Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_with_the_same_meaning_are_equal() {
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let spelled = |options: &str, systems: &str| in_one_spelling(&words(options), &words(systems));
+        let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
+        for (one, other, systems) in [
+            ("", recorded, "raft zab"),
+            ("", "--on auto --nemesis partition,kill,pause,packets", "raft etcd"),
+            ("--time-limit 60s --rate=50 --seed 1", "--rate 50 --time-limit=1m", "raft"),
+            ("--client-option password=…", "--client-option=password=open", "postgres"),
+        ] {
+            assert!(spelled(one, systems).is_some(), "{one}");
+            assert_eq!(spelled(one, systems), spelled(other, systems));
+        }
+        for other in ["--nemesis kill", "--on local", "--rate 50", "--seed 2", "--swarm"] {
+            assert_ne!(spelled(other, "raft"), spelled("", "raft"), "{other}");
+        }
+        assert_eq!(spelled("--unheard-of 1", "raft"), None);
+    }
+
+    #[test]
+    fn other_options_than_those_of_the_baseline_cause_a_warning() {
+        let with = |options: &str| Comparison {
+            options: options.split_whitespace().map(str::to_owned).collect(),
+            ..Comparison::default()
+        };
+        let recorded = with("--on sim --workload register --nemesis partition,kill,pause,packets");
+        assert_eq!(other_options(&with(""), &recorded), None);
+
+        let other = other_options(&recorded, &with("--nemesis kill")).unwrap();
+        assert!(other.ends_with("packets`, and this comparison has `--on sim --nemesis kill`"), "{other}");
+        let unknown = other_options(&with("--unheard-of"), &recorded).unwrap();
+        assert!(unknown.ends_with("does not support all of them: --unheard-of"), "{unknown}");
     }
 }

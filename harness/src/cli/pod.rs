@@ -1,9 +1,9 @@
 //! The hidden commands that run in the pods of `tribunal sweep --kubernetes`.
 
 use super::exit::Exit;
-use super::syntax::CommandLine;
+use super::sweep_plan;
 use super::terminal::{self, Terminal, signals};
-use crate::explore::sweep::kubernetes::pod::{self, Part};
+use crate::explore::sweep::kubernetes::pod::{self, Assignment, Part};
 use crate::report::count::counted;
 use cluster::HarnessError;
 use std::ffi::OsString;
@@ -35,9 +35,11 @@ pub fn execute(arguments: &[OsString]) -> Option<Exit> {
 /// Runs the tests of this pod. After SIGTERM it fails, so that Kubernetes replaces it.
 fn run_part(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
     let stop = signals::stop_flag()?;
-    let Some(part) = Part::receive(directory, version, &CommandLine, &stop)? else {
+    let Some(assignment) = Assignment::receive(directory, version, &stop)? else {
         return Ok(Exit::Harness);
     };
+    let specs = sweep_plan::specs(assignment.combinations());
+    let part = Part::new(directory, assignment, specs)?;
 
     terminal::print(&format!("{}\n", counted(part.sweep.tests_left(), "test", "tests")));
     Ok(if part.run(&stop, &Terminal)? { Exit::Valid } else { Exit::Harness })

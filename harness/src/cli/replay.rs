@@ -11,10 +11,9 @@
 //! * Shrunk runs, scenarios, and directories of them, are regression tests; see `regressions.rs`.
 
 use super::args::ReplayArgs;
-use super::consent::User;
 use super::exit::Exit;
+use super::recorded;
 use super::regressions::{self, Outcome};
-use super::syntax::CommandLine;
 use super::terminal::progress::Progress;
 use super::terminal::{self, Terminal, github, signals};
 use crate::backends::Properties;
@@ -75,8 +74,7 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Exit {
     let mut last_code = None;
     regressions::run_all(bugs, &args.store, |file| {
         if scenario_file::is_scenario(file) {
-            let mut spec =
-                scenario_file::open(file, args.store.clone(), &CommandLine, &User { trusted: args.trust })?;
+            let mut spec = recorded::open_scenario(file, args.store.clone(), args.trust)?;
             if args.no_bug && spec.bug.take().is_none() {
                 return Err(HarnessError::new("use --no-bug", "the scenario has no planted bug"));
             }
@@ -109,7 +107,7 @@ fn print_if_new(code: &Code, last: &mut Option<Code>) {
 
 /// Opens a recorded run, and applies `--no-bug` and `--on`.
 fn open(path: &Path, args: &ReplayArgs) -> Result<RecordedRun, HarnessError> {
-    let mut run = RecordedRun::open(path, &CommandLine, &User { trusted: args.trust })?;
+    let mut run = recorded::open_run(path, args.trust)?;
     if args.no_bug {
         if run.spec.bug.is_none() {
             return Err(HarnessError::new("use --no-bug", "the run has no planted bug"));

@@ -5,9 +5,8 @@
 //! scenario, if one shows the anomaly.
 
 use super::args::ShrinkArgs;
-use super::consent::User;
 use super::exit::Exit;
-use super::syntax::CommandLine;
+use super::recorded::open_run;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
 use crate::explore::shrink::candidate::Candidate;
@@ -30,7 +29,7 @@ use std::time::{Duration, Instant};
 pub fn shrink(args: &ShrinkArgs) -> Exit {
     terminal::start_logging();
     // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
-    let mut recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted: args.trust }) {
+    let mut recorded = match open_run(&args.run, args.trust) {
         Ok(recorded) => recorded,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -251,7 +250,7 @@ mod tests {
             trust: false,
             target: Default::default(),
         };
-        let recorded = RecordedRun::open(&args.run, &CommandLine, &User { trusted: false }).unwrap();
+        let recorded = open_run(&args.run, false).unwrap();
         (search(&args, &recorded).unwrap(), recorded)
     }
 

@@ -8,10 +8,10 @@
 //! a file.
 
 use super::args::{CorpusArgs, KnownArgs, MergeArgs, SweepArgs, typed};
-use super::consent::User;
 use super::exit::Exit;
+use super::recorded;
 use super::search::{self, Corpus};
-use super::syntax::CommandLine;
+use super::sweep_plan::{self, PlanOptions};
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
 use crate::explore::Conclusion;
@@ -20,7 +20,7 @@ use crate::explore::sweep::findings::Triage;
 use crate::explore::sweep::findings::known::{self, Known};
 use crate::explore::sweep::kubernetes::{JobOptions, Submission};
 use crate::explore::sweep::merge::Merged;
-use crate::explore::sweep::plan::{self, PlanOptions, SweepPlan};
+use crate::explore::sweep::plan::SweepPlan;
 use crate::explore::sweep::report::Report;
 use crate::explore::sweep::results::{self, TestLine};
 use crate::explore::sweep::{Limits, Outcome, Sweep, detection, directory};
@@ -71,7 +71,7 @@ fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
     given.extend(args.options.clone());
     if args.crash_points {
         // The normal form joins the user's --nemesis with the crash points.
-        given = typed::of_test(&plan::with_crash_points(&given));
+        given = typed::of_test(&sweep_plan::with_crash_points(&given));
     }
 
     let plan = PlanOptions {
@@ -120,10 +120,10 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
             (Some(time), Some(records)) => Some((time, Ledger::of(records).last_seed)),
             _ => None,
         };
-        return Ok((SweepPlan::of(&PlanOptions { search, ..options.plan.clone() }, &CommandLine)?, records));
+        return Ok((sweep_plan::new_plan(&PlanOptions { search, ..options.plan.clone() })?, records));
     };
 
-    let plan = directory::resume(sweep, &CommandLine, &User { trusted })?;
+    let plan = sweep_plan::resumed_plan(sweep, trusted)?;
     if plan.search.is_some() != options.corpus.is_some() {
         let command = if plan.search.is_some() { "search" } else { "sweep" };
         return Err(HarnessError::new(
@@ -168,7 +168,7 @@ fn refuse_ignored_test_options(options: &Options) -> Result<(), HarnessError> {
 fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepared, HarnessError> {
     refuse_ignored_test_options(options)?;
     let (plan, records) = plan_of(options, trusted)?;
-    let submission = Submission::of(&options.job, &plan, &CommandLine)?;
+    let submission = Submission::of(&options.job, &sweep_plan::specs(plan.combinations()))?;
     let known = Known::read(known.file.as_deref())?;
     Ok(Prepared { plan, records, submission, known })
 }
@@ -201,7 +201,7 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
         Some(directory) => Ok(directory.clone()),
         None => directory::create(store, &plan),
     };
-    let sweep = match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
+    let sweep = match directory.and_then(|directory| sweep_plan::open(directory, &plan)) {
         Ok(sweep) => sweep,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -234,7 +234,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     let mut unfinished = 0;
     triage.has_stopped = sweep.stops_at_anomalies(options.limits);
     triage.is_biased = triage.has_stopped || options.corpus.is_some();
-    sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
+    sweep.retry(&results, &mut triage, recorded::read_run, &stop, &progress);
     triage.compare_frequencies(&results);
     if options.shrinks && failure.is_none() {
         unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
@@ -272,7 +272,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 
 /// Opens a run of a sweep. `--trust` covers the plan, but not the runs that came with it.
 fn open_untrusted(run: &Path) -> Result<RecordedRun, HarnessError> {
-    RecordedRun::open(run, &CommandLine, &User { trusted: false })
+    recorded::open_run(run, false)
 }
 
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different

@@ -10,7 +10,6 @@ use super::trust::{self, Consent};
 use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
-use crate::spec::syntax::Syntax;
 use crate::spec::{Setting, Target, TestSpec, operations, passwords, scenario};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
@@ -35,6 +34,59 @@ const INPUTS: [&str; 7] = [
     maelstrom::ENVIRONMENT_FILE,
 ];
 
+/// The files of a recorded run.
+pub struct RunFiles {
+    run_directory: RunDirectory,
+    /// The configuration of the run.
+    pub test: TestFile,
+    /// The portable file, if they come from one.
+    unpacked: Option<Unpacked>,
+}
+
+/// A portable file whose contents are in a temporary directory.
+struct Unpacked {
+    portable: Portable,
+    directory: TempDir,
+}
+
+impl RunFiles {
+    /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that
+    /// `tribunal shrink` wrote.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is not a run of `tribunal test`.
+    pub fn open(path: &Path) -> Result<RunFiles, HarnessError> {
+        let doing = format!("repeat {}", path.display());
+        if path.ends_with("latest") && path.try_exists().is_ok_and(|exists| !exists) {
+            return Err(HarnessError::new(doing, "there is no such run").advise(
+                "A sweep or a search sets no `latest`. Name the run that it has printed for a finding.",
+            ));
+        }
+
+        let mut unpacked = None;
+        if path.is_file()
+            && let Some(portable) = Portable::read(path)?
+        {
+            let directory = portable
+                .unpack()
+                .map_err(|error| HarnessError::new(format!("unpack {}", path.display()), error))?;
+            unpacked = Some(Unpacked { portable, directory });
+        }
+
+        let source = HistoryFile::find(unpacked.as_ref().map_or(path, |unpacked| unpacked.directory.path()))?;
+        let Some(run_directory) = source.run.clone() else {
+            return Err(HarnessError::new(doing, "it is not a run of `tribunal test`"));
+        };
+        let Some(test) = run_directory.read_test_file()? else {
+            return Err(HarnessError::new(doing, "there is no test.json beside its history"));
+        };
+        // Vet the input files now, because they are later read by their paths, like files that the user
+        // names.
+        run_directory.vet(&INPUTS)?;
+        Ok(RunFiles { run_directory, test, unpacked })
+    }
+}
+
 /// A recorded run that was opened to be repeated.
 pub struct RecordedRun {
     /// The run directory.
@@ -51,56 +103,63 @@ pub struct RecordedRun {
     /// The path of the original definition if nothing is there, so that the copy in the run is used.
     missing_definition: Option<String>,
     /// Removes the unpacked files at the end.
-    unpacked: Option<TempDir>,
+    unpacked: Option<Unpacked>,
     /// The directory of the definition in `spec`, if the stored copies of its files lack their secrets.
     restored: Option<TempDir>,
 }
 
 impl RecordedRun {
-    /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that
-    /// `tribunal shrink` wrote. If it was not recorded there, the user must `consent` to the programs that it
-    /// names. If the stored copies of the user's files will run, they then get their secrets from the
-    /// environment.
-    ///
-    /// # Errors
-    /// If it cannot be read, is not a run of `tribunal test`, is not trusted, or lacks a secret.
-    pub fn open(
-        path: &Path,
-        syntax: &dyn Syntax,
-        consent: &dyn Consent,
-    ) -> Result<RecordedRun, HarnessError> {
-        let mut run = RecordedRun::open_for_other_code(path, syntax, consent)?;
-        run.restored = scripts::restore(Path::new(&run.spec.system))
-            .map_err(|why| HarnessError::new(format!("repeat {}", path.display()), why))?;
-        if let Some(directory) = &run.restored {
-            run.spec.system = directory.path().join(DEFINITION_FILE).display().to_string();
+    /// Adapts the test that the `files` at `path` describe to this machine. Only a run that is
+    /// [`RecordedRun::approved`] may start its own programs.
+    pub fn new(files: RunFiles, mut spec: TestSpec, path: &Path) -> RecordedRun {
+        let RunFiles { run_directory, test, unpacked } = files;
+        if portable::is_path(&spec.system)
+            && let Some(found) = code::find(Path::new(&spec.system), path)
+        {
+            spec.system = found.display().to_string();
         }
-        Ok(run)
+        let original = spec.system.clone();
+        let mut spec = on_this_machine(spec, &run_directory.path);
+        let missing_definition = (spec.system != original).then_some(original);
+        stored::complete_test(&mut spec, &test);
+
+        let verdict = files::optional(files::read(&run_directory.path, "verdict.json"));
+        let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
+        RecordedRun {
+            run_directory,
+            test,
+            spec,
+            digest,
+            is_moved: false,
+            missing_definition,
+            unpacked,
+            restored: None,
+        }
     }
 
-    /// Like [`RecordedRun::open`], for a run that is repeated with another definition than its own.
-    pub(crate) fn open_for_other_code(
-        path: &Path,
-        syntax: &dyn Syntax,
-        consent: &dyn Consent,
-    ) -> Result<RecordedRun, HarnessError> {
-        let portable = if path.is_file() { Portable::read(path)? } else { None };
-        let unpacked = match portable.as_ref().map(Portable::unpack) {
-            Some(Ok(directory)) => Some(directory),
-            Some(Err(error)) => return Err(HarnessError::new(format!("unpack {}", path.display()), error)),
-            None => None,
-        };
-        let run = RecordedRun::read(path, unpacked, syntax)?;
-
-        let is_own = match portable {
-            Some(portable) => is_in_own_run(path, &portable, syntax),
-            None => run.is_own(),
+    /// Returns the run from `path` ready to be repeated. If it was not recorded there, the user must
+    /// `consent` to the programs that it names. If the stored copies of the user's files will run, they then
+    /// get their secrets from the environment.
+    ///
+    /// # Errors
+    /// If it is not trusted, or lacks a secret.
+    pub fn approved(mut self, path: &Path, consent: &dyn Consent) -> Result<RecordedRun, HarnessError> {
+        let doing = format!("repeat {}", path.display());
+        let is_own = match &self.unpacked {
+            Some(unpacked) => is_in_own_run(path, &unpacked.portable),
+            None => self.is_own(),
         };
         if !is_own {
-            let doing = format!("repeat {}", path.display());
-            trust::confirm(&doing, std::slice::from_ref(&run.spec), &run.run_directory.path, consent)?;
+            trust::confirm(&doing, std::slice::from_ref(&self.spec), &self.run_directory.path, consent)?;
         }
-        Ok(run)
+
+        self.restored =
+            scripts::restore(Path::new(&self.spec.system)).map_err(|why| HarnessError::new(doing, why))?;
+        if let Some(directory) = &self.restored {
+            self.spec.system = directory.path().join(DEFINITION_FILE).display().to_string();
+        }
+        Ok(self)
     }
 
     /// Reads the history of the run.
@@ -187,72 +246,6 @@ impl RecordedRun {
     pub fn is_own(&self) -> bool {
         self.unpacked.is_none() && seal::is_own(&self.run_directory.path.join("."), &self.test)
     }
-
-    /// Reads the run at `path`, or the files that were `unpacked` from it.
-    fn read(
-        path: &Path,
-        unpacked: Option<TempDir>,
-        syntax: &dyn Syntax,
-    ) -> Result<RecordedRun, HarnessError> {
-        let doing = format!("repeat {}", path.display());
-        if path.ends_with("latest") && path.try_exists().is_ok_and(|exists| !exists) {
-            return Err(HarnessError::new(doing, "there is no such run").advise(
-                "A sweep or a search sets no `latest`. Name the run that it has printed for a finding.",
-            ));
-        }
-
-        let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
-        let Some(run) = source.run.clone() else {
-            return Err(HarnessError::new(doing, "it is not a run of `tribunal test`"));
-        };
-        let Some(test) = run.read_test_file()? else {
-            return Err(HarnessError::new(doing, "there is no test.json beside its history"));
-        };
-        // Vet the input files now, because they are later read by their paths, like files that the user
-        // names.
-        run.vet(&INPUTS)?;
-
-        let mut spec = recorded_spec(&test, syntax).map_err(|why| HarnessError::new(doing, why))?;
-        if portable::is_path(&spec.system)
-            && let Some(found) = code::find(Path::new(&spec.system), path)
-        {
-            spec.system = found.display().to_string();
-        }
-        let original = spec.system.clone();
-        let mut spec = on_this_machine(spec, &run.path);
-        let missing_definition = if spec.system == original { None } else { Some(original) };
-
-        stored::complete_test(&mut spec, &test);
-
-        let verdict = files::optional(files::read(&run.path, "verdict.json"));
-        let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
-        Ok(RecordedRun {
-            run_directory: run,
-            test,
-            spec,
-            digest,
-            is_moved: false,
-            missing_definition,
-            unpacked,
-            restored: None,
-        })
-    }
-}
-
-/// Returns the test that repeats a run.
-fn recorded_spec(test: &TestFile, syntax: &dyn Syntax) -> Result<TestSpec, String> {
-    if let Some(spec) = test.spec() {
-        return Ok(spec);
-    }
-    match syntax.outline(&test.reproduce) {
-        Ok(spec) => Ok(spec),
-        Err(_) if test.reproduce.is_empty() => Err(
-            "its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"
-                .to_owned(),
-        ),
-        Err(why) => Err(format!("its test.json has unusable arguments: {why}")),
-    }
 }
 
 /// Returns whether each of the `given` settings is one of the user's `own`, or cannot choose a command or a
@@ -263,10 +256,14 @@ fn are_allowed(given: &[Setting], own: &[Setting], system: &SystemSpec) -> bool 
 
 /// Returns whether the portable file at `path` is still in the directory of the user's own run from which it
 /// was made.
-fn is_in_own_run(path: &Path, portable: &Portable, syntax: &dyn Syntax) -> bool {
-    let beside = RecordedRun::read(&path.with_file_name("."), None, syntax).ok().filter(RecordedRun::is_own);
-    let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.spec.system).ok());
-    packed.is_some_and(|packed| packed.runs_the_same_as(portable))
+fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
+    let Ok(beside) = RunFiles::open(&path.with_file_name(".")) else { return false };
+    if !seal::is_own(&beside.run_directory.path.join("."), &beside.test) {
+        return false;
+    }
+    // The sealed arguments begin with `test SYSTEM`.
+    let Some(system) = beside.test.reproduce.get(1) else { return false };
+    Portable::of(&beside.run_directory, system).is_ok_and(|packed| packed.runs_the_same_as(portable))
 }
 
 /// Returns a test with the simulator as its target, and without the options that only its own target has.

@@ -30,7 +30,6 @@ pub(crate) mod secrets;
 pub(crate) mod setup;
 pub(crate) mod suite;
 pub(crate) mod swarm;
-pub(crate) mod syntax;
 mod target;
 pub(crate) mod themes;
 mod toml_text;

@@ -1,6 +1,6 @@
 //! The layout of the help: commands in groups, and a `-h` of each that fits on a screen.
 
-use crate::explore::sweep::plan::AUTO_SEEDS;
+use super::of_runs::AUTO_SEEDS;
 use clap::{Arg, Command};
 use std::fmt::Write as _;
 

@@ -265,6 +265,9 @@ pub struct CorpusArgs {
     pub corpus: Option<PathBuf>,
 }
 
+/// The seeds of a search that follow those in its corpus.
+pub const AUTO_SEEDS: &str = "auto";
+
 const KUBERNETES: &str = "Kubernetes";
 
 fn image(text: &str) -> Result<String, &'static str> {

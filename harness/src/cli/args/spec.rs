@@ -7,7 +7,7 @@ use cluster::HarnessError;
 use std::path::PathBuf;
 
 impl TestArgs {
-    /// Returns the test that the words of a stored or typed command line describe, without reading its files.
+    /// Returns the test that the words after `tribunal` describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
         let args = TestArgs::parse(words)?;
         args.refuse_ignored().map_err(|error| error.to_string())?;

@@ -7,13 +7,12 @@
 use super::measure::{Metric, quantile};
 use super::output::number;
 use super::plan::{CompareOptions, ComparePlan};
-use super::recorded_options::{choose_faults, in_one_spelling};
+use super::recorded_options::choose_faults;
 use super::scenario::{self, NO_FAULT, RANDOM};
 use super::{Cell, Comparison, Row, SystemMeasurement};
 use crate::check::claims::Claims;
-use crate::spec::command::{has_option, quote_for_shell, value_of};
+use crate::spec::command::{has_option, value_of};
 use crate::spec::environment::{Environment, ONE_ZONE, without_replaced};
-use crate::spec::syntax::Syntax;
 use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -104,19 +103,14 @@ pub fn read(path: &Path) -> Result<Comparison, HarnessError> {
     baseline.map_err(|why| HarnessError::new(format!("read the baseline {}", path.display()), why))
 }
 
-/// Returns what the baseline lacks or measured differently from this plan, as warnings.
+/// Returns what the baseline lacks or measured differently from this plan, as warnings. The caller compares
+/// their options.
 ///
 /// # Errors
 /// If it has none of the systems, so that nothing could be worse.
-pub fn differences(
-    baseline: &Comparison,
-    plan: &ComparePlan,
-    syntax: &dyn Syntax,
-) -> Result<Vec<String>, HarnessError> {
-    let options = &plan.outline.options;
-    let columns = plan.outline.columns();
-    let systems: Vec<String> = columns.iter().map(|column| column.system.clone()).collect();
-    let measured: Vec<String> = baseline.columns().iter().map(|before| before.system.clone()).collect();
+pub fn differences(baseline: &Comparison, plan: &ComparePlan) -> Result<Vec<String>, HarnessError> {
+    let systems = plan.outline.column_names();
+    let measured = baseline.column_names();
     let missing: Vec<&str> =
         systems.iter().filter(|system| !measured.contains(system)).map(String::as_str).collect();
     if missing.len() == systems.len() {
@@ -139,7 +133,7 @@ pub fn differences(
         }
         warnings.push(warning);
     }
-    for SystemMeasurement { system, level, .. } in columns {
+    for SystemMeasurement { system, level, .. } in plan.outline.columns() {
         let before = baseline.columns().into_iter().find(|before| before.system == *system);
         if let Some(before) = before.filter(|before| before.level != *level) {
             let before = &before.level;
@@ -150,18 +144,6 @@ pub fn differences(
     let [before, now] = [baseline, &plan.outline].map(environment_of);
     if Environment::parse(before).ok() != Environment::parse(now).ok() {
         warnings.push(format!("the baseline was measured in the environment {before}, and not in {now}"));
-    }
-    match (in_one_spelling(&baseline.options, &measured, syntax), in_one_spelling(options, &systems, syntax)) {
-        (Some(before), Some(now)) if before == now => {}
-        (Some(before), Some(now)) => warnings.push(format!(
-            "the baseline was measured with other options. It has `{}`, and this comparison has `{}`",
-            quote_for_shell(&before),
-            quote_for_shell(&now)
-        )),
-        _ => warnings.push(format!(
-            "the options of the baseline cannot be compared, because this version does not support all of them: {}",
-            quote_for_shell(&baseline.options)
-        )),
     }
     Ok(warnings)
 }
@@ -274,7 +256,6 @@ fn noise(metric: Metric, scenario: &str) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::syntax::CommandLine;
     use crate::explore::compare::{Cell, Row, SystemMeasurement};
     use std::collections::BTreeMap;
 
@@ -309,35 +290,25 @@ mod tests {
     fn a_baseline_of_other_tests_is_no_silent_success() {
         let before = comparison(&[100.0], &[500.0]);
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let plan = |systems: &str, level: &str, options: &str| {
+        let plan = |systems: &str, level: &str| {
             let measured = |system| SystemMeasurement {
                 system,
                 level: level.to_owned(),
                 ..SystemMeasurement::default()
             };
-            let mut outline = Comparison { options: words(options), ..before.clone() };
+            let mut outline = before.clone();
             outline.scenarios[0].cells = words(systems)
                 .into_iter()
                 .map(|it| Cell { measured: measured(it), ..Cell::default() })
                 .collect();
             ComparePlan { outline, tests: Vec::new() }
         };
-        let differences =
-            |systems, level, options| differences(&before, &plan(systems, level, options), &CommandLine);
-        assert_eq!(differences("raft", "", ""), Ok(Vec::new()));
-        let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
-        assert_eq!(differences("raft", "", recorded), Ok(Vec::new()));
-        assert_eq!(differences("raft etcd", "", "--rate 5").unwrap().len(), 2);
-        let other = differences("raft", "atomic: linearizable", "--nemesis kill").unwrap();
+        let differences = |systems, level| differences(&before, &plan(systems, level));
+        assert_eq!(differences("raft", ""), Ok(Vec::new()));
+        assert_eq!(differences("raft etcd", "").unwrap().len(), 1);
+        let other = differences("raft", "atomic: linearizable").unwrap();
         assert!(other[0].ends_with("not for atomic: linearizable"), "{other:?}");
-        assert!(
-            other[1].ends_with("packets`, and this comparison has `--on sim --nemesis kill`"),
-            "{other:?}"
-        );
-        let later = Comparison { options: words("--unheard-of"), ..before.clone() };
-        let unknown = super::differences(&later, &plan("raft", "", ""), &CommandLine).unwrap();
-        assert!(unknown[0].ends_with("does not support all of them: --unheard-of"), "{unknown:?}");
-        let refused = differences("./raft.toml", "", "").unwrap_err().to_string();
+        let refused = differences("./raft.toml", "").unwrap_err().to_string();
         assert!(refused.contains("it has values of raft, but not of ./raft.toml"), "{refused}");
     }
 }

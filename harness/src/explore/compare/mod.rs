@@ -14,7 +14,7 @@ mod measure;
 mod notes;
 pub mod output;
 pub mod plan;
-mod recorded_options;
+pub mod recorded_options;
 mod scenario;
 mod successes;
 mod timeline;
@@ -126,6 +126,11 @@ impl Comparison {
 
     fn row(&self, name: &str) -> Option<&Row> {
         self.scenarios.iter().find(|row| row.name == name)
+    }
+
+    /// Returns the name of each column.
+    pub fn column_names(&self) -> Vec<String> {
+        self.columns().iter().map(|column| column.system.clone()).collect()
     }
 
     /// Returns a measurement with the name and the level of each column.

@@ -14,7 +14,6 @@ use super::{Cell, Comparison, Row, SystemMeasurement, load, notes, workload};
 use crate::run::Test;
 use crate::spec::command::{has_option, values_of};
 use crate::spec::environment::{self, Environment};
-use crate::spec::syntax::Syntax;
 use crate::spec::{Faults, TestSpec, passwords};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
@@ -39,7 +38,7 @@ pub struct CompareOptions {
 /// The runs of a comparison.
 pub struct ComparePlan {
     /// The comparison without any measurement.
-    pub(super) outline: Comparison,
+    pub outline: Comparison,
     /// The tests of each cell, row by row.
     pub(super) tests: Vec<Vec<TestSpec>>,
 }
@@ -51,18 +50,47 @@ pub(super) struct PreparedColumn {
     pub file: TestFile,
 }
 
-impl ComparePlan {
-    /// Chooses the options that the user left open, the same for all systems.
+/// The columns and the rows of a comparison.
+pub struct Matrix {
+    axis: Option<Axis>,
+    columns: Vec<Column>,
+    /// The options of all columns.
+    options: Vec<String>,
+    scenarios: Vec<Scenario>,
+}
+
+impl Matrix {
+    /// Chooses the scenarios, the target and the workload that the user left open, the same for all systems.
     ///
     /// # Errors
-    /// If a test is invalid.
-    pub fn of(request: &CompareOptions, syntax: &dyn Syntax) -> Result<ComparePlan, HarnessError> {
+    /// If a system, the axis or a scenario is invalid.
+    pub fn of(request: &CompareOptions) -> Result<Matrix, HarnessError> {
         let axis = request.axis.as_deref().map(Axis::parse).transpose()?;
         let systems = axis.as_ref().map_or(request.systems.clone(), |axis| axis.columns(&request.systems));
         let mut columns = systems.iter().map(|text| Column::parse(text)).collect::<Result<Vec<_>, _>>()?;
-        let mut options = with_defaults(request, &mut columns)?;
+        let options = with_defaults(request, &mut columns)?;
         let scenarios = scenarios_of(request, &columns)?;
-        let mut columns = prepare(columns, &options, request, syntax)?;
+        Ok(Matrix { axis, columns, options, scenarios })
+    }
+
+    /// Returns the arguments of the test of each column.
+    pub fn command_lines(&self) -> Vec<Vec<String>> {
+        self.columns.iter().map(|column| column.words(&self.options)).collect()
+    }
+}
+
+impl ComparePlan {
+    /// Plans the runs of a matrix. `specs` has the test of each column, with its target chosen.
+    ///
+    /// # Errors
+    /// If a test is invalid.
+    pub fn of(
+        request: &CompareOptions,
+        matrix: Matrix,
+        specs: Vec<TestSpec>,
+    ) -> Result<ComparePlan, HarnessError> {
+        let Matrix { axis, columns, mut options, scenarios } = matrix;
+        let mut columns = prepare(columns, specs, request)?;
 
         let mut notes = notes::notes(request, &columns, &scenarios);
         if !choose_faults(&request.test_options) {
@@ -196,25 +224,13 @@ fn scenarios_of(request: &CompareOptions, columns: &[Column]) -> Result<Vec<Scen
 /// Validates the test of each column, so that a mistake is reported before the first run.
 fn prepare(
     columns: Vec<Column>,
-    options: &[String],
+    specs: Vec<TestSpec>,
     request: &CompareOptions,
-    syntax: &dyn Syntax,
 ) -> Result<Vec<PreparedColumn>, HarnessError> {
-    // All are resolved first, because that needs a process with a single thread.
-    let mut specs = Vec::new();
-    for column in &columns {
-        let words = column.words(options);
-        let written =
-            syntax.parse(&words).map_err(|why| HarnessError::new("use the options of the runs", why))?;
-        specs.push(TestSpec {
-            store: request.store.clone(),
-            seed: written.seed.or(Some(1)),
-            ..syntax.resolve(&words)?
-        });
-    }
-
     let mut prepared = Vec::new();
     for (column, mut spec) in columns.into_iter().zip(specs) {
+        spec.store.clone_from(&request.store);
+        spec.seed.get_or_insert(1);
         load::fix_conditions(&mut spec, &column);
         let file = Test::from(spec.clone()).prepare()?.test_file();
         prepared.push(PreparedColumn { column, spec, file });
@@ -231,7 +247,6 @@ fn common_environment(options: &[String]) -> Result<String, HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::syntax::CommandLine;
 
     #[test]
     fn no_system_gets_default_faults_that_another_does_not_tolerate() {
@@ -250,7 +265,7 @@ mod tests {
                 test_options,
                 store: store.path().to_owned(),
             };
-            let ComparePlan { outline, tests } = ComparePlan::of(&request, &CommandLine).unwrap();
+            let ComparePlan { outline, tests } = crate::cli::compare::plan(&request).unwrap();
             let options = outline.options;
             let notes = outline.notes.concat();
             let mut lists: Vec<_> =

@@ -4,12 +4,11 @@
 //! runs: of the variations, and then of all scenarios again with the next seed. A fixed number, unlike a
 //! measured share of the time, gives a sweep the same runs on each machine.
 
-use super::plan::{self, Specs, SweepPlan};
+use super::plan::{Specs, SweepPlan};
 use super::results::TestLine;
 use super::{NumberedTest, one_test, result_line};
 use crate::explore::{Conclusion, Listener};
 use crate::spec::scenario::{classics, variations};
-use crate::spec::syntax::Syntax;
 use crate::spec::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, TestSpec, passwords, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -36,13 +35,15 @@ pub struct SystemScenarios {
 }
 
 impl SystemScenarios {
-    /// Returns the scenarios for the test with these arguments; `None` if none applies, or the arguments say
-    /// what the runs should do.
-    pub fn of(test: Vec<String>, syntax: &dyn Syntax) -> Option<SystemScenarios> {
-        let spec = plan::spec(&test, syntax).ok().filter(leaves_runs_open)?;
-        let system = setup::system(&spec).ok()?;
+    /// Returns the scenarios for the test `spec`, which has these arguments; `None` if none applies, or the
+    /// test says what the runs should do.
+    pub fn of(test: Vec<String>, spec: &TestSpec) -> Option<SystemScenarios> {
+        if !leaves_runs_open(spec) {
+            return None;
+        }
+        let system = setup::system(spec).ok()?;
         let applying: Vec<_> =
-            classics::ALL.iter().filter(|classic| classic.check_applies(&spec, &system).is_ok()).collect();
+            classics::ALL.iter().filter(|classic| classic.check_applies(spec, &system).is_ok()).collect();
         if applying.is_empty() {
             return None;
         }
@@ -168,7 +169,7 @@ impl Queue {
 ///
 /// # Errors
 /// If no process can be started, or it refuses the options.
-pub fn run(
+pub(super) fn run(
     test: &[String],
     spec: TestSpec,
     stop: &AtomicBool,

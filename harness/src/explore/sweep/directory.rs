@@ -5,16 +5,12 @@
 //! user, and no link may lead out of the directory.
 
 use super::kept_runs::SMALLEST;
-use super::plan::{self, SweepPlan};
-use crate::recorded::trust::{self, Consent};
-use crate::spec::passwords;
-use crate::spec::syntax::Syntax;
+use super::plan::SweepPlan;
 use crate::store::files;
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use crate::stored;
 use cluster::HarnessError;
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -53,28 +49,8 @@ fn create_with_plan(store: &Path, name: &str, plan: &SweepPlan) -> io::Result<Pa
     Ok(directory)
 }
 
-/// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must
-/// `consent` to the programs that it names.
-///
-/// # Errors
-/// If it cannot be read, or is not trusted.
-pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Result<SweepPlan, HarnessError> {
-    let plan = read_plan(sweep)?;
-    if was_created_here(sweep) {
-        return Ok(plan);
-    }
-    refuse_foreign_links(sweep)?;
-
-    let combinations: BTreeSet<Vec<String>> =
-        plan.combinations().chain(plan.scenario_combinations()).collect();
-    let tests = combinations.iter().map(|words| plan::spec(&passwords::replace(words), syntax));
-    let tests = tests.collect::<Result<Vec<_>, _>>()?;
-    trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, consent)?;
-    Ok(plan)
-}
-
 /// Returns whether the sweep was created in this directory.
-fn was_created_here(sweep: &Path) -> bool {
+pub fn was_created_here(sweep: &Path) -> bool {
     let stored_seal = files::read_text(sweep, SEAL).unwrap_or_default();
     let plan = files::read_text(sweep, PLAN).unwrap_or_default();
     stored_seal == seal(sweep, &plan)

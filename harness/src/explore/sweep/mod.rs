@@ -9,7 +9,7 @@
 //! groups the failed tests by their probable cause.
 
 pub(super) mod child;
-mod classics;
+pub mod classics;
 pub mod detection;
 pub mod directory;
 pub mod findings;
@@ -23,18 +23,17 @@ pub(super) mod one_test;
 pub mod plan;
 pub mod report;
 pub mod results;
-mod shard;
+pub mod shard;
 
 use super::parallel::{self, Workers, lock};
 use super::{Conclusion, Listener};
 use crate::report::count::counted;
-use crate::spec::syntax::Syntax;
 use crate::spec::{TestSpec, passwords};
 use child::Ended;
 use cluster::HarnessError;
 use findings::known::Known;
 use guided::Guidance;
-use plan::SweepPlan;
+use plan::{Specs, SweepPlan};
 use results::{ResultsFile, Subject, TestLine};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -72,10 +71,10 @@ pub struct Sweep {
     /// The tests without a verdict.
     left: VecDeque<NumberedTest>,
     /// The test of each combination.
-    specs: plan::Specs,
+    specs: Specs,
     /// The runs of classic scenarios, and the test of each scenario.
     scenarios: classics::Queue,
-    scenario_specs: plan::Specs,
+    scenario_specs: Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a planted bug.
@@ -218,16 +217,20 @@ fn system_of(test: &[String]) -> &[String] {
 
 impl Sweep {
     /// Opens the sweep with this plan in its directory, which [`directory::create`] has made now or earlier.
+    /// `specs` has the tests of its combinations, and `scenario_specs` those of its scenarios.
     ///
     /// # Errors
     /// If the seeds are invalid, the results cannot be read, or another process runs the sweep.
-    pub fn open(directory: PathBuf, plan: &SweepPlan, syntax: &dyn Syntax) -> Result<Sweep, HarnessError> {
+    pub fn open(
+        directory: PathBuf,
+        plan: &SweepPlan,
+        specs: Specs,
+        scenario_specs: Specs,
+    ) -> Result<Sweep, HarnessError> {
         let tests = plan.tests()?;
-        let specs = plan.specs(syntax);
         let file = ResultsFile::open(&directory)?;
 
         let earlier = results::read(&directory)?;
-        let scenario_specs = plan::specs(plan.scenario_combinations().into_iter(), syntax);
         let scenarios = classics::Queue::new(plan, &scenario_specs, tests.len(), &earlier)?;
 
         let verdicts = earlier.into_iter().filter(|line| !line.is_error());
@@ -570,10 +573,9 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::syntax::CommandLine;
+    use crate::cli::sweep_plan::{self, PlanOptions};
     use crate::run::Silent;
     use merge::Merged;
-    use plan::PlanOptions;
     use serde_json::json;
 
     /// Returns the plan of one part of a sweep over four seeds.
@@ -594,7 +596,7 @@ mod tests {
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
         };
         let left = || {
-            let sweep = Sweep::open(directory.clone(), &plan(0, 1), &CommandLine).unwrap();
+            let sweep = sweep_plan::open(directory.clone(), &plan(0, 1)).unwrap();
             sweep.left.into_iter().map(|test| test.number).collect::<Vec<_>>()
         };
         add(0, "valid");
@@ -621,9 +623,8 @@ mod tests {
             test_options: words("--time-limit 60s --nemesis-interval 1s"),
             ..PlanOptions::default()
         };
-        let plan = SweepPlan::of(&options, &CommandLine).unwrap();
-        let sweep =
-            Sweep::open(directory::create(store.path(), &plan).unwrap(), &plan, &CommandLine).unwrap();
+        let plan = sweep_plan::new_plan(&options).unwrap();
+        let sweep = sweep_plan::open(directory::create(store.path(), &plan).unwrap(), &plan).unwrap();
 
         // The signal arrives when the simulation has ended.
         let NumberedTest { number, words: test } = sweep.left[0].clone();

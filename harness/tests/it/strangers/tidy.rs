@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders and files of `harness/src` that handle runs which were recorded earlier.
-const GUARDED: [&str; 12] = [
+const GUARDED: [&str; 14] = [
     "store",
     "stored.rs",
     "recorded",
@@ -17,6 +17,8 @@ const GUARDED: [&str; 12] = [
     "cli/replay.rs",
     "cli/shrink.rs",
     "cli/sweep.rs",
+    "cli/sweep_plan.rs",
+    "cli/recorded.rs",
 ];
 
 /// What may open files itself, and why that is safe.

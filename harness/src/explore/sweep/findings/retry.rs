@@ -12,21 +12,14 @@ use crate::explore::replay::regression::{Regression, Status};
 use crate::explore::sweep::results::TestLine;
 use crate::explore::sweep::{Sweep, kept_runs};
 use crate::recorded::run::RecordedRun;
-use crate::recorded::trust::{Consent, ConsentRequest};
 use crate::run::Silent;
 use crate::spec::TestSpec;
-use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
+use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-/// Lets a run be read. [`RecordedRun::stays_within`] decides whether it may start.
-struct OnlyReading;
-
-impl Consent for OnlyReading {
-    fn confirm(&self, _: &ConsentRequest<'_>) -> Result<(), HarnessError> {
-        Ok(())
-    }
-}
+/// Reads a run without the consent of the user. [`RecordedRun::stays_within`] decides whether it may start.
+type ReadRun = fn(&Path) -> Result<RecordedRun, HarnessError>;
 
 fn not_tried(error: HarnessError) -> String {
     format!("its run could not be tried: {}", error.why)
@@ -38,7 +31,7 @@ impl Sweep {
         &self,
         results: &[TestLine],
         triage: &mut Triage,
-        syntax: &dyn Syntax,
+        read: ReadRun,
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) {
@@ -47,16 +40,16 @@ impl Sweep {
             triage.states(results).into_iter().map(|(entry, _)| entry.clone()).collect();
         for entry in entries {
             listener.status(&format!("trying the run of {}", entry.reason));
-            let state = self.retry_one(&entry, syntax, stop).unwrap_or_else(State::NotSeen);
+            let state = self.retry_one(&entry, read, stop).unwrap_or_else(State::NotSeen);
             triage.retried.push((entry, state));
         }
         triage.withdraw_gone();
         listener.status("");
     }
 
-    fn retry_one(&self, entry: &Entry, syntax: &dyn Syntax, stop: &AtomicBool) -> Result<State, String> {
+    fn retry_one(&self, entry: &Entry, read: ReadRun, stop: &AtomicBool) -> Result<State, String> {
         let path = entry.run.as_deref().ok_or("it has no `run` to try again")?;
-        let stored = RecordedRun::open_for_other_code(path, syntax, &OnlyReading).map_err(not_tried)?;
+        let stored = read(path).map_err(not_tried)?;
 
         // The run is tried with the system of one of these tests, if possible of one with the same planted
         // bug.

@@ -238,7 +238,7 @@ fn first_cheap(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::syntax::CommandLine;
+    use crate::cli::sweep_plan;
     use crate::explore::sweep::directory;
     use serde_json::json;
     use std::cell::RefCell;
@@ -260,8 +260,7 @@ mod tests {
         let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}, local]});
         let plan = serde_json::from_value(json!({"suite": suite, "shard": [0, 1]})).unwrap();
         let store = tempfile::tempdir().unwrap();
-        let sweep =
-            Sweep::open(directory::create(store.path(), &plan).unwrap(), &plan, &CommandLine).unwrap();
+        let sweep = sweep_plan::open(directory::create(store.path(), &plan).unwrap(), &plan).unwrap();
 
         let results =
             [("sim", "1", "a"), ("local", "1", "b"), ("sim", "2", "c")].map(|(target, seed, name)| {

@@ -22,7 +22,7 @@ const CHUNK: u64 = 1 << 16;
 
 /// The tests that a pod is to run. Its archive has their files, unless the pod has them already.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Assignment {
+pub struct Assignment {
     /// The tests of the part that have no result, with their numbers, and without passwords.
     pub tests: Vec<(usize, Vec<String>)>,
     pub max_anomalies: u32,

@@ -18,10 +18,9 @@ mod received_run;
 mod status;
 mod unsent;
 
-use super::plan::SweepPlan;
+use super::plan::Specs;
 use super::{Limits, Outcome, Sweep};
 use crate::explore::Listener;
-use crate::spec::syntax::Syntax;
 use crate::store::seal::seal;
 use cluster::HarnessError;
 use history::formats::read_text;
@@ -95,15 +94,11 @@ pub struct Submission {
 }
 
 impl Submission {
-    /// Returns the submission that the options or the resumed sweep request, if any.
+    /// Returns the submission that the options or the resumed sweep request for these tests, if any.
     ///
     /// # Errors
     /// If these tests cannot run in pods, or a file cannot be read.
-    pub fn of(
-        options: &JobOptions,
-        plan: &SweepPlan,
-        syntax: &dyn Syntax,
-    ) -> Result<Option<Submission>, HarnessError> {
+    pub fn of(options: &JobOptions, specs: &Specs) -> Result<Option<Submission>, HarnessError> {
         let stored = options.resume.as_deref().map_or(Ok(None), Job::read);
         let threads = options.threads;
         let (job, replaced) = match &options.image {
@@ -126,7 +121,7 @@ impl Submission {
             }
         };
 
-        let inputs = Inputs::of(&plan.specs(syntax), &options.store)?;
+        let inputs = Inputs::of(specs, &options.store)?;
         let manifest = manifest::job(&job, &inputs);
         let manifest = match &job.patch {
             Some(patch) => manifest::patched(manifest, patch)?,

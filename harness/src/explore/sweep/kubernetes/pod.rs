@@ -6,11 +6,12 @@
 //! end to the controller. Once the controller has confirmed them, it creates the file `released`, and the
 //! first process may exit.
 
-use super::messages::{self, Assignment, Report};
+pub use super::messages::Assignment;
+use super::messages::{self, Report};
 use crate::explore::Listener;
+use crate::explore::sweep::plan::Specs;
 use crate::explore::sweep::results::{self, ResultsFile, TestLine};
-use crate::explore::sweep::{Guidance, Limits, NumberedTest, Sweep, kept_runs, plan};
-use crate::spec::syntax::Syntax;
+use crate::explore::sweep::{Guidance, Limits, NumberedTest, Sweep, kept_runs};
 use cluster::HarnessError;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +52,7 @@ pub struct Part {
     limits: Limits,
 }
 
-impl Part {
+impl Assignment {
     /// Waits for the assignment of a controller with this version, and enters its working directory. Returns
     /// `None` if `stop` becomes true before.
     ///
@@ -60,9 +61,8 @@ impl Part {
     pub fn receive(
         directory: &Path,
         version: &str,
-        syntax: &dyn Syntax,
         stop: &AtomicBool,
-    ) -> Result<Option<Part>, HarnessError> {
+    ) -> Result<Option<Assignment>, HarnessError> {
         let installed = env!("CARGO_PKG_VERSION");
         if version != installed {
             let why = format!("the image has Tribunal {installed}, not {version}");
@@ -72,17 +72,30 @@ impl Part {
         if !wait_for(directory, ASSIGNMENT, stop)? {
             return Ok(None);
         }
-        let Assignment { tests, max_anomalies, limits, working_directory, corpus } =
+        let assignment: Assignment =
             read(&directory.join(ASSIGNMENT)).map_err(|error| unusable(directory, &error))?;
 
+        let working_directory = &assignment.working_directory;
         let entered =
-            fs::create_dir_all(&working_directory).and_then(|()| env::set_current_dir(&working_directory));
+            fs::create_dir_all(working_directory).and_then(|()| env::set_current_dir(working_directory));
         entered
             .map_err(|error| HarnessError::new(format!("enter {}", working_directory.display()), error))?;
+        Ok(Some(assignment))
+    }
 
-        let combinations: BTreeSet<&[String]> =
-            tests.iter().map(|(_, test)| results::combination(test)).collect();
-        let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), syntax);
+    /// Returns the arguments of its tests without their seeds.
+    pub fn combinations(&self) -> BTreeSet<Vec<String>> {
+        self.tests.iter().map(|(_, test)| results::combination(test).to_vec()).collect()
+    }
+}
+
+impl Part {
+    /// Creates the part for an assignment, whose combinations are the tests in `specs`.
+    ///
+    /// # Errors
+    /// If the results cannot be written.
+    pub fn new(directory: &Path, assignment: Assignment, specs: Specs) -> Result<Part, HarnessError> {
+        let Assignment { tests, max_anomalies, limits, corpus, .. } = assignment;
         let sweep = Sweep {
             scenarios: Default::default(),
             scenario_specs: Default::default(),
@@ -95,7 +108,7 @@ impl Part {
             first_seeds: Mutex::default(),
             guidance: corpus.map(|records| Guidance::new(records, Default::default())),
         };
-        Ok(Some(Part { sweep, limits }))
+        Ok(Part { sweep, limits })
     }
 
     /// Runs the tests, and waits until the controller has their results or `stop` is true. Returns whether it

@@ -1,0 +1,358 @@
+//! Turns the options of a sweep into its plan, and the combinations of a plan into tests.
+
+use super::args::of_runs::AUTO_SEEDS;
+use super::args::{TestArgs, typed};
+use super::consent::User;
+use crate::explore::sweep::classics::SystemScenarios;
+use crate::explore::sweep::plan::{Combination, Specs, Suite, SweepPlan};
+use crate::explore::sweep::{Sweep, directory, shard};
+use crate::recorded::trust;
+use crate::spec::command::{has_option, value_of};
+use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
+use cluster::HarnessError;
+use history::formats::read_text;
+use history::internal::{Access, CallTrigger};
+use protocols::Bug;
+use protocols::catalog::PROTOCOLS;
+use std::collections::BTreeSet;
+use std::env;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use systems::internal::SystemSpec;
+
+const SWARM: &str = "--swarm";
+
+/// The value of `--bug` that stands for every planted bug.
+const ALL_BUGS: &str = "all";
+
+/// The choices from which the plan of a new sweep follows.
+#[derive(Debug, Clone, Default)]
+pub struct PlanOptions {
+    /// The file with the seeds and combinations. It takes the place of all fields down to `no_swarm`.
+    pub suite: Option<PathBuf>,
+    /// As [`Suite::seeds`].
+    pub seeds: String,
+    /// The systems; if there are none, each bug is tested in a protocol that can have it.
+    pub systems: Vec<String>,
+    pub workloads: Vec<String>,
+    /// The names of planted bugs, or `all`.
+    pub bugs: Vec<String>,
+    /// Further options of `tribunal test` for each test.
+    pub test_options: Vec<String>,
+    /// Whether tests that name no faults or operations get the default ones, instead of those that their seed
+    /// draws.
+    pub no_swarm: bool,
+    /// The part to run, such as `2/5` or `auto`.
+    pub shard: Option<String>,
+    /// As [`SweepPlan::max_anomalies`].
+    pub max_anomalies: Option<u32>,
+    /// For a search, its time and the last seed in its corpus. These choose the seeds if they are
+    /// [`AUTO_SEEDS`].
+    pub search: Option<(Duration, u64)>,
+    /// Whether the sweep may add the classic scenarios to the tests of its seeds.
+    pub allows_scenarios: bool,
+}
+
+/// Creates the plan of a new sweep.
+///
+/// # Errors
+/// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an
+/// option.
+pub fn new_plan(args: &PlanOptions) -> Result<SweepPlan, HarnessError> {
+    let suite = match &args.suite {
+        Some(path) => read_suite(path)?,
+        None => Suite { seeds: args.seeds.clone(), tests: combinations(args, &options(args)?)? },
+    };
+    let shard = match &args.shard {
+        Some(text) => shard::parse(text, |name| env::var(name).ok())
+            .map_err(|why| HarnessError::new("use --shard", why))?,
+        None => (0, 1),
+    };
+    let mut plan =
+        SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None, scenarios: Vec::new() };
+    if let Some((time, last_seed)) = args.search {
+        make_search(&mut plan, time, last_seed)?;
+    }
+
+    // A mistake is reported before the sweep has a directory.
+    plan.seeds()?;
+    for system in plan.suite.tests.iter().flat_map(|combination| &combination.systems) {
+        compose::find(system, &Target::Auto)?;
+    }
+    for combination in &plan.suite.tests {
+        check_options(combination)?;
+    }
+
+    let mut announced = BTreeSet::new();
+    for spec in specs(plan.combinations()).values().flatten() {
+        if announced.insert(spec.system.clone()) {
+            compose::announce(spec)?;
+        }
+    }
+    plan.scenarios = scenarios(args)?;
+    Ok(plan)
+}
+
+/// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must
+/// consent to the programs that it names. `trusted` is `--trust`.
+///
+/// # Errors
+/// If it cannot be read, or is not trusted.
+pub fn resumed_plan(sweep: &Path, trusted: bool) -> Result<SweepPlan, HarnessError> {
+    let plan = directory::read_plan(sweep)?;
+    if directory::was_created_here(sweep) {
+        return Ok(plan);
+    }
+    directory::refuse_foreign_links(sweep)?;
+
+    let combinations: BTreeSet<Vec<String>> =
+        plan.combinations().chain(plan.scenario_combinations()).collect();
+    let tests = combinations.iter().map(|words| spec(&passwords::replace(words)));
+    let tests = tests.collect::<Result<Vec<_>, _>>()?;
+    trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, &User { trusted })?;
+    Ok(plan)
+}
+
+/// Opens the sweep with this plan in its directory.
+///
+/// # Errors
+/// Those of [`Sweep::open`].
+pub fn open(directory: PathBuf, plan: &SweepPlan) -> Result<Sweep, HarnessError> {
+    Sweep::open(directory, plan, specs(plan.combinations()), specs(plan.scenario_combinations()))
+}
+
+/// Parses combinations, without reading their files.
+pub fn specs(combinations: impl IntoIterator<Item = Vec<String>>) -> Specs {
+    combinations.into_iter().map(|words| (words.clone(), spec(&words))).collect()
+}
+
+fn spec(words: &[String]) -> Result<TestSpec, HarnessError> {
+    TestArgs::outline_of(words).map_err(refused)
+}
+
+fn refused(why: String) -> HarnessError {
+    HarnessError::new("use the options of the tests", why)
+}
+
+/// Makes a plan that of a search for this time.
+fn make_search(plan: &mut SweepPlan, time: Duration, last_seed: u64) -> Result<(), HarnessError> {
+    // These rates are upper bounds for any machine. A longer list of seeds would only fill the memory.
+    const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
+    const SERVER_TESTS_PER_SECOND: u64 = 20;
+    const MOST_TESTS: u64 = 1_000_000;
+
+    let specs: Vec<_> = specs(plan.combinations()).into_values().flatten().collect();
+    if let Some(spec) = specs.iter().find(|spec| spec.on.name() != "sim") {
+        let error = HarnessError::new(
+            format!("search on the target {}", spec.on.name()),
+            "only the simulator has places",
+        );
+        return Err(error.advise("Use --on sim, or `tribunal sweep`."));
+    }
+    if specs.iter().any(|spec| !spec.strikes.is_empty()) {
+        return Err(HarnessError::new("use --strike for the tests", "the search chooses their strikes"));
+    }
+
+    if plan.suite.seeds == AUTO_SEEDS {
+        let has_protocol = specs.iter().any(|spec| programs::is_simulated(&spec.system));
+        let rate = if has_protocol { PROTOCOL_TESTS_PER_SECOND } else { SERVER_TESTS_PER_SECOND };
+        let count = time
+            .as_secs()
+            .max(1)
+            .saturating_mul(rate)
+            .saturating_mul(plan.shard.1)
+            .min(MOST_TESTS / specs.len().max(1) as u64);
+        plan.suite.seeds = format!("{}-{}", last_seed + 1, last_seed + count);
+    }
+    plan.search =
+        Some(format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%6f"), plan.shard.0 + 1));
+    Ok(())
+}
+
+/// Reads a file of combinations. Names and numbers get the form that they have on a command line.
+fn read_suite(path: &Path) -> Result<Suite, HarnessError> {
+    let suite = read_text(path).and_then(|text| {
+        toml::from_str::<Suite>(&text.replace("\r\n", "\n")).map_err(|error| error.to_string())
+    });
+    let mut suite = suite
+        .map_err(|why| HarnessError::new(format!("read the combinations in {}", path.display()), why))?;
+
+    for combination in &mut suite.tests {
+        combination.systems = typed::of_test(&combination.systems);
+        for bug in &mut combination.bugs {
+            *bug = history::typed::name(bug);
+        }
+        combination.options = typed::of_test(&combination.options);
+    }
+    Ok(suite)
+}
+
+/// Checks the options of the tests of a combination, so that a mistake is reported before the sweep begins.
+fn check_options(combination: &Combination) -> Result<(), HarnessError> {
+    for (flag, advice) in [
+        ("--seed", "Choose the seeds with --seeds, or in the file of --combinations."),
+        ("--store", "Use the option --store of `tribunal sweep`."),
+    ] {
+        if has_option(&combination.options, flag) {
+            let why = "the sweep sets it for each of them";
+            return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
+        }
+    }
+
+    if let Some(test) = combination.tests().first() {
+        TestArgs::parse(test).map_err(refused)?;
+    }
+    Ok(())
+}
+
+/// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their
+/// faults are added.
+pub fn with_crash_points(given: &[String]) -> Vec<String> {
+    let faults = Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",")
+        + ",sparse";
+    let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
+
+    let added =
+        usual.into_iter().filter(|(flag, _)| !has_option(given, flag)).chain([("--nemesis", &*faults)]);
+    added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
+}
+
+/// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations
+/// to run.
+fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
+    let given = &args.test_options;
+    if args.no_swarm && has_option(given, SWARM) {
+        return Err(HarnessError::new(
+            "use --no-swarm",
+            "the options of the tests have --swarm; remove one of them",
+        ));
+    }
+
+    let mut options = Vec::new();
+    if args.search.is_some() && !has_option(given, "--on") {
+        options.extend(["--on".to_owned(), "sim".to_owned()]);
+    }
+    let choices =
+        [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations", "--scenario"];
+    if !args.no_swarm && !choices.iter().any(|flag| has_option(given, flag)) {
+        options.push(SWARM.to_owned());
+    }
+    options.extend(given.iter().cloned());
+    Ok(options)
+}
+
+/// Returns the classic scenarios of the systems, if the options leave open what the runs do.
+fn scenarios(args: &PlanOptions) -> Result<Vec<SystemScenarios>, HarnessError> {
+    let has_choice = args.suite.is_some()
+        || args.no_swarm
+        || has_option(&args.test_options, SWARM)
+        || !args.workloads.is_empty()
+        || !args.bugs.is_empty();
+    if has_choice || !args.allows_scenarios {
+        return Ok(Vec::new());
+    }
+    let mut options = options(args)?;
+    options.retain(|option| option != SWARM);
+    let plain =
+        Combination { systems: args.systems.clone(), workloads: Vec::new(), bugs: Vec::new(), options };
+    let mut scenarios = Vec::new();
+    for test in plain.tests() {
+        if let Ok(spec) = spec(&test) {
+            scenarios.extend(SystemScenarios::of(test, &spec));
+        }
+    }
+    Ok(scenarios)
+}
+
+/// Returns the combinations that the options request. Without systems, each bug is tested in the first
+/// protocol that can have it.
+fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
+    let given = Combination {
+        systems: args.systems.clone(),
+        workloads: args.workloads.clone(),
+        bugs: args.bugs.clone(),
+        options: options.to_vec(),
+    };
+    let has_systems = !args.systems.is_empty();
+    let has_all_bugs = args.bugs.iter().any(|name| name == ALL_BUGS);
+    if has_systems && !has_all_bugs {
+        return Ok(by_scenario(given, args.search.is_some()));
+    }
+
+    let bugs: Vec<Bug> = if has_all_bugs {
+        Bug::ALL.to_vec()
+    } else {
+        let parsed = args.bugs.iter().map(|name| name.parse()).collect::<Result<_, _>>();
+        parsed.map_err(|why: String| HarnessError::new("use --bug", why))?
+    };
+    let systems: Vec<&str> = if has_systems {
+        args.systems.iter().map(String::as_str).collect()
+    } else {
+        PROTOCOLS.iter().map(|protocol| protocol.name).collect()
+    };
+
+    let mut combinations = Vec::new();
+    for system in systems {
+        let tested = bugs.iter().filter(|bug| {
+            if has_systems { bug.protocols().contains(&system) } else { bug.protocols()[0] == system }
+        });
+        let bugs: Vec<_> = tested.map(|bug| bug.name().to_owned()).collect();
+        if !bugs.is_empty() {
+            combinations.push(Combination { systems: vec![system.to_owned()], bugs, ..given.clone() });
+        }
+    }
+    if combinations.is_empty() {
+        return Err(HarnessError::new("use --bug all", "these systems have no planted bugs"));
+    }
+    Ok(combinations)
+}
+
+/// Gives each scenario of the systems a combination of its own, unless the options say what to test. A
+/// scenario's faults may be too harsh for other nodes or settings than its own.
+fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
+    let choices = [
+        "--nodes",
+        "--set",
+        "--client-option",
+        "--workload",
+        "-w",
+        "--expect",
+        "--nemesis",
+        "--nemesis-file",
+        "--plan",
+        "--operations",
+        "--manifests",
+        "--namespace",
+        "--",
+    ];
+    let flags: Vec<_> = all.options.iter().filter_map(|option| option.split('=').next()).collect();
+    let has_choice = choices.iter().any(|choice| flags.contains(choice));
+    if !flags.contains(&SWARM) || has_choice || !all.workloads.is_empty() || !all.bugs.is_empty() {
+        return vec![all];
+    }
+
+    let on = value_of(&all.options, "--on");
+    let mut combinations = Vec::new();
+    for system in std::mem::take(&mut all.systems) {
+        let scenarios = match systems::internal::find(&system) {
+            Ok(SystemSpec::Defined(definition)) => preset::for_sweep(&definition, on, is_search),
+            _ => Vec::new(),
+        };
+        for scenario in &scenarios {
+            combinations.push(Combination {
+                systems: vec![system.clone()],
+                options: [&scenario[..], &all.options].concat(),
+                ..all.clone()
+            });
+        }
+        if scenarios.is_empty() {
+            all.systems.push(system);
+        }
+    }
+
+    // The systems without scenarios stay together.
+    if !all.systems.is_empty() {
+        combinations.push(all);
+    }
+    combinations
+}
