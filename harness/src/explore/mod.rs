@@ -10,6 +10,7 @@ mod seeds;
 pub mod shrink;
 pub mod steps;
 pub mod sweep;
+pub mod variants;
 
 use crate::run::Silent;
 use checkers::Verdict;

@@ -14,13 +14,15 @@ pub struct Executor<'e> {
     pub stop: &'e AtomicBool,
     /// Whether runs measure how much the nodes send to each other and how often they sync files to disk.
     pub measures_resources: bool,
+    /// Whether the links `latest` point to each run nevertheless.
+    pub becomes_latest: bool,
     /// The run that they repeat, and whether a virtual machine must be the recorded one.
     pub recorded: Option<(&'e TestFile, bool)>,
 }
 
 impl<'e> Executor<'e> {
     pub fn new(stop: &'e AtomicBool) -> Executor<'e> {
-        Executor { stop, measures_resources: false, recorded: None }
+        Executor { stop, measures_resources: false, becomes_latest: false, recorded: None }
     }
 
     /// Runs a test whose target is resolved, and checks its history. The results are not yet written.
@@ -29,7 +31,7 @@ impl<'e> Executor<'e> {
     /// If the test is invalid, or the harness failed before there was anything to check.
     pub fn execute(&self, test: impl Into<Test>) -> Result<RunResult, HarnessError> {
         let mut prepared = Test { measures_resources: self.measures_resources, ..test.into() }.prepare()?;
-        prepared.becomes_latest = false;
+        prepared.becomes_latest = self.becomes_latest;
 
         if let Some((recorded, is_exact)) = self.recorded {
             prepared = prepared.repeating(recorded, is_exact);

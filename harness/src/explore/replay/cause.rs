@@ -5,13 +5,11 @@
 
 use super::Replay;
 use crate::explore::Listener;
-use crate::run::{Executor, RunResult, Test};
-use crate::spec::{Branch, TestSpec};
+use crate::explore::variants::{Files, Variants, WantedAnomaly};
+use crate::run::RunResult;
 use crate::store::cause::{Cause, Moment};
-use checkers::Report;
 use cluster::HarnessError;
 use history::{Event, Phase, Time, TimedEvent};
-use std::fs;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,19 +17,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const MOMENTS: usize = 16;
 /// Moments are whole milliseconds, so that `--until` with a printed one gives the same branches.
 const MILLISECOND: u64 = 1_000_000;
-
-/// The anomaly whose cause is sought.
-struct Wanted<'w> {
-    checker: &'w str,
-    anomaly: &'w str,
-}
-
-impl Wanted<'_> {
-    fn is_among(&self, reports: &[Report]) -> bool {
-        let mut of_checker = reports.iter().filter(|report| report.checker == self.checker);
-        of_checker.any(|report| report.anomalies.iter().any(|anomaly| anomaly.name == self.anomaly))
-    }
-}
 
 impl Replay<'_> {
     /// Branches the run `count` times at each moment that the search chooses. `repeated` is its repetition.
@@ -46,9 +31,11 @@ impl Replay<'_> {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<Cause, HarnessError> {
-        let wanted = repeated.analysis.reports.iter().find_map(|report| {
-            Some(Wanted { checker: &report.checker, anomaly: &report.anomalies.first()?.name })
-        });
+        let wanted = repeated
+            .analysis
+            .reports
+            .iter()
+            .find_map(|report| Some(WantedAnomaly::new(report, report.anomalies.first()?, None)));
         let Some(wanted) = wanted else {
             return Err(HarnessError::new("find the cause", "the run has no anomaly"));
         };
@@ -72,10 +59,9 @@ impl Replay<'_> {
         }
         // The last moment follows the last event, which is often the deciding fault of a shrunk run.
         let end = (last_event.0 + MILLISECOND).min(main_end.0 - 1);
-        let cause =
-            search(wanted.anomaly.to_owned(), begin.0.div_ceil(MILLISECOND), end / MILLISECOND, |time| {
-                self.measure(time, count, &wanted, stop, listener)
-            });
+        let cause = search(wanted.name.clone(), begin.0.div_ceil(MILLISECOND), end / MILLISECOND, |time| {
+            self.measure(time, count, &wanted, stop, listener)
+        });
 
         listener.status("");
         if stop.load(Ordering::Relaxed) {
@@ -95,49 +81,26 @@ impl Replay<'_> {
         &self,
         time: Time,
         count: u32,
-        wanted: &Wanted<'_>,
+        wanted: &WantedAnomaly,
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<Option<Moment>, HarnessError> {
+        let variants = Variants { wanted: Some(wanted), ..self.variants(Files::ForTarget, stop) };
         let mut moment = Moment { time, branches: 0, failed: 0 };
         while moment.branches < count && !stop.load(Ordering::Relaxed) {
             moment.branches += 1;
             listener.status(&format!("branch {} of {count} at {time}", moment.branches));
-            let (reports, failure) = self.run_branch(time, moment.branches, stop)?;
+            let branch = variants.run(self.branch(time, moment.branches));
             // The signal may have caused a failure.
             if stop.load(Ordering::Relaxed) {
                 break;
             }
-            if shows_anomaly(wanted.is_among(&reports), failure, time)? {
+            let branch = branch?;
+            if shows_anomaly(branch.shows_anomaly, branch.failure().cloned(), time)? {
                 moment.failed += 1;
             }
         }
         if stop.load(Ordering::Relaxed) { Ok(None) } else { Ok(Some(moment)) }
-    }
-
-    /// Returns the reports of a branch, and the error that has ended it.
-    fn run_branch(
-        &self,
-        at: Time,
-        seed: u32,
-        stop: &AtomicBool,
-    ) -> Result<(Vec<Report>, Option<HarnessError>), HarnessError> {
-        let branch =
-            [&self.run.spec.branch[..], &[Branch { at: at.since(Time::ZERO), seed: seed.into() }]].concat();
-        let test = Test::from(TestSpec { branch, ..self.spec.clone() });
-        let executor = Executor { recorded: Some((&self.run.test, self.is_exact)), ..Executor::new(stop) };
-        if let Some(simulated) = executor.preview(&test) {
-            return Ok((simulated.reports, simulated.failure));
-        }
-
-        match executor.execute(test) {
-            Ok(result) => {
-                let _ = fs::remove_dir_all(&result.run_directory.path);
-                Ok((result.analysis.reports, result.failure))
-            }
-            Err(_) if stop.load(Ordering::Relaxed) => Ok((Vec::new(), None)),
-            Err(error) => Err(error),
-        }
     }
 }
 

@@ -12,8 +12,9 @@ pub mod stop_time;
 pub mod summary;
 mod until;
 
+use crate::explore::variants::{Files, Variants};
 use crate::recorded::run::RecordedRun;
-use crate::run::{Executor, PreparedTest, Reporter, Silent, Test, extension};
+use crate::run::{Executor, PreparedTest, Reporter, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, TestSpec};
 use crate::store::files;
@@ -71,7 +72,9 @@ impl<'r> Replay<'r> {
     /// Repeats the run `count` times, to see how often it fails again on real processes. All run directories
     /// are kept.
     pub fn several(&self, count: u32, stop: &AtomicBool, listener: &dyn RunListener) -> RepeatedRuns {
-        RepeatedRuns::of(count, true, stop, listener, |_| self.prepare()?.run(&mut Silent, stop))
+        let mut variants = self.variants(Files::Always, stop);
+        variants.executor.becomes_latest = true;
+        RepeatedRuns::of(count, true, stop, listener, |_| variants.run(self.spec.clone().into()))
     }
 
     /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that
@@ -83,13 +86,22 @@ impl<'r> Replay<'r> {
         stop: &AtomicBool,
         listener: &dyn RunListener,
     ) -> RepeatedRuns {
-        let at = at.since(Time::ZERO);
-        let executor = Executor { recorded: Some((&self.run.test, self.is_exact)), ..Executor::new(stop) };
+        let variants = self.variants(Files::Always, stop);
+        RepeatedRuns::of(count, false, stop, listener, |seed| variants.run(self.branch(at, seed)))
+    }
 
-        RepeatedRuns::of(count, false, stop, listener, |number| {
-            let branch = [&self.run.spec.branch[..], &[Branch { at, seed: u64::from(number) }]].concat();
-            executor.execute(TestSpec { branch, ..self.spec.clone() })
-        })
+    /// Returns the variant that continues with this seed from the time `at`.
+    fn branch(&self, at: Time, seed: u32) -> Test {
+        let mut spec = self.spec.clone();
+        spec.branch.clone_from(&self.run.spec.branch);
+        spec.branch.push(Branch { at: at.since(Time::ZERO), seed: seed.into() });
+        spec.into()
+    }
+
+    /// Returns how variants run in the virtual machine of the recorded run, if it had one.
+    fn variants<'v>(&'v self, files: Files, stop: &'v AtomicBool) -> Variants<'v> {
+        let executor = Executor { recorded: Some((&self.run.test, self.is_exact)), ..Executor::new(stop) };
+        Variants { executor, files, wanted: None }
     }
 
     /// Repeats the run up to the time `until`, and opens a shell in its machine. Before the shell opens,

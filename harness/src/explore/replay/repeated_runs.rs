@@ -1,13 +1,13 @@
 //! Runs that are repeated several times, and their results.
 
 use crate::check::analyze::Analysis;
+use crate::explore::variants::Rerun;
 use crate::explore::{Conclusion, Listener};
 use crate::report::count::counted;
-use crate::run::{RunResult, Silent};
+use crate::run::Silent;
 use checkers::Verdict;
 use cluster::HarnessError;
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -65,7 +65,7 @@ impl RepeatedRuns {
         keep_valid: bool,
         stop: &AtomicBool,
         listener: &dyn RunListener,
-        run: impl Fn(u32) -> Result<RunResult, HarnessError>,
+        run: impl Fn(u32) -> Result<Rerun, HarnessError>,
     ) -> RepeatedRuns {
         let mut runs = RepeatedRuns {
             conclusion: Conclusion::Valid,
@@ -96,26 +96,25 @@ impl RepeatedRuns {
     }
 
     /// Adds a result and reports it.
-    fn add(&mut self, number: u32, result: Result<RunResult, HarnessError>, listener: &dyn RunListener) {
-        let mut result = match result {
-            Ok(result) => result,
+    fn add(&mut self, number: u32, result: Result<Rerun, HarnessError>, listener: &dyn RunListener) {
+        let rerun = match result {
+            Ok(rerun) => rerun,
             Err(error) => {
                 listener.ended(number, RunEnd::Failed);
                 return self.add_errors([error], listener);
             }
         };
 
-        let verdict = result.analysis.verdict;
+        let verdict = Verdict::combine(rerun.reports().iter().map(|report| report.verdict));
         self.verdicts.push(verdict);
         self.conclusion = self.conclusion.max(verdict.into());
 
-        let is_kept = verdict != Verdict::Valid || result.failure.is_some() || self.keep_valid;
-        if !is_kept {
-            listener.ended(number, RunEnd::Deleted(&result.analysis));
-            let _ = fs::remove_dir_all(&result.run_directory.path);
-            return;
+        let is_kept = verdict != Verdict::Valid || rerun.failure().is_some() || self.keep_valid;
+        if !is_kept && let Some(result) = rerun.with_files() {
+            return listener.ended(number, RunEnd::Deleted(&result.analysis));
         }
 
+        let mut result = rerun.keep();
         let written = result.write();
         listener.ended(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
         if let Some(name) = first_anomaly(&result.analysis) {
@@ -131,14 +130,15 @@ impl RepeatedRuns {
     fn add_interrupted(
         &mut self,
         number: u32,
-        result: Result<RunResult, HarnessError>,
+        result: Result<Rerun, HarnessError>,
         listener: &dyn RunListener,
     ) {
-        let Ok(mut result) = result else { return };
-        if result.analysis.verdict == Verdict::Invalid {
-            return self.add(number, Ok(result), listener);
+        let Ok(rerun) = result else { return };
+        if rerun.shows_anomaly {
+            return self.add(number, Ok(rerun), listener);
         }
 
+        let mut result = rerun.keep();
         let written = result.write();
         self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
@@ -167,17 +167,19 @@ pub fn first_anomaly(analysis: &Analysis) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::Executor;
+    use crate::explore::variants::{Files, Variants};
+    use std::fs;
 
     /// The options of a valid run.
     const VALID: &str = "--seed 1 --time-limit 3s";
     /// The options of a run in which a read is stale.
     const STALE: &str = "--seed 1 --time-limit 3s --nemesis none --bug stale-local-reads";
 
-    fn simulate(options: &str, store: &Path) -> Result<RunResult, HarnessError> {
+    fn simulate(options: &str, store: &Path) -> Result<Rerun, HarnessError> {
         let words = ["raft", "--on", "sim", "--store", store.to_str().unwrap()];
         let words: Vec<_> = words.into_iter().chain(options.split_whitespace()).collect();
-        Executor::new(&AtomicBool::new(false)).execute(crate::cli::spec_of_words(&words))
+        Variants::new(Files::Always, None, &AtomicBool::new(false))
+            .run(crate::cli::spec_of_words(&words).into())
     }
 
     #[test]
@@ -225,9 +227,8 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         let stop = AtomicBool::new(true);
         let runs = RepeatedRuns::of(9, true, &stop, &Silent, |_| {
-            let mut result = simulate(VALID, store.path())?;
-            result.failure = Some(HarnessError::new("stop all nodes and clean up", "a mount is busy"));
-            Ok(result)
+            let failure = HarnessError::new("stop all nodes and clean up", "a mount is busy");
+            Ok(simulate(VALID, store.path())?.failed_with(failure))
         });
         assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Error, 1));
     }

@@ -1,14 +1,12 @@
 //! Which parts of a run belong to an anomaly.
 //!
-//! [`WantedAnomaly`] says which anomaly a smaller run must still show. [`FoundAnomaly`] locates it in one
-//! run: the operations that the checker has named, and wider sets of related operations. From these, the
-//! shrinker builds its first guesses, the smallest first. One guess that reproduces the anomaly saves many
-//! runs of leaving out operations step by step.
+//! [`FoundAnomaly`] locates an anomaly in one run: the operations that the checker has named, and wider sets
+//! of related operations. From these, the shrinker builds its first guesses, the smallest first. One guess
+//! that reproduces the anomaly saves many runs of leaving out operations step by step.
 
 use super::candidate::Candidate;
-use crate::check::signs;
 use crate::spec::operations::Operations;
-use checkers::{Anomaly, Report};
+use checkers::Anomaly;
 use history::{History, Key, Op, Phase, Time};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,47 +18,6 @@ const PREDECESSORS: usize = 4;
 /// The margins around an anomaly that are tried in a simulated run, in milliseconds. The last one stands for
 /// the whole run.
 const MARGINS: [u64; 6] = [100, 400, 1_000, 2_500, 8_000, u32::MAX as u64];
-
-/// An anomaly, as far as it must be the same in a smaller run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WantedAnomaly {
-    pub checker: String,
-    pub name: String,
-    /// Its symptom, if that must stay too. One check can find several bugs.
-    symptom: Option<String>,
-}
-
-impl WantedAnomaly {
-    pub fn new(report: &Report, anomaly: &Anomaly, symptom: Option<String>) -> WantedAnomaly {
-        // The last line of a node that exits may be any.
-        let symptom = symptom.filter(|symptom| {
-            !signs::is_exit(symptom) && signs::symptoms(&report.checker, anomaly).contains(symptom)
-        });
-        WantedAnomaly { checker: report.checker.clone(), name: anomaly.name.clone(), symptom }
-    }
-
-    /// Finds the anomaly in the reports on a history with this number of clients.
-    pub fn find(&self, reports: &[Report], history: &History, clients: u32) -> Option<FoundAnomaly> {
-        Some(FoundAnomaly::new(self.among(reports).next()?, history, clients))
-    }
-
-    /// Returns each such anomaly of these reports.
-    pub fn among<'r>(&'r self, reports: &'r [Report]) -> impl Iterator<Item = &'r Anomaly> {
-        let of_checker = reports.iter().filter(|report| report.checker == self.checker);
-        of_checker.flat_map(|report| &report.anomalies).filter(|anomaly| self.matches(anomaly))
-    }
-
-    /// Returns whether an anomaly of the right checker has the wanted name and symptom.
-    fn matches(&self, anomaly: &Anomaly) -> bool {
-        // The name of a check stands for any of its failures.
-        let has_name = anomaly.name == self.name || self.name == self.checker;
-        has_name
-            && self
-                .symptom
-                .as_ref()
-                .is_none_or(|symptom| signs::symptoms(&self.checker, anomaly).contains(symptom))
-    }
-}
 
 /// Where an anomaly was found in a run.
 #[derive(Debug, Clone)]

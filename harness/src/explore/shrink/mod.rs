@@ -25,6 +25,7 @@ use crate::backends::Cost;
 use crate::check::analyze::Analysis;
 use crate::check::rules;
 use crate::check::signs::{self, Signs};
+use crate::explore::variants::WantedAnomaly;
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::run::{Reporter, RunResult, Silent, Test};
@@ -35,7 +36,7 @@ use candidate::Candidate;
 use checkers::own_model::NAME as OWN_MODEL;
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
-use found_anomaly::{FoundAnomaly, WantedAnomaly};
+use found_anomaly::FoundAnomaly;
 use history::History;
 use needed_faults::FewestFaults;
 use passes::Stage;
@@ -197,7 +198,8 @@ impl Shrinker {
         let Some(report) = reports.iter().find(|report| report.checker == wanted.checker) else {
             return Vec::new();
         };
-        let Some(found) = wanted.find(reports, history, whole.clients) else { return Vec::new() };
+        let Some(anomaly) = wanted.among(reports).next() else { return Vec::new() };
+        let found = FoundAnomaly::new(anomaly, history, whole.clients);
 
         match self.trials.target.cost {
             _ if wanted.checker == OWN_MODEL => vec![whole.clone()],

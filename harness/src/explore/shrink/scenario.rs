@@ -5,27 +5,26 @@
 //! pass after any change of the system.
 
 use super::budget::{self, Budget, SMALLEST_RUN};
-use super::found_anomaly::WantedAnomaly;
 use super::minimize::minimize;
 use super::transcript::{self, Naming, SUCCEEDS};
 use super::trials::Trials;
 use super::{Limits, first_anomaly};
 use crate::backends::Cost;
 use crate::check::{self, rules};
+use crate::explore::variants::{Files, Variants, WantedAnomaly};
 use crate::recorded::code::Code;
 use crate::recorded::run::RecordedRun;
 use crate::recorded::scenario_file::SHRUNK_COMMENT;
 use crate::report::count::counted;
-use crate::run::{Executor, RunResult, Simulated, Test};
+use crate::run::{RunResult, Test};
 use crate::spec::scenario::{Line, Scenario, Source, Step};
 use crate::spec::{
     DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, STORE, TestSpec, command, passwords,
 };
-use checkers::{Report, own_model};
+use checkers::own_model;
 use cluster::HarnessError;
 use history::Time;
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,8 +44,6 @@ const FIRST_TRIES: u64 = 2;
 /// The search for a short scenario.
 pub struct ScenarioShrinker {
     wanted: WantedAnomaly,
-    /// The step with the violated `must`, if that is the anomaly.
-    violated: Option<String>,
     /// What all runs share.
     base: Test,
     /// Whether the nodes are programs that speak Maelstrom's protocol.
@@ -113,7 +110,7 @@ impl ScenarioShrinker {
             Some(violated) if report.checker == check::scenario::NAME => {
                 shrinker.steps = scenario.lines.iter().map(|line| line.text.clone()).collect();
                 shrinker.kept = premises(&scenario, violated);
-                shrinker.violated = Some(violated.text.clone());
+                shrinker.wanted.step = Some(violated.text.clone());
             }
             _ => shrinker.steps = scenario.lines.iter().map(without_must).collect(),
         }
@@ -185,7 +182,7 @@ impl ScenarioShrinker {
                 self.base.spec.nodes = scenario.nodes;
                 let steps: Vec<String> = scenario.lines.iter().map(without_must).collect();
                 self.runs += 1;
-                if self.reports(self.test(&steps, seed)).is_ok_and(|reports| self.is_shown(&reports)) {
+                if self.shows_anomaly(self.test(&steps, seed)).unwrap_or(false) {
                     self.steps = steps;
                     self.seed = seed;
                     self.take_comments(scenario);
@@ -218,7 +215,6 @@ impl ScenarioShrinker {
         ScenarioShrinker {
             comments: vec![format!("{} in {}", wanted.name, recorded.test.system)],
             wanted,
-            violated: None,
             runs_programs: recorded.test.workload.starts_with(workloads::maelstrom::PREFIX),
             system,
             steps: Vec::new(),
@@ -337,9 +333,9 @@ impl ScenarioShrinker {
                 break;
             }
             let seed = self.seed.wrapping_add(number.into());
-            match self.reports(self.test(steps, seed)) {
-                Ok(reports) if self.is_shown(&reports) => shown.push(seed),
-                Ok(_) => {}
+            match self.shows_anomaly(self.test(steps, seed)) {
+                Ok(true) => shown.push(seed),
+                Ok(false) => {}
                 // A mistake, such as a name whose step was left out, is the same with every seed.
                 Err(error) => {
                     self.last_error = Some(error);
@@ -352,25 +348,17 @@ impl ScenarioShrinker {
         shown
     }
 
-    fn reports(&mut self, test: Test) -> Result<Vec<Report>, HarnessError> {
-        if test.spec.on.properties().runs_without_files {
-            let Simulated { reports, history, .. } = test.simulate(&self.stop)?;
+    /// Runs a variant at the cost of the budget, and returns whether it shows the anomaly.
+    fn shows_anomaly(&mut self, variant: Test) -> Result<bool, HarnessError> {
+        let rerun = Variants::new(Files::ForTarget, Some(&self.wanted), &self.stop).run(variant)?;
+        if let Some(run) = rerun.with_files() {
+            self.budget.spend(budget::work_of_servers(run.system_calls));
+        } else {
+            let history = rerun.history();
             let time = history.entries().last().map_or(Duration::ZERO, |last| last.time.since(Time::ZERO));
-            let weight = budget::weight(history.ops().len(), time, self.runs_programs);
-            self.budget.spend(SMALLEST_RUN * weight);
-            return Ok(reports);
+            self.budget.spend(SMALLEST_RUN * budget::weight(history.ops().len(), time, self.runs_programs));
         }
-        let run = Executor::new(&self.stop).execute(test)?;
-        self.budget.spend(budget::work_of_servers(run.system_calls));
-        let _kept = fs::remove_dir_all(&run.run_directory.path);
-        Ok(run.analysis.reports)
-    }
-
-    fn is_shown(&self, reports: &[Report]) -> bool {
-        let mut anomalies = self.wanted.among(reports);
-        anomalies.any(|anomaly| {
-            self.violated.as_ref().is_none_or(|step| anomaly.story.contains(&format!("`{step}`")))
-        })
+        Ok(rerun.shows_anomaly)
     }
 
     fn test(&self, steps: &[String], seed: u64) -> Test {
@@ -411,14 +399,14 @@ impl ScenarioShrinker {
     /// # Errors
     /// If the run cannot take place.
     pub fn finish(&self) -> Result<Option<RunResult>, HarnessError> {
+        // A signal has ended the search, not these runs.
+        let never = AtomicBool::new(false);
+        let variants = Variants::new(Files::Always, Some(&self.wanted), &never);
         for number in 0..LAST_TRIES {
-            // A signal has ended the search, not this run.
-            let test = self.test(&self.steps, self.seed.wrapping_add(number));
-            let run = Executor::new(&AtomicBool::new(false)).execute(test)?;
-            if self.is_shown(&run.analysis.reports) {
-                return Ok(Some(run));
+            let rerun = variants.run(self.test(&self.steps, self.seed.wrapping_add(number)))?;
+            if rerun.shows_anomaly {
+                return Ok(Some(rerun.keep()));
             }
-            let _kept = fs::remove_dir_all(&run.run_directory.path);
             if self.stop.load(Ordering::Relaxed) {
                 break;
             }

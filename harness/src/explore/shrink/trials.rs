@@ -8,12 +8,13 @@
 
 use super::budget::{self, Budget, SMALLEST_RUN};
 use super::candidate::Candidate;
-use super::found_anomaly::{FoundAnomaly, WantedAnomaly};
+use super::found_anomaly::FoundAnomaly;
 use super::occurrence::{self, Occurrence};
 use super::{Limits, size_text};
 use crate::backends::{Cost, Properties};
 use crate::explore::parallel::{self, Workers};
-use crate::run::{Executor, RunResult, Simulated, Test};
+use crate::explore::variants::{Files, Rerun, Variants, WantedAnomaly};
+use crate::run::{RunResult, Test};
 use crate::spec::{Faults, Operations, TestSpec};
 use checkers::Anomaly;
 use cluster::HarnessError;
@@ -187,18 +188,19 @@ impl Trials {
         self.runs += 1;
         (self.status)(&format!("run {}: trying {what}", self.runs));
 
-        let result = Executor::new(&self.stop).execute(test);
-        self.budget.spend(budget::work_of_servers(result.as_ref().map_or(0, |run| run.system_calls)));
+        let result = Variants::new(Files::Always, Some(&self.wanted), &self.stop).run(test);
+        let run = result.as_ref().ok().and_then(Rerun::with_files);
+        self.budget.spend(budget::work_of_servers(run.map_or(0, |run| run.system_calls)));
         // A signal ends runs in virtual machines with an error.
         if !self.is_interrupted() {
             self.last_error = result.as_ref().err().cloned();
         }
 
-        let run = result.ok()?;
-        let found = self.wanted.find(&run.analysis.reports, &run.history, run.file.concurrency);
-        let superseded = if found.is_some() { self.last_reproduction.replace(run) } else { Some(run) };
-        if let Some(RunResult { run_directory, .. }) = superseded {
-            let _ = fs::remove_dir_all(&run_directory.path);
+        let run = result.ok().filter(|rerun| rerun.shows_anomaly)?.keep();
+        let anomaly = self.wanted.among(&run.analysis.reports).next();
+        let found = anomaly.map(|anomaly| FoundAnomaly::new(anomaly, &run.history, run.file.concurrency));
+        if let Some(superseded) = self.last_reproduction.replace(run) {
+            let _ = fs::remove_dir_all(&superseded.run_directory.path);
         }
         found
     }
@@ -223,16 +225,21 @@ impl Simulation<'_> {
         if self.budget.is_over() {
             return Ok(None);
         }
-        let Simulated { reports, history, .. } = test.simulate(self.stop)?;
-        let anomaly =
-            self.wanted.among(&reports).find(|anomaly| self.repeats_occurrence(&test, anomaly, &history));
-        Ok(anomaly.map(|anomaly| FoundAnomaly::new(anomaly, &history, self.candidate.clients)))
+        let rerun = Variants::new(Files::ForTarget, Some(self.wanted), self.stop).run(test)?;
+        let history = rerun.history();
+        let anomaly = self
+            .wanted
+            .among(rerun.reports())
+            .find(|anomaly| self.repeats_occurrence(seed, anomaly, history));
+        Ok(anomaly.map(|anomaly| FoundAnomaly::new(anomaly, history, self.candidate.clients)))
     }
 
     /// Returns whether an anomaly has occurred in the same way as the recorded one, if that is required.
-    fn repeats_occurrence(&self, test: &Test, anomaly: &Anomaly, history: &History) -> bool {
+    fn repeats_occurrence(&self, seed: u64, anomaly: &Anomaly, history: &History) -> bool {
         let Some(recorded) = self.occurrence else { return true };
         let time = occurrence::time_of(anomaly, history);
-        recorded.is_repeated(self.candidate, time, || test.nodes_of(anomaly, history, self.is_traced))
+        recorded.is_repeated(self.candidate, time, || {
+            self.test.clone().seed(seed).nodes_of(anomaly, history, self.is_traced)
+        })
     }
 }

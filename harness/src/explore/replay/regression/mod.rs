@@ -11,9 +11,10 @@ pub mod scenario;
 use crate::check::claims::Claims;
 use crate::check::rules::{self, SuiteLog};
 use crate::explore::Listener;
+use crate::explore::variants::{Files, Rerun, Variants};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
-use crate::run::{Executor, RunResult, Test};
+use crate::run::{RunResult, Test};
 use crate::spec::TestSpec;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -51,6 +52,31 @@ enum Ended {
     Error(HarnessError),
 }
 
+impl Ended {
+    fn into_result(self) -> Result<Status, HarnessError> {
+        match self {
+            Ended::With(status) => Ok(status),
+            Ended::Error(error) => Err(error),
+        }
+    }
+}
+
+/// Runs a variant that must pass. It keeps its directory only if it has an anomaly or an error.
+fn pass(variant: Test, stop: &AtomicBool) -> Result<Rerun, Ended> {
+    let mut rerun = Variants::new(Files::ForAnomaly, None, stop).run(variant).map_err(Ended::Error)?;
+    if rerun.shows_anomaly {
+        return Err(Ended::With(Status::Failed(Box::new(rerun.keep()))));
+    }
+    if let Some(failure) = rerun.failure().cloned() {
+        rerun.keep_directory();
+        return Err(Ended::Error(failure));
+    }
+    if stop.load(Ordering::Relaxed) {
+        return Err(Ended::With(Status::Undecided("it was interrupted".to_owned())));
+    }
+    Ok(rerun)
+}
+
 impl Regression {
     /// Prepares the test of a run with an anomaly. `spec` repeats that run.
     ///
@@ -77,10 +103,7 @@ impl Regression {
     /// # Errors
     /// If a run cannot take place, for example because the system does not start.
     pub fn run(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, HarnessError> {
-        match self.run_all(stop, listener) {
-            Ok(status) | Err(Ended::With(status)) => Ok(status),
-            Err(Ended::Error(error)) => Err(error),
-        }
+        self.run_all(stop, listener).or_else(Ended::into_result)
     }
 
     fn run_all(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, Ended> {
@@ -146,31 +169,11 @@ impl Regression {
         Ok(())
     }
 
-    /// Runs a test, and keeps its directory only if it has an anomaly.
-    fn attempt(&self, test: Test, stop: &AtomicBool) -> Result<Passed, Ended> {
-        let executor = Executor::new(stop);
-        let preview = executor.preview(&test).filter(|run| run.verdict != Verdict::Invalid);
-        let passed = if let Some(run) = preview {
-            if let Some(failure) = run.failure {
-                return Err(Ended::Error(failure));
-            }
-            Passed { history: run.history, reports: run.reports, suite: None }
-        } else {
-            let run = executor.execute(test).map_err(Ended::Error)?;
-            if run.verdict() == Verdict::Invalid {
-                return Err(Ended::With(Status::Failed(Box::new(run))));
-            }
-            if let Some(failure) = run.failure {
-                return Err(Ended::Error(failure));
-            }
-            let suite = SuiteLog::read(&run.run_directory.path, self.needed.checker());
-            let _kept = std::fs::remove_dir_all(&run.run_directory.path);
-            Passed { history: run.history, reports: run.analysis.reports, suite }
-        };
-
-        if stop.load(Ordering::Relaxed) {
-            return Err(Ended::With(Status::Undecided("it was interrupted".to_owned())));
-        }
-        Ok(passed)
+    /// Runs a variant that must pass, and returns its evidence.
+    fn attempt(&self, variant: Test, stop: &AtomicBool) -> Result<Passed, Ended> {
+        let rerun = pass(variant, stop)?;
+        let suite = rerun.directory().and_then(|run| SuiteLog::read(run, self.needed.checker()));
+        let (history, reports) = rerun.into_checked();
+        Ok(Passed { history, reports, suite })
     }
 }

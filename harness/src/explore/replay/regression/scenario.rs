@@ -3,16 +3,15 @@
 //! A scenario waits for what it needs, so its neighbours are just other seeds. A valid run is evidence,
 //! because it claims that every step has happened.
 
-use super::{RUNS_PER_TESTED, Status};
+use super::{RUNS_PER_TESTED, Status, pass};
 use crate::backends::Cost;
 use crate::check::claims::Claims;
 use crate::explore::Listener;
 use crate::report::count::counted;
-use crate::run::{Executor, Test};
+use crate::run::Test;
 use crate::spec::TestSpec;
-use checkers::Verdict;
 use cluster::HarnessError;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// The fewest runs in which every step must have happened.
@@ -31,32 +30,16 @@ pub fn run(spec: &TestSpec, stop: &AtomicBool, listener: &dyn Listener) -> Resul
         Cost::RealTime | Cost::High => 6,
     };
 
-    let executor = Executor::new(stop);
     let mut tested = 0;
     let mut doubt = String::new();
     for number in 0..count {
         listener.status(&format!("run {} of {count}", number + 1));
         let test = Test::from(spec.clone()).seed(spec.seed.unwrap_or(1).wrapping_add(number as u64));
-        let (failure, reason) = match executor.preview(&test).filter(|run| run.verdict != Verdict::Invalid) {
-            Some(run) => (run.failure.clone(), run.reason()),
-            None => {
-                let run = executor.execute(test)?;
-                if run.verdict() == Verdict::Invalid {
-                    return Ok(Status::Failed(Box::new(run)));
-                }
-                if run.failure.is_none() {
-                    let _kept = std::fs::remove_dir_all(&run.run_directory.path);
-                }
-                (run.failure.clone(), run.reason())
-            }
+        let rerun = match pass(test, stop) {
+            Ok(rerun) => rerun,
+            Err(ended) => return ended.into_result(),
         };
-        if let Some(failure) = failure {
-            return Err(failure);
-        }
-        if stop.load(Ordering::Relaxed) {
-            return Ok(Status::Undecided("it was interrupted".to_owned()));
-        }
-        match reason {
+        match rerun.reason() {
             Some(why) => doubt = why,
             None => tested += 1,
         }

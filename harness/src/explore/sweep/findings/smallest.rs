@@ -12,6 +12,7 @@ use crate::explore::shrink::candidate::Candidate;
 use crate::explore::shrink::{Limits, Shrinker};
 use crate::explore::sweep::results::{self, TestLine};
 use crate::explore::sweep::{Sweep, kept_runs};
+use crate::explore::variants::{Files, Variants};
 use crate::explore::{Conclusion, Listener};
 use crate::recorded::run::RecordedRun;
 use crate::report::course::Course;
@@ -191,12 +192,10 @@ fn shows_with_kills(smallest: Candidate, result: &RunResult, symptom: &str, stop
     if with_kills == smallest {
         return false;
     }
-    let Ok(control) = Executor::new(stop).execute(with_kills.applied_to(result.test.clone())) else {
-        return false;
-    };
-    let _kept = std::fs::remove_dir_all(&control.run_directory.path);
+    let variant = with_kills.applied_to(result.test.clone());
+    let Ok(control) = Variants::new(Files::Always, None, stop).run(variant) else { return false };
 
-    let shown = Signs::of(&control.analysis.reports, &control.history);
+    let shown = Signs::of(control.reports(), control.history());
     !shown.faults.contains(POWER_CUT)
         && shown.symptoms.keys().any(|other| signs::family(other) == signs::family(symptom))
 }
