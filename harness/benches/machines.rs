@@ -18,7 +18,7 @@ const DEPLOYMENTS: usize = 3;
 const PARTITIONS: usize = 30;
 
 fn system() -> Arc<dyn System> {
-    systems::adapter_by_name("raft", program(), None, false).expect("there is Raft")
+    Arc::new(systems::ReferenceSystem::new(program().to_owned(), "raft".to_owned(), None))
 }
 
 fn program() -> &'static Path {

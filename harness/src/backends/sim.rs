@@ -90,8 +90,7 @@ fn setup(request: &Request<'_>, options: SimOptions) -> Setup {
     Setup {
         nodes,
         spares,
-        options: Options { bug, compaction, timing },
-        variant,
+        options: Options { bug, compaction, timing, variant },
         conditions,
         has_stable_delays: request.steady,
         skips_invariants: options.black_box,

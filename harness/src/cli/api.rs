@@ -15,7 +15,7 @@ use history::Rng;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use systems::internal::Description;
+use systems::internal::Definition;
 use workloads::api::{ApiWorkload, Summary};
 
 /// Writes a first definition for the service that a document describes.
@@ -96,7 +96,7 @@ fn definition(summary: &Summary, file: &Path) -> String {
 /// If the run fails.
 pub fn try_serially(
     cluster: &mut dyn Cluster,
-    definition: &Description,
+    definition: &Definition,
     name: &String,
     api_workload: &ApiWorkload,
 ) -> Result<Report, HarnessError> {

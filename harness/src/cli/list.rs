@@ -118,7 +118,7 @@ fn protocol(entry: &protocols::catalog::ProtocolInfo) -> Row {
 }
 
 /// Returns the row of a system that has a definition.
-fn defined(system: systems::internal::Description) -> Row {
+fn defined(system: systems::internal::Definition) -> Row {
     let guarantees: Vec<String> =
         system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}")).collect();
     let faults = under(&system.guarantees.faults.join(", "));

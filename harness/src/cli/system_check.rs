@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use systems::drivers::RunFacts;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use workloads::own::OwnWorkload;
 use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
@@ -153,7 +153,7 @@ fn target(system: &str, args: &DoctorArgs) -> Result<spec::Target, HarnessError>
 /// Tries each workload. The checks are tried with the operations of the first workload of the definition.
 fn try_workloads(
     cluster: &mut dyn Cluster,
-    definition: &Description,
+    definition: &Definition,
     guarantees: &[Guarantee],
     run: &RunDirectory,
 ) -> Result<(), HarnessError> {
@@ -208,7 +208,7 @@ fn can_be_tried(check: &Check, workload: Option<&str>) -> bool {
 }
 
 /// Tries each workload for any API with one client.
-fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) -> Result<(), HarnessError> {
+fn try_apis(cluster: &mut dyn Cluster, definition: &Definition, rules: &Rules) -> Result<(), HarnessError> {
     for (name, workload) in &rules.apis {
         let report = api::try_serially(cluster, definition, name, workload)?;
         for (label, remark) in &report.measures {

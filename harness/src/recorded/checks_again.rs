@@ -10,7 +10,7 @@ use checkers::{Budget, Report};
 use history::History;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 
 /// Returns the reports of the custom checks of a run. If the run was recorded in its directory or is
 /// `trusted`, the checks are repeated with the current definition. Otherwise the stored reports are returned,
@@ -51,7 +51,7 @@ fn todays_checks(
     run: &RunDirectory,
     test: &TestFile,
     trusted: bool,
-) -> Result<(Arc<Description>, Vec<Check>), String> {
+) -> Result<(Arc<Definition>, Vec<Check>), String> {
     let spec = test.spec().ok_or("its test.json does not describe it")?;
     if !trusted && !seal::is_own(&run.path.join("."), test) {
         return Err(

@@ -12,7 +12,7 @@ use cluster::HarnessError;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 
 /// The size of the largest definition that is shown, in bytes.
 const MAX_DEFINITION: u64 = 16 << 20;
@@ -132,7 +132,7 @@ fn describe(args: &TestSpec) -> String {
     let file = Path::new(&args.system);
     if is_path(&args.system)
         && may_be_definition(file)
-        && let Ok(definition) = Description::read(file)
+        && let Ok(definition) = Definition::read(file)
     {
         let scripts = scripts::of_copy(file, &definition.source);
         // A copy has no secrets of the user, and all that it would run must be visible.

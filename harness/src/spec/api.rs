@@ -13,7 +13,7 @@ use nemesis::internal::Step;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use workloads::Workload;
 use workloads::api::{ApiWorkload, Conditions, MAX_DOCUMENT, bundled};
 
@@ -22,7 +22,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// The default of `--timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
-fn speaks_redis(definition: &Description) -> bool {
+fn speaks_redis(definition: &Definition) -> bool {
     definition.client.driver.as_deref() == Some("redis")
 }
 
@@ -31,7 +31,7 @@ fn speaks_redis(definition: &Description) -> bool {
 ///
 /// # Errors
 /// If one is invalid: where, and why.
-pub fn of(definition: &Description) -> Result<BTreeMap<String, ApiWorkload>, String> {
+pub fn of(definition: &Definition) -> Result<BTreeMap<String, ApiWorkload>, String> {
     let mut all = definition.workloads::<ApiWorkload>(true)?;
     for (name, api) in &mut all {
         for line in api.writes.iter_mut().chain(&mut api.reads) {
@@ -114,7 +114,7 @@ fn read_file(file: &Path) -> Result<String, String> {
 pub fn workload(
     (name, api): (&String, &ApiWorkload),
     spec: &TestSpec,
-    definition: &Description,
+    definition: &Definition,
     rng: Rng,
 ) -> Result<Workload, String> {
     let has_level = spec.expect.as_deref().is_some_and(|level| level != workloads::SINGLE_LEVEL);
@@ -156,7 +156,7 @@ pub fn workload(
 }
 
 /// Returns the text of a workload's OpenAPI document, if that is a file on this machine.
-fn local_document(api: &ApiWorkload, definition: &Description) -> Result<Option<String>, String> {
+fn local_document(api: &ApiWorkload, definition: &Definition) -> Result<Option<String>, String> {
     let Some(name) = &api.openapi else { return Ok(None) };
     let is_on_nodes = name.starts_with('/') && !Path::new(name).is_file();
     if is_on_nodes {

@@ -18,7 +18,7 @@ use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 
 /// Returns whether the name of a system is that of a Compose file, or a list of them with colons.
 fn is_file(system: &str) -> bool {
@@ -95,14 +95,14 @@ fn of_manifests(system: &str) -> Result<SystemSpec, HarnessError> {
     let text = manifests::Outline::of_files(&[system.into()])?.text(None);
     let path = Path::new(system).canonicalize().ok();
     let home = path.as_deref().and_then(Path::parent).map(Path::to_owned);
-    let definition = Description::parse(&text, home)
+    let definition = Definition::parse(&text, home)
         .map_err(|why| HarnessError::new(format!("use the manifests {system}"), why))?;
     Ok(SystemSpec::Defined(Arc::new(definition)))
 }
 
 /// Parses the text of the definition that stands for the Compose file `system`.
 fn parse(system: &str, text: &str, home: Option<PathBuf>) -> Result<SystemSpec, HarnessError> {
-    let definition = Description::parse(text, home).map_err(|why| unreadable(Path::new(system), why))?;
+    let definition = Definition::parse(text, home).map_err(|why| unreadable(Path::new(system), why))?;
     Ok(SystemSpec::Defined(Arc::new(definition)))
 }
 
@@ -169,7 +169,7 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
     let command = EngineOptions::default().command;
 
     // The runs may use another engine, and report it if they cannot read the files.
-    let Ok(file) = ComposeFile::read_all(&command, &files) else { return Ok(()) };
+    let Ok(file) = ComposeFile::read(&command, &files) else { return Ok(()) };
     let selected = file.selected(&application.services).map_err(|why| unreadable(&files[0], why))?;
     selected.isolated(&command).map_err(|why| unreadable(&files[0], why))?;
     Ok(())

@@ -7,7 +7,7 @@ use history::suggest;
 use history::{CallKind, Rng};
 use std::path::Path;
 use systems::drivers::RunFacts;
-use systems::internal::Description;
+use systems::internal::Definition;
 use workloads::{SINGLE_LEVEL, Settings, WorkloadInfo};
 
 /// A workload, and the consistency level that a system documents for it.
@@ -17,7 +17,7 @@ pub type Guarantee = (&'static WorkloadInfo, &'static str);
 ///
 /// # Errors
 /// If one names no workload or no level of it, or a workload is there twice.
-pub fn of(definition: &Description) -> Result<Vec<Guarantee>, String> {
+pub fn of(definition: &Definition) -> Result<Vec<Guarantee>, String> {
     let mut guarantees: Vec<Guarantee> = Vec::new();
     for (name, level) in &definition.guarantees.workloads {
         let guarantee = parse(name, level, &guarantees)
@@ -50,7 +50,7 @@ fn parse(name: &str, level: &str, earlier: &[Guarantee]) -> Result<Guarantee, St
 ///
 /// # Errors
 /// If one of them is invalid.
-pub fn check(definition: &Description) -> Result<Vec<Guarantee>, HarnessError> {
+pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
     let doing = format!("test {}", definition.name);
     let guarantees = of(definition).map_err(|why| HarnessError::new(&doing, why))?;
     Rules::of(definition).map_err(|why| HarnessError::new(&doing, why))?;

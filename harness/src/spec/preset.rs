@@ -12,7 +12,7 @@ use linux::virtual_time::Supervisor;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::{Description, SCENARIO_SETTING, Scenario, ScenarioFor, SystemSpec};
+use systems::internal::{Definition, SCENARIO_SETTING, Scenario, ScenarioFor, SystemSpec};
 use systems::{SettingRange, command};
 
 /// The options of a test that a scenario can have.
@@ -124,7 +124,7 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
 
 /// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the
 /// others. `on` is the value of `--on`, if it was given.
-pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) -> Vec<Vec<String>> {
+pub fn for_sweep(definition: &Definition, on: Option<&str>, is_search: bool) -> Vec<Vec<String>> {
     let command = if is_search { ScenarioFor::Search } else { ScenarioFor::Sweep };
     let mut all = Vec::new();
     for scenario in &definition.scenarios {
@@ -147,7 +147,7 @@ pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) ->
 }
 
 /// Checks that a scenario can run here: on its target, and with its command `needs` succeeding.
-fn check_needs(scenario: &Scenario, definition: &Description, on: Option<&str>) -> Result<(), String> {
+fn check_needs(scenario: &Scenario, definition: &Definition, on: Option<&str>) -> Result<(), String> {
     if scenario.simulated {
         if on.is_some_and(|on| on != "sim") {
             return Err("it needs --on sim".to_owned());
@@ -180,7 +180,7 @@ mod tests {
         ]";
 
     fn drawn(spec: TestSpec, name: &str, seed: u64) -> Result<TestSpec, HarnessError> {
-        let system = SystemSpec::Defined(Arc::new(Description::parse(DEFINITION, None).unwrap()));
+        let system = SystemSpec::Defined(Arc::new(Definition::parse(DEFINITION, None).unwrap()));
         draw(spec, &system.with_options(&[format!("scenario={name}")], &[])?, seed)
     }
 
@@ -223,7 +223,7 @@ mod tests {
             [[scenario]]
             name = 'all'
             options = { rate = 9, concurrency = 3, timeout = '5s', time_limit = '2s', nemesis_interval = '1s' }";
-        let system = SystemSpec::Defined(Arc::new(Description::parse(text, None).unwrap()));
+        let system = SystemSpec::Defined(Arc::new(Definition::parse(text, None).unwrap()));
         let test = |words: &[&str]| draw(crate::cli::spec_of_words(words), &system, 1).unwrap();
 
         for given in
@@ -244,7 +244,7 @@ mod tests {
                 && error("singel").contains("scenarios: missing, points, single")
         );
 
-        let definition = Description::parse(DEFINITION, None).unwrap();
+        let definition = Definition::parse(DEFINITION, None).unwrap();
         assert_eq!(for_sweep(&definition, Some("netns"), false), [["--set", "scenario=single"]]);
     }
 

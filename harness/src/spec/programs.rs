@@ -9,11 +9,11 @@ use crate::backends::Form;
 use crate::backends::nodes::maelstrom_programs::options;
 use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use workloads::WorkloadInfo;
 
 /// Returns the definition of a system if the system is a Maelstrom program.
-pub fn definition(system: &SystemSpec) -> Option<&Description> {
+pub fn definition(system: &SystemSpec) -> Option<&Definition> {
     match system {
         SystemSpec::Defined(definition) if definition.speaks_maelstrom() => Some(definition),
         _ => None,
@@ -57,7 +57,7 @@ pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
 ///
 /// # Errors
 /// If the test has a command, an option, a limit or a target that does not apply to the program.
-pub fn check(spec: &TestSpec, definition: &Description) -> Result<(), HarnessError> {
+pub fn check(spec: &TestSpec, definition: &Definition) -> Result<(), HarnessError> {
     let limits = options(definition)?.limits;
     let has_elements = workload(spec).is_ok_and(|workload| workload.calls.contains(&history::CallKind::Add));
 

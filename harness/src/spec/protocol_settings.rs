@@ -3,7 +3,7 @@
 use super::{Setting, TestSpec, values};
 use cluster::HarnessError;
 use protocols::Timing;
-use protocols::internal::Variant;
+use protocols::Variant;
 use sim::Conditions;
 use std::time::Duration;
 use systems::internal::SystemSpec;

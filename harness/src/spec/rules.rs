@@ -17,7 +17,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 use systems::Variables;
-use systems::internal::{CheckSection, Description, SystemSpec};
+use systems::internal::{CheckSection, Definition, SystemSpec};
 use workloads::api::ApiWorkload;
 use workloads::own::{NONE, OwnWorkload};
 
@@ -104,7 +104,7 @@ pub enum Method {
 }
 
 /// Returns how a section is checked, and the command of that method.
-fn method(section: &CheckSection, definition: &Description) -> Result<(Method, Vec<String>), String> {
+fn method(section: &CheckSection, definition: &Definition) -> Result<(Method, Vec<String>), String> {
     let CheckSection { command, output, suite, model, operations, ignore, partition_by, log, .. } = section;
     let uses_history = command.as_ref().is_some_and(|words| uses_history(words, definition));
     let when = section.when.unwrap_or(if uses_history { When::History } else { When::Always });
@@ -184,7 +184,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
 }
 
 /// Returns the nodes of a role, or all.
-fn nodes_of(role: Option<&str>, definition: &Description) -> Result<Vec<NodeId>, String> {
+fn nodes_of(role: Option<&str>, definition: &Definition) -> Result<Vec<NodeId>, String> {
     let Some(role) = role else { return Ok(NodeId::all(definition.nodes)) };
     let roles = &definition.application().roles;
     if let Some((_, nodes)) = roles.iter().find(|(name, _)| typed::name(name) == typed::name(role)) {
@@ -195,7 +195,7 @@ fn nodes_of(role: Option<&str>, definition: &Description) -> Result<Vec<NodeId>,
 }
 
 /// Returns whether a command depends on where the history and its faults are stored.
-fn uses_history(command: &[String], definition: &Description) -> bool {
+fn uses_history(command: &[String], definition: &Definition) -> bool {
     let variables = placeholders(definition, 1);
     variables.render_check(command, Some(Path::new("a/history")))
         != variables.render_check(command, Some(Path::new("b/history")))
@@ -233,7 +233,7 @@ impl Check {
         }
     }
 
-    fn of(section: &CheckSection, definition: &Description) -> Result<Check, String> {
+    fn of(section: &CheckSection, definition: &Definition) -> Result<Check, String> {
         let (method, command) = method(section, definition)?;
         let is_short = matches!(
             method,
@@ -276,7 +276,7 @@ impl Check {
         matches!(self.method, Method::Suite { .. } | Method::TestCommands { .. } | Method::Scenario)
     }
 
-    fn validate(&self, definition: &Description) -> Result<(), String> {
+    fn validate(&self, definition: &Definition) -> Result<(), String> {
         if self.name.is_empty()
             || self.name.contains(char::is_control)
             || RESERVED_NAMES.contains(&self.name.as_str())
@@ -319,7 +319,7 @@ impl Check {
 
 /// Returns the variables of commands that run where clients run: those of the first node for clients.
 pub fn client_variables(
-    definition: &Description,
+    definition: &Definition,
     addresses: &[(NodeId, std::net::IpAddr)],
     dir: &Path,
 ) -> Option<Variables> {
@@ -330,7 +330,7 @@ pub fn client_variables(
 
 /// Returns template variables for a cluster that is not running. Every node gets the dummy address
 /// `0.0.0.<last>`.
-pub fn placeholders(definition: &Description, last: u8) -> Variables {
+pub fn placeholders(definition: &Definition, last: u8) -> Variables {
     let address = Ipv4Addr::new(0, 0, 0, last).into();
     let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(|node| (node, address)).collect();
     client_variables(definition, &addresses, Path::new("."))
@@ -351,7 +351,7 @@ impl Rules {
     }
 
     /// Like [`Rules::of_system`], for a definition.
-    pub fn of(definition: &Description) -> Result<Rules, String> {
+    pub fn of(definition: &Definition) -> Result<Rules, String> {
         let workloads = definition.workloads(false)?;
         let apis = super::api::of(definition)?;
         let mut checks = Vec::new();
@@ -510,7 +510,7 @@ mod tests {
     fn rules(check: &str) -> Result<Rules, String> {
         let text = "name = 'shop'\n[[process]]\nname = 'a'\nstart = ['a']\nports = { client = 1 }\n[client]\ncommand = ['c']\n\
                     [workloads.seats.operations]\nbuy = {}\n[[check]]\nname = 'rule'\n";
-        Rules::of(&Description::parse(&format!("{text}{check}"), None)?)
+        Rules::of(&Definition::parse(&format!("{text}{check}"), None)?)
     }
 
     #[test]

@@ -19,7 +19,7 @@ use nemesis::internal::Need;
 use protocols::Bug;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// The largest number of nodes in a cluster.
@@ -200,7 +200,7 @@ fn with_hidden_secrets(system: SystemSpec) -> Result<SystemSpec, HarnessError> {
     if !secrets::has_placeholder(&copy.source) {
         return Ok(system);
     }
-    let whole = secrets::revealed(&copy.source).and_then(|text| Description::parse(&text, copy.home.clone()));
+    let whole = secrets::revealed(&copy.source).and_then(|text| Definition::parse(&text, copy.home.clone()));
     let whole =
         whole.map_err(|why| HarnessError::new(format!("use the stored definition of {}", copy.name), why))?;
     Ok(SystemSpec::Defined(Arc::new(whole)))
@@ -521,7 +521,7 @@ mod tests {
         let given = |nodes: u16| {
             let text = format!("name = 'a'\nnodes = {nodes}\nprocess = [{{ name = 'a', start = ['a'] }}]");
             let system =
-                SystemSpec::Defined(systems::internal::Description::parse(&text, None).unwrap().into());
+                SystemSpec::Defined(systems::internal::Definition::parse(&text, None).unwrap().into());
             given_nodes(&TestSpec { swarm: true, ..TestSpec::new("a") }, &system).unwrap()
         };
         assert_eq!([1, 2, 3].map(given), [Some(1), Some(2), None]);

@@ -16,7 +16,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use systems::internal::Description;
+use systems::internal::Definition;
 use tempfile::TempDir;
 
 /// The texts of files, by their paths below the directory of their definition.
@@ -99,7 +99,7 @@ pub fn restore(definition: &Path) -> Result<Option<TempDir>, String> {
 
 fn write_restored(definition: &str, whole: &Scripts, copies: &Scripts) -> io::Result<TempDir> {
     // Other users may read the secrets only if a process runs as another user.
-    let has_user = Description::parse(definition, None)
+    let has_user = Definition::parse(definition, None)
         .is_ok_and(|parsed| parsed.processes.iter().any(|process| process.user.is_some()));
     let permissions = Permissions::from_mode(if has_user { 0o755 } else { 0o700 });
     let directory = tempfile::Builder::new().prefix(UNPACKED).permissions(permissions).tempdir()?;

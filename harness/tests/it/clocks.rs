@@ -7,7 +7,7 @@ mod programs;
 use cluster::{Cluster, ClusterEvent};
 use history::{Fault, FaultKind, Injection, NodeId};
 use live::LocalCluster;
-use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
@@ -27,8 +27,11 @@ struct TestCluster {
 impl TestCluster {
     fn new() -> TestCluster {
         let directory = TempDir::new().unwrap();
-        let system =
-            systems::adapter_by_name("raft", Path::new(env!("CARGO_BIN_EXE_tribunal")), None, false).unwrap();
+        let system = Arc::new(systems::ReferenceSystem::new(
+            env!("CARGO_BIN_EXE_tribunal").into(),
+            "raft".to_owned(),
+            None,
+        ));
         let mut local = LocalCluster::new(system, 3, directory.path().join("run"), 7);
         local.start().unwrap();
         TestCluster { local, _directory: directory }

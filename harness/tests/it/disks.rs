@@ -12,6 +12,7 @@ use linux::disk::internal::DiskModel;
 use live::LocalCluster;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -39,7 +40,11 @@ impl TestCluster {
     fn with_model(bug: Option<&str>, model: DiskModel) -> TestCluster {
         let directory = TempDir::new().expect("there is a temporary directory");
         let program = Path::new(env!("CARGO_BIN_EXE_tribunal"));
-        let system = systems::adapter_by_name("raft", program, bug, false).expect("there is Raft");
+        let system = Arc::new(systems::ReferenceSystem::new(
+            program.to_owned(),
+            "raft".to_owned(),
+            bug.map(str::to_owned),
+        ));
         let home = directory.path().canonicalize().expect("it is there");
         let mut cluster = LocalCluster::new(system, 3, home, 7).with_lossy_disks().with_disk_model(model);
         cluster.start().expect("it starts");

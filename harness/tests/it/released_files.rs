@@ -49,11 +49,11 @@ fn definitions_are_read() {
         assert_eq!(definition(&format!("5cec74d6/{name}.toml")).name, name);
     }
 
-    let shop = definition("4db06a49/shop.toml").application();
+    let shop = definition("4db06a49/shop.toml").application().clone();
     assert_eq!(shop.roles.select("app").map(|nodes| nodes.len()), Some(2));
     assert!(shop.operations["buy"].contains("seat"));
 
-    let etcd = definition("4db06a49/etcd-admin.toml").application();
+    let etcd = definition("4db06a49/etcd-admin.toml").application().clone();
     assert_eq!(Vec::from_iter(etcd.own.faults().into_keys()), ["compact", "defrag", "restore", "roll"]);
     assert_eq!(etcd.own.triggers(), ["compacting"]);
 

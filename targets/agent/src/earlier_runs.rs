@@ -34,7 +34,7 @@ fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Returns whether `name` has the form of a run's directory: `TIME-PID-NODE`, or `TIME-PID` in version 0.1.
+/// Returns whether `name` has the form of a run's directory: `TIME-PID-NODE` or `TIME-PID`.
 pub fn is_run_directory(name: &str) -> bool {
     let mut parts = name.splitn(3, '-');
     let time = parts.next().unwrap_or_default();

@@ -10,8 +10,8 @@
 use crate::AgentArgs;
 use crate::faults::disk;
 use crate::faults::resource_limit;
-use crate::internal::LOCK_TIMEOUT;
 use crate::node::LOG;
+use crate::protocol::LOCK_TIMEOUT;
 use crate::{service, systemd};
 use linux::process;
 use nix::errno::Errno;

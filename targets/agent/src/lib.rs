@@ -13,8 +13,6 @@ mod args;
 mod earlier_runs;
 mod faults;
 mod guard;
-#[doc(hidden)]
-pub mod internal;
 mod node;
 mod parent_death;
 mod ports;
@@ -28,9 +26,9 @@ pub use args::AgentArgs;
 pub use earlier_runs::is_run_directory;
 pub use faults::clock::{ClocksBeforeAfter, ProcessClocks};
 pub use faults::data::DataDirectory;
-pub use faults::disk::Disk;
 pub use faults::node_faults::NodeFaults;
 pub use faults::resource_limit::Group;
+pub use ports::closed_ports;
 
 use std::process::ExitCode;
 

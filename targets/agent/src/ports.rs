@@ -1,6 +1,6 @@
 //! Opens and tries TCP ports before a run, to find firewalls and translated addresses.
 
-use crate::internal::ClosedPort;
+use crate::protocol::ClosedPort;
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage, sockopt};

@@ -7,15 +7,20 @@
 use history::{FaultKind, FileCorruption};
 use linux::cgroup::{self, Limit};
 use linux::clock::{ClockChange, ClockShifts};
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use linux::disk::internal::{DiskModel, PowerCut};
+use linux::disk::{DiskCounters, DiskFaults};
 use linux::net::{FrameCounts, Impairment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 /// The version of this protocol. Both ends are the same program, so versions differ only if an old agent was
 /// left behind.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
+
+/// How long an agent that is removing the faults of a killed run may still hold its lock.
+pub const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A request of the controller, with an id by which its answer is recognised.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -58,14 +63,12 @@ pub enum Request {
     },
     /// Check that packets from this machine to the other nodes have the source address by which link faults
     /// select them.
-    #[serde(rename = "knock")]
     SendProbes {
         /// The address of this machine that they must have.
         from: IpAddr,
         /// The addresses of the other nodes.
         at: Vec<IpAddr>,
         /// The port at which the other nodes accept connections of nodes. Without it, nothing is checked.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
     },
     /// Return how many incoming packets were received, dropped or changed, by source address. Only addresses
@@ -86,11 +89,7 @@ pub enum Request {
     Restore,
     /// Mount a lossy disk, a FUSE file system that can lose unsynced data, over the node's data directory.
     Mount,
-    /// Simulate a power failure of the lossy disk: all unsynced data is lost or, with a random seed, a random
-    /// part of it.
-    CutPower(Option<u64>),
     /// Set the faults of the lossy disk, such as failing writes, in place of earlier ones.
-    #[serde(rename = "sicken")]
     SetDiskFaults(DiskFaults),
     /// Return the counters of the lossy disk: requests, injected errors and unsynced data.
     Disk,
@@ -104,11 +103,9 @@ pub enum Request {
         seed: u64,
     },
     /// Restore the node's data from before the last corruption. The node must not be running.
-    #[serde(rename = "put_back")]
     RestoreData,
     /// Limit the CPU time or memory of the node's processes, or freeze them, in a cgroup of
     /// their own.
-    #[serde(rename = "press")]
     LimitResources {
         /// The pid that the node's process must have, so that a restarted node is not affected.
         pid: u32,
@@ -128,6 +125,31 @@ pub enum Request {
     /// Remove what earlier runs have left: cgroups on the agent's machine, and lossy disks and run
     /// directories in the agent's directory. Other files there stay.
     RemoveRuns,
+    /// Make the node as silent as a machine without power, also after it is killed.
+    Silence {
+        /// The addresses of the other nodes.
+        peers: Vec<IpAddr>,
+    },
+    /// Forget the connections of the silenced node, and end its silence.
+    EndSilence,
+    /// Change or inspect the lossy disk.
+    LossyDisk(DiskRequest),
+    /// Listen on these ports, until [`Request::StopListening`].
+    Listen {
+        /// The address of the node.
+        address: IpAddr,
+        /// The ports that the node will use.
+        ports: Vec<u16>,
+    },
+    /// Close the ports of [`Request::Listen`].
+    StopListening,
+    /// Try a connection to each of these addresses.
+    Connect {
+        /// The address of the node, from which the connections leave.
+        from: IpAddr,
+        /// The addresses on which other agents listen.
+        to: Vec<SocketAddr>,
+    },
 }
 
 /// The faults of the packets that the agent's machine receives from one address. By default there are none.
@@ -197,7 +219,6 @@ pub enum Answer {
     Done,
     /// The node's connections have another source address than that of [`Request::SendProbes`], or may
     /// have one, and then faults of packets do not affect them. Contains the explanation.
-    #[serde(rename = "strays")]
     WrongSource(String),
     /// The process with this pid was started.
     Started(u32),
@@ -212,8 +233,6 @@ pub enum Answer {
     /// The clocks of the node's process before and after a change, each as its difference from the true
     /// clock.
     Clocks((ClockShifts, ClockShifts)),
-    /// What a simulated power failure destroyed.
-    Lost(PowerCutLosses),
     /// The counters of the lossy disk; if the request changed its faults, those from before the change.
     Disk(DiskCounters),
     /// A description of how the node's data was corrupted.
@@ -229,6 +248,53 @@ pub enum Answer {
     },
     /// Which kinds of faults work on the agent's machine, one element for each kind.
     Abilities(Vec<Ability>),
+    /// The answer of the lossy disk.
+    LossyDisk(DiskAnswer),
+    /// The addresses on which the agent listens now.
+    Listening(Vec<SocketAddr>),
+    /// The agent's machine does not have the requested address, but these.
+    OtherAddresses(Vec<IpAddr>),
+    /// The connections that have failed.
+    ClosedPorts(Vec<ClosedPort>),
+}
+
+/// An address to which no connection could be made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedPort {
+    /// The address with its port.
+    pub address: SocketAddr,
+    /// How the connection has failed.
+    pub why: String,
+}
+
+/// A request to the lossy disk of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskRequest {
+    /// Follow this model from now on.
+    SetModel(DiskModel),
+    /// Begin a power cut, before the node is killed, or call it off.
+    SetOff(bool),
+    /// Lose all unsynced data or, with a random seed, a random part of it.
+    CutPower(Option<u64>),
+    /// Return whether the disk itself has failed.
+    Check,
+    /// Return whether the disk has a regular file.
+    HoldsFiles,
+}
+
+/// The result of a [`DiskRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskAnswer {
+    /// The request was executed, or the disk works.
+    Done,
+    /// What the power cut has destroyed.
+    Cut(PowerCut),
+    /// Why the disk itself has failed.
+    Failed(String),
+    /// Whether the disk has a regular file.
+    HoldsFiles(bool),
 }
 
 /// The status of a node's process.
@@ -286,44 +352,18 @@ mod tests {
 
     #[test]
     fn requests_with_fields_are_read_back() {
-        let policy =
-            Impairment { loss: 0.1, delay: std::time::Duration::from_millis(3), ..Impairment::default() };
+        let policy = Impairment { loss: 0.1, delay: Duration::from_millis(3), ..Impairment::default() };
         let conditions = [("10.56.0.1".parse().unwrap(), SourceFaults { cut: true, policy })].into();
         for request in [
             Request::Paths { conditions, seed: 7 },
             Request::ChangeClock { pid: 9, wall: ClockChange::TRUE, monotonic: ClockChange::STEADY },
             Request::LimitResources { pid: 9, limit: Limit::Cpu { permille: 20 } },
             Request::SetDiskFaults(DiskFaults { full: true, ..DiskFaults::default() }),
+            Request::LossyDisk(DiskRequest::CutPower(Some(5))),
             Request::Damage { damage: FileCorruption::FlipBit { file: None }, seed: 3 },
         ] {
             let line = serde_json::to_string(&request).unwrap();
             assert_eq!(serde_json::from_str::<Request>(&line).unwrap(), request, "{line}");
         }
-    }
-
-    #[test]
-    fn the_json_of_a_request_is_stable() {
-        let from = "fd00::2".parse().unwrap();
-        let limit = Limit::Cpu { permille: 20 };
-        for (request, json) in [
-            (
-                Request::SendProbes { from, at: vec![from], port: None },
-                r#"{"knock":{"from":"fd00::2","at":["fd00::2"]}}"#,
-            ),
-            (
-                Request::LimitResources { pid: 9, limit },
-                r#"{"press":{"pid":9,"limit":{"cpu":{"permille":20}}}}"#,
-            ),
-            (Request::RestoreData, r#""put_back""#),
-        ] {
-            let request = NumberedRequest { id: 5, request };
-            let line = format!(r#"{{"id":5,"request":{json}}}"#);
-            assert_eq!(serde_json::to_string(&request).unwrap(), line);
-            assert_eq!(serde_json::from_str::<NumberedRequest>(&line).unwrap(), request);
-        }
-        let faults = serde_json::to_string(&Request::SetDiskFaults(DiskFaults::default())).unwrap();
-        assert!(faults.starts_with(r#"{"sicken":"#), "{faults}");
-        let answer = serde_json::to_string(&Answer::WrongSource("why".to_owned())).unwrap();
-        assert_eq!(answer, r#"{"strays":"why"}"#);
     }
 }

@@ -9,7 +9,6 @@ use crate::faults::node_faults::NodeFaults;
 use crate::faults::packet_faults::PacketFaults;
 use crate::faults::resource_limit::{self, Group};
 use crate::faults::source_addresses;
-use crate::internal::{AnyAnswer, AnyRequest};
 use crate::node::Node;
 use crate::protocol::{Answer, ProcessExit, ProcessState, Request};
 use crate::{earlier_runs, ports, probe};
@@ -56,40 +55,31 @@ impl RequestHandler {
     ///
     /// # Errors
     /// Why the request failed.
-    pub fn run(&mut self, request: AnyRequest) -> Result<AnyAnswer, String> {
+    pub fn run(&mut self, request: Request) -> Result<Answer, String> {
         match request {
-            AnyRequest::Silence { peers } => {
+            Request::Silence { peers } => {
                 let process = self.node.status();
                 let pid = self.node.check_pid(process.pid)?;
                 self.packets.silence(pid.cast_unsigned(), peers)?;
-                Ok(AnyAnswer::Released(Answer::Done))
+                Ok(Answer::Done)
             }
-            AnyRequest::EndSilence => {
+            Request::EndSilence => {
                 self.packets.end_silence()?;
-                Ok(AnyAnswer::Released(Answer::Done))
+                Ok(Answer::Done)
             }
-            AnyRequest::LossyDisk(request) => self.faults.run_on_disk(request).map(AnyAnswer::LossyDisk),
-            AnyRequest::Listen { address, ports } => match ports::listen(address, &ports) {
+            Request::Listen { address, ports } => match ports::listen(address, &ports) {
                 Ok(listeners) => {
                     self.listeners = listeners;
                     let open = self.listeners.iter().filter_map(|listener| listener.local_addr().ok());
-                    Ok(AnyAnswer::Listening(open.collect()))
+                    Ok(Answer::Listening(open.collect()))
                 }
-                Err(own_addresses) => Ok(AnyAnswer::OtherAddresses(own_addresses)),
+                Err(own_addresses) => Ok(Answer::OtherAddresses(own_addresses)),
             },
-            AnyRequest::StopListening => {
+            Request::StopListening => {
                 self.listeners.clear();
-                Ok(AnyAnswer::Released(Answer::Done))
+                Ok(Answer::Done)
             }
-            AnyRequest::Connect { from, to } => {
-                Ok(AnyAnswer::ClosedPorts(ports::closed_ports(Some(from), &to)))
-            }
-            AnyRequest::Released(request) => self.run_released(request).map(AnyAnswer::Released),
-        }
-    }
-
-    fn run_released(&mut self, request: Request) -> Result<Answer, String> {
-        match request {
+            Request::Connect { from, to } => Ok(Answer::ClosedPorts(ports::closed_ports(Some(from), &to))),
             Request::Ping => Ok(Answer::Done),
             Request::Start(line) => {
                 // What stays belongs to another user, and is not in the way.

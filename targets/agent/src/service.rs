@@ -8,8 +8,7 @@
 //! kills the node and exits.
 
 use crate::AgentArgs;
-use crate::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
-use crate::protocol::{AgentMessage, Answer, Hello, Request, VERSION};
+use crate::protocol::{AgentMessage, Answer, Hello, LOCK_TIMEOUT, NumberedRequest, Request, VERSION};
 use crate::requests::RequestHandler;
 use nix::unistd::getppid;
 use std::fs::{File, TryLockError};
@@ -23,7 +22,7 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A request, or why it cannot be parsed, with the time at which it was received.
-type ReceivedRequest = (Instant, Result<AnyNumberedRequest, String>);
+type ReceivedRequest = (Instant, Result<NumberedRequest, String>);
 
 /// Executes the requests that the controller writes to standard input. Removes all faults, kills the node and
 /// returns when the input ends, when no request has arrived for the time of `--lease`, or when the agent's
@@ -43,7 +42,7 @@ pub fn serve(args: &AgentArgs) -> Result<(), String> {
         host: std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned(),
         root: nix::unistd::geteuid().is_root(),
     };
-    let greeted = messages.send(AnyMessage::Released(AgentMessage::Hello(hello))).is_ok();
+    let greeted = messages.send(AgentMessage::Hello(hello)).is_ok();
     // Only now, because this also answers pings, and `Hello` must be the first message.
     let requests = read_requests(messages.clone());
     let lease = Lease { guard: args.under, silence: Duration::from_secs(args.lease) };
@@ -72,7 +71,7 @@ struct Lease {
 fn serve_requests(
     handler: &mut RequestHandler,
     requests: &Receiver<ReceivedRequest>,
-    messages: &Sender<AnyMessage>,
+    messages: &Sender<AgentMessage>,
     lease: &Lease,
 ) -> &'static str {
     let mut last_request = Instant::now();
@@ -82,13 +81,13 @@ fn serve_requests(
                 last_request = received;
                 let answer = match request {
                     // It was answered when it was received.
-                    Ok(AnyNumberedRequest { request: AnyRequest::Released(Request::Ping), .. }) => None,
-                    Ok(AnyNumberedRequest { id, request }) => Some((id, handler.run(request))),
+                    Ok(NumberedRequest { request: Request::Ping, .. }) => None,
+                    Ok(NumberedRequest { id, request }) => Some((id, handler.run(request))),
                     // It has no id, and the controller does not wait for its answer.
                     Err(why) => Some((0, Err(why))),
                 };
                 if let Some((id, answer)) = answer
-                    && messages.send(AnyMessage::Answer { id, answer }).is_err()
+                    && messages.send(AgentMessage::Answer { id, answer }).is_err()
                 {
                     return "the controller does not read its answers";
                 }
@@ -104,7 +103,7 @@ fn serve_requests(
         }
         handler.limit_log();
         for end in handler.take_exits() {
-            if messages.send(AnyMessage::Released(AgentMessage::Ended(end))).is_err() {
+            if messages.send(AgentMessage::Ended(end)).is_err() {
                 return "the controller does not read its answers";
             }
         }
@@ -112,7 +111,7 @@ fn serve_requests(
 }
 
 /// Reads requests in a new thread, which ends with standard input, and answers pings to `messages`.
-fn read_requests(messages: Sender<AnyMessage>) -> Receiver<ReceivedRequest> {
+fn read_requests(messages: Sender<AgentMessage>) -> Receiver<ReceivedRequest> {
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || forward_requests(stdin().lock(), &sender, &messages));
     requests
@@ -121,15 +120,17 @@ fn read_requests(messages: Sender<AnyMessage>) -> Receiver<ReceivedRequest> {
 /// Forwards the requests in `input`, one per line, to the thread that executes them. Pings are answered here,
 /// because that thread may be busy for minutes, for example with copying the node's data, and the connection
 /// must not count as lost then.
-fn forward_requests(input: impl BufRead, requests: &Sender<ReceivedRequest>, messages: &Sender<AnyMessage>) {
+fn forward_requests(
+    input: impl BufRead,
+    requests: &Sender<ReceivedRequest>,
+    messages: &Sender<AgentMessage>,
+) {
     for line in input.lines().map_while(Result::ok) {
-        let request: Result<AnyNumberedRequest, String> = serde_json::from_str(&line).map_err(|why| {
+        let request: Result<NumberedRequest, String> = serde_json::from_str(&line).map_err(|why| {
             format!("{line:?} is not a valid request: {why}; use the same Tribunal on every host")
         });
-        if let Ok(AnyNumberedRequest { id, request: AnyRequest::Released(Request::Ping) }) = request
-            && messages
-                .send(AnyMessage::Answer { id, answer: Ok(AnyAnswer::Released(Answer::Done)) })
-                .is_err()
+        if let Ok(NumberedRequest { id, request: Request::Ping }) = request
+            && messages.send(AgentMessage::Answer { id, answer: Ok(Answer::Done) }).is_err()
         {
             // The controller does not read its answers.
             break;
@@ -141,8 +142,8 @@ fn forward_requests(input: impl BufRead, requests: &Sender<ReceivedRequest>, mes
 }
 
 /// Writes messages in a new thread: a controller that does not read must not stop the lease from expiring.
-fn write_messages() -> Sender<AnyMessage> {
-    let (messages, output) = mpsc::channel::<AnyMessage>();
+fn write_messages() -> Sender<AgentMessage> {
+    let (messages, output) = mpsc::channel::<AgentMessage>();
     thread::spawn(move || {
         for message in output {
             let line = serde_json::to_string(&message).unwrap_or_default();
@@ -187,12 +188,12 @@ mod tests {
 
     #[test]
     fn a_ping_is_answered_before_earlier_requests_are_executed() {
-        let line = |(id, request)| serde_json::to_string(&AnyNumberedRequest { id, request }).unwrap() + "\n";
-        let input: String = [(1, Request::Copy.into()), (2, Request::Ping.into())].map(line).concat();
+        let line = |(id, request)| serde_json::to_string(&NumberedRequest { id, request }).unwrap() + "\n";
+        let input: String = [(1, Request::Copy), (2, Request::Ping)].map(line).concat();
         let (requests, received) = mpsc::channel();
         let (messages, sent) = mpsc::channel();
         forward_requests(input.as_bytes(), &requests, &messages);
-        let answer = AnyMessage::Answer { id: 2, answer: Ok(AnyAnswer::Released(Answer::Done)) };
+        let answer = AgentMessage::Answer { id: 2, answer: Ok(Answer::Done) };
         assert_eq!(sent.try_iter().collect::<Vec<_>>(), [answer]);
         assert_eq!(received.try_iter().count(), 2, "both renew the lease");
     }

@@ -5,7 +5,6 @@ use crate::driver::Driver;
 use crate::log_writer::LogWriter;
 use crate::outbox::{Outbox, ReplyTo};
 use history::{Call, CallId, Membership, MembershipChange, NodeId, Rng, Time};
-use protocols::internal::Variant;
 use protocols::rpc::Envelope;
 use protocols::{Input, Options, Protocol, Status, wire};
 use std::any::Any;
@@ -54,8 +53,7 @@ fn boot<P: Protocol>(boot: Boot) -> Result<Box<dyn AnyDriver>, BadRecord> {
             Err(why) => return Err((records.len(), why)),
         }
     }
-    let mut core = P::boot(boot.me, &boot.founders, records, boot.options, Time::ZERO, boot.rng);
-    core.set_variant(Variant::of_environment(|name| std::env::var(name).ok()));
+    let core = P::boot(boot.me, &boot.founders, records, boot.options, Time::ZERO, boot.rng);
     Ok(Box::new(Driver::new(core, boot.me, boot.outbox, boot.log_writer)))
 }
 

@@ -2,7 +2,7 @@
 
 use crate::NodeError;
 use history::NodeId;
-use protocols::{Bug, Options, Timing};
+use protocols::{Bug, Options, Timing, Variant};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -19,7 +19,7 @@ pub struct NodeArgs {
     #[cfg_attr(feature = "clap", arg(long, default_value = "raft"))]
     pub protocol: String,
     /// Planted bug to enable in the protocol, to test Tribunal itself (see `tribunal list bugs`)
-    #[cfg_attr(feature = "clap", arg(long, alias = "flaw"))]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub bug: Option<String>,
     /// Data directory of the node, for its write-ahead log
     #[cfg_attr(feature = "clap", arg(long))]
@@ -52,6 +52,21 @@ pub struct NodeArgs {
     /// twice as long
     #[cfg_attr(feature = "clap", arg(long))]
     pub election_ms: Option<u64>,
+    /// Begin elections without a pre-vote
+    #[cfg_attr(feature = "clap", arg(long))]
+    pub no_pre_vote: bool,
+    /// Stay leader even if no majority replies
+    #[cfg_attr(feature = "clap", arg(long))]
+    pub no_check_quorum: bool,
+    /// Serve reads under a lease, which holds if the leader's clock is at most this much slower than others
+    #[cfg_attr(feature = "clap", arg(long, value_name = "PERMILLE"))]
+    pub lease_drift: Option<u16>,
+    /// Number of nodes that elect a leader of Multi-Paxos
+    #[cfg_attr(feature = "clap", arg(long, value_name = "NODES"))]
+    pub election_quorum: Option<u16>,
+    /// Number of nodes that must accept a command of Multi-Paxos
+    #[cfg_attr(feature = "clap", arg(long, value_name = "NODES"))]
+    pub write_quorum: Option<u16>,
     /// Process id of the parent; the node exits when the parent does
     #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     pub parent: Option<i32>,
@@ -133,9 +148,11 @@ impl NodeArgs {
         Ok(nodes)
     }
 
-    /// Returns the options of the protocol core: its timing and the planted bug. Fails if one of them is
-    /// invalid.
-    pub(crate) fn options(&self) -> Result<Options, NodeError> {
+    /// Returns the options of the protocol core: its timing, its variant and the planted bug.
+    ///
+    /// # Errors
+    /// If one of them is invalid.
+    pub fn options(&self) -> Result<Options, NodeError> {
         let default = Timing::default();
         let timing = Timing {
             heartbeat: self.heartbeat_ms.map_or(default.heartbeat, Duration::from_millis),
@@ -147,7 +164,15 @@ impl NodeArgs {
         }
         let bug = self.bug.as_deref().map(Bug::from_str).transpose();
         let bug = bug.map_err(|why| NodeError::Usage(why.to_string()))?;
-        Ok(Options { timing, bug, ..Options::default() })
+        let variant = Variant {
+            pre_vote: !self.no_pre_vote,
+            check_quorum: !self.no_check_quorum,
+            lease_reads: self.lease_drift.is_some(),
+            lease_drift: self.lease_drift.unwrap_or(Variant::default().lease_drift),
+            election_quorum: self.election_quorum,
+            write_quorum: self.write_quorum,
+        };
+        Ok(Options { timing, bug, variant, ..Options::default() })
     }
 }
 

@@ -1,9 +1,8 @@
-//! What Tribunal's crates share about protocols. It may change in any version.
+//! What Tribunal's crates share about protocols.
 
 pub mod notation;
 
 pub use crate::protocol::LockChange;
-pub use crate::variant::Variant;
 
 /// Other usual names of protocols, each with its name in the catalogue.
 const ALIASES: [(&str, &str); 7] = [

@@ -23,6 +23,7 @@ pub mod raft;
 pub mod rpc;
 pub mod sharded;
 mod store;
+pub mod stored;
 pub mod three_phase;
 pub mod two_phase;
 mod variant;
@@ -36,3 +37,4 @@ pub use protocol::{
 };
 pub use quorum::majority;
 pub use store::{Bank, ClockReading, Store};
+pub use variant::Variant;

@@ -1,7 +1,7 @@
 //! The interface of a protocol core: inputs, effects, options and status.
 
-use crate::Bug;
 use crate::catalog::ProtocolInfo;
+use crate::{Bug, Variant};
 use history::{
     Call, CallId, InvariantViolation, Membership, MembershipChange, NodeId, Outcome, Reply, Rng, Time,
 };
@@ -27,10 +27,6 @@ pub trait Protocol: Sized + Send + 'static {
     /// The protocol's name, supported calls and guarantees.
     const INFO: ProtocolInfo;
 
-    /// The kinds of messages that had another name in version 0.1, each with its old and its present name.
-    /// Saved fault plans may contain the old ones.
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] = &[];
-
     /// Whether a node loses its state when its process ends, and gets it back from other nodes.
     const STATE_IN_MEMORY: bool = false;
 
@@ -53,10 +49,6 @@ pub trait Protocol: Sized + Send + 'static {
         now: Time,
         rng: Rng,
     ) -> Self;
-
-    /// Applies the settings that [`Options`] has no place for, just after the boot.
-    #[doc(hidden)]
-    fn set_variant(&mut self, _elections: crate::variant::Variant) {}
 
     /// Returns the locks that the last input has taken or released; `None` unless the protocol commits
     /// transactions across groups of replicas.
@@ -168,13 +160,15 @@ pub struct LockChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// The configuration of a node's protocol core ([`Protocol`]): its timing, its snapshots and a bug to plant.
+/// The configuration of a node's protocol core ([`Protocol`]).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
     /// Heartbeat interval and election timeout.
     pub timing: Timing,
     /// When snapshots are taken, and how they are sent.
     pub compaction: Compaction,
+    /// The optional parts of Raft and Multi-Paxos that are in use.
+    pub variant: Variant,
     /// The planted bug: a deliberate mistake that shows whether the harness finds it. `None` for the correct
     /// protocol.
     pub bug: Option<Bug>,

@@ -32,13 +32,6 @@ impl Default for Variant {
     }
 }
 
-// The environment variables of a reference node, whose released arguments cannot grow.
-const NO_PRE_VOTE: &str = "TRIBUNAL_NO_PRE_VOTE";
-const NO_CHECK_QUORUM: &str = "TRIBUNAL_NO_CHECK_QUORUM";
-const LEASE_DRIFT: &str = "TRIBUNAL_LEASE_DRIFT";
-const ELECTION_QUORUM: &str = "TRIBUNAL_ELECTION_QUORUM";
-const WRITE_QUORUM: &str = "TRIBUNAL_WRITE_QUORUM";
-
 impl Variant {
     /// Returns how long a lease lasts by the leader's clock. Followers elect no other leader for an election
     /// timeout by their own clocks.
@@ -55,55 +48,6 @@ impl Variant {
             (Some(election), None) => Some((election.into(), other(election))),
             (None, Some(write)) => Some((other(write), write.into())),
             (None, None) => None,
-        }
-    }
-
-    /// Returns the environment of a reference node with this variant.
-    pub fn environment(self) -> Vec<(String, String)> {
-        let variables = [
-            (NO_PRE_VOTE, if self.pre_vote { None } else { Some(1) }),
-            (NO_CHECK_QUORUM, if self.check_quorum { None } else { Some(1) }),
-            (LEASE_DRIFT, if self.lease_reads { Some(self.lease_drift) } else { None }),
-            (ELECTION_QUORUM, self.election_quorum),
-            (WRITE_QUORUM, self.write_quorum),
-        ];
-        variables
-            .into_iter()
-            .filter_map(|(name, value)| Some((name.to_owned(), value?.to_string())))
-            .collect()
-    }
-
-    /// Reads the variant from such an environment.
-    pub fn of_environment(variable: impl Fn(&str) -> Option<String>) -> Variant {
-        let number = |name: &str| variable(name)?.parse::<u16>().ok();
-        Variant {
-            pre_vote: variable(NO_PRE_VOTE).is_none(),
-            check_quorum: variable(NO_CHECK_QUORUM).is_none(),
-            lease_reads: number(LEASE_DRIFT).is_some(),
-            lease_drift: number(LEASE_DRIFT).unwrap_or(Variant::default().lease_drift),
-            election_quorum: number(ELECTION_QUORUM),
-            write_quorum: number(WRITE_QUORUM),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_real_node_gets_the_variant_of_its_test() {
-        let unusual = Variant {
-            pre_vote: false,
-            check_quorum: false,
-            lease_reads: true,
-            lease_drift: 0,
-            election_quorum: Some(4),
-            write_quorum: Some(2),
-        };
-        for variant in [Variant::default(), unusual] {
-            let environment: std::collections::BTreeMap<_, _> = variant.environment().into_iter().collect();
-            assert_eq!(Variant::of_environment(|name| environment.get(name).cloned()), variant);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::disk::CrashLoss;
 use crate::simulation::Simulation;
 use history::internal::{Evidence, FaultResult};
-use history::{Fault, FaultKind, LinkFault, MessageKind, NodeId, Unsynced, fact};
+use history::{Fault, FaultKind, LinkFault, NodeId, Unsynced, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
@@ -16,7 +16,7 @@ impl<P: Protocol> Simulation<P> {
                 FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
             }
             Fault::Impair { links, trouble } => {
-                let only = trouble.only.map(current_name::<P>);
+                let only = trouble.only.map(|kind| protocols::stored::message_kind(P::INFO.name, kind));
                 self.network.impair(links, LinkFault { only, ..*trouble });
                 FaultResult::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
@@ -227,36 +227,5 @@ fn inject_into_each(
         FaultResult::skipped(&skipped)
     } else {
         FaultResult::Installed(Evidence::join(done, ", "))
-    }
-}
-
-/// Returns the current name of a kind of message. A fault in a saved plan may use the name of version 0.1.
-fn current_name<P: Protocol>(kind: MessageKind) -> MessageKind {
-    let renamed = P::RENAMED_MESSAGES.iter().find(|(old, _)| *old == kind.to_string());
-    renamed.and_then(|(_, new)| new.parse().ok()).unwrap_or(kind)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use protocols::commit::TxnId;
-    use protocols::three_phase::{Message, ThreePhase, UndecidedState};
-
-    #[test]
-    fn old_names_select_the_same_messages() {
-        let id = TxnId { coordinator: NodeId(1), incarnation: 1, number: 1, name: None };
-        for (name, message) in [
-            ("ask", Message::StateRequest(id, 1)),
-            ("stand", Message::StateReply(id, 1, UndecidedState::Uncertain)),
-            ("busy", Message::Undecided(id)),
-            ("lost", Message::Restarted(id, UndecidedState::Uncertain)),
-            ("commit", Message::Commit(id)),
-        ] {
-            assert_eq!(
-                current_name::<ThreePhase>(name.parse().unwrap()),
-                MessageKind::of(&message),
-                "{name}"
-            );
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! The simulations of the built-in protocols. This module may change in any version.
+//! The simulations of the built-in protocols.
 //!
 //! They are instantiated here, so that their speed depends on the optimisation level of this crate, and not
 //! on the level of the crates that use it.
@@ -8,7 +8,6 @@ use cluster::Cluster;
 use cluster::internal::Retry;
 use history::Rng;
 use protocols::catalog::{self, Visitor};
-use protocols::internal::Variant;
 use protocols::{Options, Protocol};
 
 pub use crate::hardware::Hardware;
@@ -20,7 +19,6 @@ pub struct Setup {
     pub nodes: u16,
     pub spares: u16,
     pub options: Options,
-    pub variant: Variant,
     pub conditions: Conditions,
     pub has_stable_delays: bool,
     pub skips_invariants: bool,
@@ -40,7 +38,6 @@ pub type Simulator = fn(Setup, &Rng) -> Box<dyn Cluster>;
 pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn Cluster> {
     let mut cluster =
         Simulation::<P>::new(setup.nodes, setup.spares, setup.options, rng).under(setup.conditions);
-    cluster.variant = setup.variant;
     cluster.retry = setup.retry;
     if let Some(hardware) = setup.hardware {
         cluster.use_hardware(hardware);

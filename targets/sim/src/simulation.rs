@@ -26,7 +26,6 @@ use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
     MessageKind, NodeId, Outcome, ProcessId, Rng, Time, UnknownReason,
 };
-use protocols::internal::Variant;
 use protocols::internal::notation::label;
 use protocols::{Bug, ClusterInvariants, Effect, Input, Options, Protocol, RequestId, wire};
 use std::collections::{BTreeMap, VecDeque};
@@ -62,7 +61,6 @@ pub struct Simulation<P: Protocol> {
     lock_times: LockTimes,
     options: Options,
     pub(crate) retry: Retry,
-    pub(crate) variant: Variant,
     unconfirmed: UnconfirmedFaults,
     pub(crate) tracer: Option<Tracer>,
     /// The open calls, by their numbers.
@@ -137,7 +135,6 @@ impl<P: Protocol> Simulation<P> {
             first_leader: None,
             lock_times: LockTimes::default(),
             retry: Retry::Never,
-            variant: Variant::default(),
             unconfirmed: UnconfirmedFaults::default(),
             tracer: None,
             calls: BTreeMap::new(),
@@ -182,11 +179,6 @@ impl<P: Protocol> Simulation<P> {
         self.environment
     }
 
-    /// Returns how many events were scheduled, such as messages and timeouts: a measure of how much was
-    /// simulated.
-    pub fn events_scheduled(&self) -> u64 {
-        self.events.scheduled()
-    }
 
     pub(crate) fn machine(&mut self, node: NodeId) -> &mut Machine<P> {
         &mut self.machines[usize::from(node.0 - 1)]
@@ -471,9 +463,7 @@ impl<P: Protocol> Simulation<P> {
             Err(record) if options.bug == Some(Bug::RotTakenForTorn) => machine.disk.truncate(record),
             Err(record) => return self.exit_on_damaged_log(node, record),
         };
-        let mut core =
-            P::boot(node, &initial_members, disk, options, self.machine(node).clock.read(now), rng);
-        core.set_variant(self.variant);
+        let core = P::boot(node, &initial_members, disk, options, self.machine(node).clock.read(now), rng);
         self.machine(node).core = Some(core);
         self.check_invariants(node);
         self.schedule_wake(node);

@@ -5,8 +5,8 @@
 //! `after`, a process waits for other roles or for the cluster's `init` command, which moves its nodes to a
 //! later stage.
 
-use crate::description::Description;
-use crate::description::sections::{Files, Process};
+use crate::definition::Definition;
+use crate::definition::sections::{Files, Process};
 use crate::own_faults::OwnFaults;
 use crate::ranges::{self, SettingRange};
 use cluster::Roles;
@@ -114,8 +114,8 @@ impl Placement {
 impl Application {
     /// Derives the application from the other fields of a description. Its settings may change the numbers of
     /// nodes.
-    pub(crate) fn of(definition: &Description) -> Result<Application, String> {
-        let Description { processes, cluster, client, compose, manifests, home, .. } = definition;
+    pub(crate) fn of(definition: &Definition) -> Result<Application, String> {
+        let Definition { processes, cluster, client, compose, manifests, home, .. } = definition;
 
         if compose.is_none() && !definition.services.is_empty() {
             return Err("`services` needs `compose`".to_owned());
@@ -174,13 +174,13 @@ impl Application {
 
     /// Returns the roles with the port of clients. Processes of shipped definitions count only if no other
     /// has it.
-    fn default_client_roles(&self, definition: &Description) -> Vec<String> {
+    fn default_client_roles(&self, definition: &Definition) -> Vec<String> {
         let roles = self.roles_with_port(definition, false);
         if roles.is_empty() { self.roles_with_port(definition, true) } else { roles }
     }
 
     /// Returns the roles in which either a shipped process, or one of the user, has the port of clients.
-    fn roles_with_port(&self, definition: &Description, is_shipped: bool) -> Vec<String> {
+    fn roles_with_port(&self, definition: &Definition, is_shipped: bool) -> Vec<String> {
         let mut serving = Vec::new();
         for (process, placement) in definition.processes.iter().zip(&self.placements) {
             if process.ports.contains_key(&definition.client.port) && process.shipped.is_some() == is_shipped
@@ -196,7 +196,7 @@ impl Application {
             .collect()
     }
 
-    fn check(&self, definition: &Description) -> Result<(), String> {
+    fn check(&self, definition: &Definition) -> Result<(), String> {
         let known: Vec<&str> = self.roles.iter().map(|(role, _)| role).collect();
         let awaited = self.placements.iter().flat_map(|placement| &placement.after);
         let waits_for_init = awaited.clone().any(|name| self.is_init(name));
@@ -308,7 +308,7 @@ impl Application {
 }
 
 /// Returns the operations of all workloads, each with the names of its arguments.
-fn operations(definition: &Description) -> BTreeMap<String, BTreeSet<String>> {
+fn operations(definition: &Definition) -> BTreeMap<String, BTreeSet<String>> {
     let mut operations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (name, keys) in
         definition.workloads.values().flat_map(|workload| workload.operations.iter().flatten())
@@ -320,7 +320,7 @@ fn operations(definition: &Description) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 /// Returns the roles in the order of the file.
-fn roles(definition: &Description) -> Result<Roles, String> {
+fn roles(definition: &Definition) -> Result<Roles, String> {
     let are_services = definition.has_containers();
     let mut written: Vec<_> = definition.roles.iter().collect();
     written.sort_by_key(|(_, count)| count.span().start);
@@ -381,7 +381,7 @@ mod tests {
 
     #[test]
     fn each_node_has_the_processes_of_its_role() {
-        let definition = Description::parse(SHOP, None).unwrap();
+        let definition = Definition::parse(SHOP, None).unwrap();
         let application = definition.application();
         let nodes = NodeId::all(definition.nodes);
         assert_eq!(application.roles.names(), ["front", "db1", "db2", "app1", "app2"]);
@@ -408,7 +408,7 @@ mod tests {
     fn shipped_systems_that_an_application_uses_keep_their_own_programs() {
         let text = "name = 'a'\nroles = { cache = 1, store = 1, bus = 1 }\nprocess = [{ role = 'cache', use = 'redis' }, \
                     { role = 'store', use = 'etcd' }, { role = 'bus', use = 'nats' }]";
-        let definition = Description::parse(text, None).unwrap();
+        let definition = Definition::parse(text, None).unwrap();
         let program = |variables: &crate::Variables| {
             variables.render(&definition.processes_of(NodeId(variables.node.id))[0].start[0]).unwrap()
         };
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn a_setting_changes_the_size_of_a_role() {
-        let system = SystemSpec::Defined(Arc::new(Description::parse(SHOP, None).unwrap()));
+        let system = SystemSpec::Defined(Arc::new(Definition::parse(SHOP, None).unwrap()));
         let set = |setting: &str| system.clone().with_options(&[setting.to_owned()], &[]);
         assert_eq!(set("nodes.db=1").unwrap().application().roles.names(), ["front", "db", "app1", "app2"]);
         for (setting, expected) in [
@@ -450,7 +450,7 @@ mod tests {
             ("[client]", "[client]\nbalance = \"fair\"", "round-robin"),
             ("[client]", "[client]\nrole = \"app\"", "clients connect to port \"client\""),
         ] {
-            let error = Description::parse(&SHOP.replacen(old, new, 1), None).unwrap_err();
+            let error = Definition::parse(&SHOP.replacen(old, new, 1), None).unwrap_err();
             assert!(error.contains(expected), "{new}: {error}");
         }
     }
@@ -458,7 +458,7 @@ mod tests {
     #[test]
     fn roles_that_wait_for_init_start_after_all_others() {
         let shop = SHOP.replace("[\"db\"]", "[\"init\"]") + "\n[cluster]\ninit = [\"migrate\"]";
-        let definition = Description::parse(&shop, None).unwrap();
+        let definition = Definition::parse(&shop, None).unwrap();
         let application = definition.application();
         assert_eq!(
             [1, 2, 4].map(|node| application.start_stage(NodeId(node))),
@@ -466,7 +466,7 @@ mod tests {
         );
 
         let error =
-            Description::parse(&shop.replace("role = \"db\"", "role = \"db\"\nafter = [\"init\"]"), None)
+            Definition::parse(&shop.replace("role = \"db\"", "role = \"db\"\nafter = [\"init\"]"), None)
                 .unwrap_err();
         assert!(error.contains("every node waits for `init`"), "{error}");
     }

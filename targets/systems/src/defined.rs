@@ -9,7 +9,7 @@
 //! names such as `own_step`, "own" means a custom fault of the definition.
 
 use crate::command;
-use crate::description::Description;
+use crate::definition::Definition;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts};
 use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
@@ -43,7 +43,7 @@ const START_SECONDS: u64 = 30;
 
 /// A system under test that is described by a definition, a TOML file that says how to start and use it.
 pub struct DefinedSystem {
-    definition: Arc<Description>,
+    definition: Arc<Definition>,
     /// This program, which supervises the processes of each node.
     program: PathBuf,
     driver: Arc<dyn Driver>,
@@ -82,9 +82,8 @@ impl DefinedSystem {
     ///
     /// # Errors
     /// If the definition describes no valid client.
-    #[doc(hidden)]
-    pub fn described(
-        definition: Arc<Description>,
+    pub fn new(
+        definition: Arc<Definition>,
         program: PathBuf,
         run: &RunFacts,
     ) -> Result<DefinedSystem, HarnessError> {
@@ -244,7 +243,7 @@ impl System for DefinedSystem {
     }
 
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        let Description { cluster, client, members, .. } = &*self.definition;
+        let Definition { cluster, client, members, .. } = &*self.definition;
         let mut processes = self.definition.processes_of(config.node);
         if self.definition.application.has_assertions() {
             for process in &mut processes {
@@ -400,7 +399,7 @@ impl System for DefinedSystem {
     }
 
     fn membership_interface(&self) -> Result<MembershipInterface, String> {
-        let Description { name, members, .. } = &*self.definition;
+        let Definition { name, members, .. } = &*self.definition;
         let members = members.as_ref().ok_or_else(|| {
             format!(
                 "the definition of {name} has no section [members], which says how nodes join and leave \

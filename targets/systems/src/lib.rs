@@ -8,9 +8,8 @@ mod application;
 #[doc(hidden)]
 pub mod assertions;
 pub mod command;
-mod compat;
 mod defined;
-mod description;
+mod definition;
 pub mod drivers;
 mod frames;
 mod json_lines;
@@ -29,8 +28,8 @@ mod typed;
 mod variables;
 
 pub use application::{Application, Balance, NODES_OF};
-pub use compat::{Definition, SystemSpec, adapter, adapter_by_name, find, shipped_definitions};
 pub use defined::DefinedSystem;
+pub use definition::Definition;
 pub use json_lines::operation_as_json;
 pub use own_faults::OwnFaults;
 pub use ranges::SettingRange;
@@ -38,15 +37,15 @@ pub use reference::ReferenceSystem;
 #[doc(hidden)]
 pub use repair_log::repair_faults;
 pub use shipped::SHIPPED_DEFINITIONS;
-pub use system_spec::{names, names_file};
+pub use system_spec::{SystemSpec, find, names, names_file, shipped_definitions};
 pub use variables::{NodeVariables, Variables};
 
-/// What the other crates of Tribunal use. It may change in any version.
+/// What the other crates of Tribunal use.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::description::Description;
-    pub use crate::description::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
-    pub use crate::description::sections::{CheckSection, When};
+    pub use crate::definition::Definition;
+    pub use crate::definition::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
+    pub use crate::definition::sections::{CheckSection, When};
     pub use crate::node_state::read_node_state;
     pub use crate::system_spec::{SystemSpec, find, shipped_definitions};
 }

@@ -8,7 +8,7 @@
 //! A trigger names an event for which a fault can wait: a log line that matches a pattern, or a system call.
 
 use crate::command;
-use crate::description::Description;
+use crate::definition::Definition;
 use crate::drivers::excerpt;
 use crate::repair_log::{self, Entry, Repair};
 use crate::variables::Variables;
@@ -88,7 +88,7 @@ impl Trigger {
     }
 
     /// Returns the line of the definition that has its `log` or its `call`.
-    fn line(&self, definition: &Description) -> Option<usize> {
+    fn line(&self, definition: &Definition) -> Option<usize> {
         match &self.log {
             Some(log) => Some(definition.line_of(log)),
             None => Some(definition.line_of(self.call.as_ref()?)),
@@ -112,7 +112,7 @@ impl Trigger {
 }
 
 impl OwnFaults {
-    pub(crate) fn of(definition: &Description) -> OwnFaults {
+    pub(crate) fn of(definition: &Definition) -> OwnFaults {
         OwnFaults {
             faults: definition
                 .faults
@@ -148,7 +148,7 @@ impl OwnFaults {
     }
 
     /// Returns each trigger that waits for a line of a log, with its pattern.
-    pub(crate) fn patterns(&self, definition: &Description) -> Result<Vec<(MessageKind, Regex)>, String> {
+    pub(crate) fn patterns(&self, definition: &Definition) -> Result<Vec<(MessageKind, Regex)>, String> {
         let mut patterns = Vec::new();
         for (name, trigger) in &self.triggers {
             match trigger.named_pattern(name) {
@@ -179,7 +179,7 @@ impl OwnFaults {
         })
     }
 
-    pub(crate) fn check(&self, definition: &Description) -> Result<(), String> {
+    pub(crate) fn check(&self, definition: &Definition) -> Result<(), String> {
         let mut taken =
             [&FaultKind::ALL.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
         for fault in &self.faults {
@@ -220,7 +220,7 @@ impl OwnFault {
         self.restart_with.as_ref().is_some_and(|settings| !settings.is_empty())
     }
 
-    fn check(&self, definition: &Description) -> Result<(), String> {
+    fn check(&self, definition: &Definition) -> Result<(), String> {
         if self.inject.is_empty() && self.restore.is_empty() && self.restart_with.is_none() {
             return Err("it needs `inject`, `restart_with` or `restore`".to_owned());
         }
@@ -334,7 +334,7 @@ mod tests {
     fn mistakes_are_refused_with_their_line() {
         let parse = |rest: &str| {
             let start = "name = 'a'\nsettings.v = 1\n[[process]]\nname = 'a'\nstart = ['a']\n";
-            Description::parse(&format!("{start}{rest}"), None)
+            Definition::parse(&format!("{start}{rest}"), None)
         };
         let sound =
             parse("[[fault]]\nname = 'up'\nrestart_with.v = 2\n[[fault]]\nname = 'c'\ninject = ['c']")

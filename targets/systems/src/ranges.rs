@@ -1,6 +1,6 @@
 //! The section `[swarm]` of a definition: the values of its settings from which `--swarm` draws.
 
-use crate::description::Description;
+use crate::definition::Definition;
 use history::Rng;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ impl SettingRange {
 }
 
 /// Checks that the definition has all settings for which there are ranges.
-pub(crate) fn check(ranges: &BTreeMap<String, SettingRange>, definition: &Description) -> Result<(), String> {
+pub(crate) fn check(ranges: &BTreeMap<String, SettingRange>, definition: &Definition) -> Result<(), String> {
     match ranges.keys().find(|name| !definition.settings.contains_key(*name)) {
         Some(name) => {
             Err(format!("[swarm] has {name:?}, which is no setting: give it a default in [settings]"))
@@ -91,7 +91,7 @@ mod tests {
     fn drawn(range: &str) -> Result<BTreeSet<String>, String> {
         let text =
             format!("name = 'a'\nsettings.v = 1\nswarm.{range}\n[[process]]\nname = 'a'\nstart = ['a']\n");
-        let range = Description::parse(&text, None)?.application().swarm["v"].clone();
+        let range = Definition::parse(&text, None)?.application().swarm["v"].clone();
         Ok((0..500).map(|seed| range.draw(&mut Rng::new(seed))).collect())
     }
 

@@ -7,7 +7,7 @@ use cluster::{
     NodeConfig, NodeStatus, Ports, System,
 };
 use history::{Call, CallId, CallKind, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason};
-use protocols::internal::Variant;
+use protocols::Variant;
 use protocols::rpc::{self, NodeAddresses, Request, Response, StatusReport};
 use protocols::{Timing, catalog};
 use std::future::Future;
@@ -58,11 +58,31 @@ impl ReferenceSystem {
     }
 
     /// Sets the optional parts of the protocol.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_variant(self, variant: Variant) -> ReferenceSystem {
         ReferenceSystem { variant, ..self }
     }
+}
+
+/// Returns the arguments of `tribunal node` that select a variant.
+fn variant_arguments(variant: Variant) -> Vec<String> {
+    let mut args = Vec::new();
+    if !variant.pre_vote {
+        args.push("--no-pre-vote".to_owned());
+    }
+    if !variant.check_quorum {
+        args.push("--no-check-quorum".to_owned());
+    }
+    if variant.lease_reads {
+        args.push(format!("--lease-drift={}", variant.lease_drift));
+    }
+    if let Some(nodes) = variant.election_quorum {
+        args.push(format!("--election-quorum={nodes}"));
+    }
+    if let Some(nodes) = variant.write_quorum {
+        args.push(format!("--write-quorum={nodes}"));
+    }
+    args
 }
 
 impl System for ReferenceSystem {
@@ -115,7 +135,8 @@ impl System for ReferenceSystem {
         for (name, value) in options {
             args.extend([format!("--{name}"), value]);
         }
-        NodeCommand { program: self.program.clone(), args, env: self.variant.environment() }
+        args.extend(variant_arguments(self.variant));
+        NodeCommand { program: self.program.clone(), args, env: Vec::new() }
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
@@ -217,6 +238,28 @@ mod tests {
 
     fn reference() -> ReferenceSystem {
         ReferenceSystem::new("tribunal".into(), "raft".to_owned(), Some("double-vote".to_owned()))
+    }
+
+    #[test]
+    #[cfg(feature = "clap")]
+    fn a_real_node_gets_the_variant_of_its_test() {
+        use clap::{Args, FromArgMatches};
+
+        let unusual = Variant {
+            pre_vote: false,
+            check_quorum: false,
+            lease_reads: true,
+            lease_drift: 0,
+            election_quorum: Some(4),
+            write_quorum: Some(2),
+        };
+        for variant in [Variant::default(), unusual] {
+            let words = reference().with_variant(variant).node_command(&config()).args;
+            let parser = node::NodeArgs::augment_args(clap::Command::new("node"));
+            let args =
+                node::NodeArgs::from_arg_matches(&parser.try_get_matches_from(words).unwrap()).unwrap();
+            assert_eq!(args.options().unwrap().variant, variant);
+        }
     }
 
     fn config() -> NodeConfig {

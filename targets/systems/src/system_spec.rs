@@ -1,7 +1,7 @@
 //! Finds a system by its name, and applies the options of a test to it.
 
 use crate::application::{Application, NODES_OF};
-use crate::description::{Description, scenario};
+use crate::definition::{Definition, scenario};
 use crate::shipped::SHIPPED_DEFINITIONS;
 use cluster::HarnessError;
 use protocols::catalog::{self, PROTOCOLS, ProtocolInfo};
@@ -14,7 +14,7 @@ pub enum SystemSpec {
     /// A protocol of the reference node, which is Tribunal's own implementation.
     Protocol(&'static ProtocolInfo),
     /// A system with a definition, a TOML file that says how to start and use it.
-    Defined(Arc<Description>),
+    Defined(Arc<Definition>),
 }
 
 impl SystemSpec {
@@ -99,7 +99,7 @@ fn refused(option: &str, why: String) -> HarnessError {
 }
 
 /// Changes one setting, which is written as `KEY=VALUE`.
-fn with_setting(mut definition: Description, setting: &str) -> Result<Description, String> {
+fn with_setting(mut definition: Definition, setting: &str) -> Result<Definition, String> {
     let (key, value) = option(setting)?;
 
     let mut known: Vec<String> =
@@ -149,9 +149,9 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 ///
 /// # Panics
 /// If one is invalid; a test checks all of them.
-pub fn shipped_definitions() -> impl Iterator<Item = Description> {
+pub fn shipped_definitions() -> impl Iterator<Item = Definition> {
     SHIPPED_DEFINITIONS.iter().map(|(name, text)| {
-        Description::parse(text, None)
+        Definition::parse(text, None)
             .unwrap_or_else(|why| panic!("the definition of {name} is invalid: {why}"))
     })
 }
@@ -172,12 +172,12 @@ pub fn find(name: &str) -> Result<SystemSpec, HarnessError> {
         return Ok(SystemSpec::Protocol(protocol));
     }
     if let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == plain) {
-        let definition = Description::parse(text, None);
+        let definition = Definition::parse(text, None);
         let definition = definition.map_err(|why| HarnessError::new(format!("test {name}"), why))?;
         return Ok(SystemSpec::Defined(Arc::new(definition)));
     }
     if names_file(name) {
-        return Ok(SystemSpec::Defined(Arc::new(Description::read(Path::new(name))?)));
+        return Ok(SystemSpec::Defined(Arc::new(Definition::read(Path::new(name))?)));
     }
 
     let names = names().collect::<Vec<_>>().join(", ");
@@ -191,6 +191,41 @@ pub fn find(name: &str) -> Result<SystemSpec, HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::drivers::RunFacts;
+
+    #[test]
+    fn every_listed_name_is_found_and_no_other() {
+        for name in names() {
+            assert_eq!(find(name).unwrap().name(), name);
+        }
+        let error = find("rafd").unwrap_err().to_string();
+        assert!(error.contains("\"rafd\"") && error.contains("Available: raft"), "{error}");
+        let error = find("./no-such-file.toml").unwrap_err().to_string();
+        assert!(
+            error.contains("no-such-file.toml") && error.contains("docs/reference/definitions.md"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn every_shipped_definition_has_a_driver() {
+        for definition in shipped_definitions() {
+            let driver = definition.driver(Path::new("tribunal"), &RunFacts::default());
+            assert_eq!(driver.err(), None, "{}", definition.name);
+        }
+    }
+
+    #[test]
+    fn a_password_may_consist_of_digits_and_is_not_printed() {
+        let set =
+            |name, password: &str| find(name).unwrap().with_options(&[], &[format!("password={password}")]);
+        let Ok(SystemSpec::Defined(postgres)) = set("postgres", "1234") else {
+            panic!("it has a definition")
+        };
+        assert!(postgres.driver(Path::new("tribunal"), &RunFacts::default()).is_ok());
+        let refused = set("raft", "sesame").unwrap_err().to_string();
+        assert!(refused.starts_with("cannot set password: "), "{refused}");
+    }
 
     #[test]
     fn a_value_is_not_changed() {

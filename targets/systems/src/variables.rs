@@ -6,8 +6,8 @@
 //! Each template of a command normally gives one word. The template function `args(list)` gives any number of
 //! words: it returns each between two NUL characters, at which the rendered text is split afterwards.
 
-use crate::description::Description;
-use crate::description::sections::Process;
+use crate::definition::Definition;
+use crate::definition::sections::Process;
 use cluster::{NodeConfig, Roles};
 use history::NodeId;
 use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value};
@@ -107,7 +107,7 @@ struct Extras<'a> {
     is_check: bool,
 }
 
-impl Description {
+impl Definition {
     fn variables_of_node(&self, node: NodeId, ip: IpAddr) -> NodeVariables {
         let port = self.processes_of(node).into_iter().flat_map(|process| process.ports).collect();
         NodeVariables { id: node.0, name: self.application.roles.name(node), ip, port }
@@ -447,7 +447,7 @@ mod tests {
     fn variables(listen: &str) -> Variables {
         let text = "name = \"kv\"\n[[process]]\nname = \"kv\"\nstart = [\"kv\"]\nports = { client = 7000 }\n[client]\n\
                     command = [\"c\"]\n[guarantees]\nregister = \"linearizable\"";
-        let definition = Description::parse(text, None).unwrap();
+        let definition = Definition::parse(text, None).unwrap();
         let config = NodeConfig {
             node: NodeId(2),
             peers: vec![

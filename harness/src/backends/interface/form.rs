@@ -51,12 +51,11 @@ mod tests {
     use crate::backends::{Request, Target};
     use std::path::PathBuf;
     use std::sync::Arc;
-    use systems::internal::{Description, SystemSpec};
+    use systems::internal::{Definition, SystemSpec};
 
     #[test]
     fn a_target_refuses_a_form_that_it_does_not_name() {
-        let definition =
-            Description::parse("name = 'shop'\ncompose = 'compose.yaml'\n[roles]\napp = 1", None);
+        let definition = Definition::parse("name = 'shop'\ncompose = 'compose.yaml'\n[roles]\napp = 1", None);
         let request = Request::new(SystemSpec::Defined(Arc::new(definition.unwrap())), 1, 0, PathBuf::new());
         assert!(Target::Docker(Default::default()).backend().admit(&request).is_ok());
 

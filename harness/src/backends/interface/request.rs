@@ -6,7 +6,7 @@ use cluster::internal::{Retry, Zones};
 use history::{Call, CallKind, MessageKind, Rng};
 use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;
-use protocols::internal::Variant;
+use protocols::Variant;
 use protocols::{Bug, Timing};
 use sim::Conditions;
 use sim::internal::{Hardware, Simulator};

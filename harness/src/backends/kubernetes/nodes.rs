@@ -9,7 +9,7 @@ use cluster::HarnessError;
 use history::NodeId;
 use live::kubernetes::kubectl::Kubectl;
 use live::kubernetes::{Manifests, PodNode, Pods, Workload, running_workloads};
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 
 /// Returns the pods of a system, and its nodes. Reference nodes are not listed, since there can be any number
 /// of them.
@@ -89,7 +89,7 @@ pub fn refuse(options: &KubernetesOptions, system: &SystemSpec) -> Result<(), Ha
 
 /// Returns the name of the workload of each node.
 fn workload_names(
-    definition: &Description,
+    definition: &Definition,
     pods: &Pods,
     workloads: &[Workload],
 ) -> Result<Vec<String>, String> {
@@ -130,7 +130,7 @@ fn workload_names(
     Ok(roles.iter().flat_map(|(role, nodes)| vec![role.to_owned(); nodes.len()]).collect())
 }
 
-fn node(definition: &Description, id: NodeId, workload: String) -> PodNode {
+fn node(definition: &Definition, id: NodeId, workload: String) -> PodNode {
     let ports: Vec<_> = definition.processes_of(id).into_iter().flat_map(|process| process.ports).collect();
     let client_port = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
     PodNode {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use workloads::{Context, Generator, GeneratorStep};
 
 /// The number of operations of the run that learns the kinds of messages, and the time between them.
@@ -32,7 +32,7 @@ pub enum Clock {
 ///
 /// # Errors
 /// If a setting is invalid.
-pub fn options(definition: &Description) -> Result<Options, HarnessError> {
+pub fn options(definition: &Definition) -> Result<Options, HarnessError> {
     Options::of(&definition.settings)
         .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
 }
@@ -95,7 +95,7 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
 
 /// Returns the directories in which the files of a command are looked up: that of the definition, and
 /// `directory` of its section `[client]`.
-fn homes(definition: &Description) -> Vec<PathBuf> {
+fn homes(definition: &Definition) -> Vec<PathBuf> {
     let mut homes = Vec::new();
     if let Some(home) = &definition.home {
         homes.push(home.clone());

@@ -64,7 +64,7 @@ fn system(
 ) -> Result<Arc<dyn System>, HarnessError> {
     let inner: Arc<dyn System> = match &request.system {
         SystemSpec::Defined(definition) => Arc::new(
-            DefinedSystem::described(Arc::clone(definition), program, &request.run)?
+            DefinedSystem::new(Arc::clone(definition), program, &request.run)?
                 .external(started_by != StartedBy::Tribunal)
                 .observed(started_by == StartedBy::Orchestrator)
                 .expecting_clock_faults(request.clock_faults),

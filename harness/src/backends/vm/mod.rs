@@ -47,7 +47,7 @@ impl Backend for VmOptions {
         // This cluster never starts: it only reports what the cluster inside the machine will be able to do.
         let inside = netns::without_fault_checks(request)?;
         let abilities = vm::abilities(inside.abilities());
-        let machine = Machine { options: self.clone(), system: request.system.clone().into(), abilities };
+        let machine = Machine { options: self.clone(), system: request.system.clone(), abilities };
         Ok(Deployed::Enclosure(Box::new(machine)))
     }
 

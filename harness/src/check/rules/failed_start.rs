@@ -5,7 +5,7 @@ use cluster::{Cluster, HarnessError};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::internal::Description;
+use systems::internal::Definition;
 
 /// How long the supervisor of a node may take to exit after one of its processes.
 const EXIT_DELAY: Duration = Duration::from_millis(400);
@@ -18,7 +18,7 @@ const TAIL: u64 = 2_000;
 
 /// If the definition has `init` steps, waits long enough that a node is seen as down if one of its processes
 /// has exited during them.
-pub fn await_exits(definition: &Description) {
+pub fn await_exits(definition: &Definition) {
     if !definition.application().init.is_empty() {
         sleep(EXIT_DELAY);
     }
@@ -28,7 +28,7 @@ pub fn await_exits(definition: &Description) {
 ///
 /// # Errors
 /// If one does not, with the end of its log.
-pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Result<(), HarnessError> {
+pub fn check(definition: &Definition, cluster: &dyn Cluster, run: &Path) -> Result<(), HarnessError> {
     // Maelstrom nodes have no moment at which they are ready.
     if definition.speaks_maelstrom() {
         return Ok(());

@@ -36,7 +36,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use systems::Variables;
-use systems::internal::Description;
+use systems::internal::Definition;
 
 /// The pause between two runs of a check under faults.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -140,7 +140,7 @@ impl LiveChecks {
     /// becomes true.
     pub fn start(
         checks: &[Check],
-        definition: &Description,
+        definition: &Definition,
         cluster: &dyn Cluster,
         directory: &Path,
         (violated, stop): (&Arc<AtomicBool>, &AtomicBool),

@@ -56,7 +56,7 @@ use serde::Deserialize;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use systems::Variables;
-use systems::internal::Description;
+use systems::internal::Definition;
 
 /// Is appended to the summary of a check that is violated in a run without faults.
 const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
@@ -121,7 +121,7 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
 /// reports of the others from the run directory.
 pub fn conclude(
     checks: &[Check],
-    definition: &Description,
+    definition: &Definition,
     run: &RunDirectory,
     history: &History,
     (budget, stop): (&Budget, &AtomicBool),
@@ -155,7 +155,7 @@ pub fn conclude(
 
 /// The inputs of the checks that run after the system has stopped.
 struct Conclusion<'c> {
-    definition: &'c Description,
+    definition: &'c Definition,
     run: &'c RunDirectory,
     history: &'c History,
     /// The values of the placeholders in the commands of checks.
@@ -233,7 +233,7 @@ impl Conclusion<'_> {
 }
 
 /// Returns whether the command of a check names a path in the run directory.
-fn names_run_directory(check: &Check, definition: &Description) -> bool {
+fn names_run_directory(check: &Check, definition: &Definition) -> bool {
     // The command is rendered for two made-up run directories. The results differ only if it uses the
     // directory.
     let [in_one_run, in_another] = ["/a", "/b"].map(|run| {
@@ -246,7 +246,7 @@ fn names_run_directory(check: &Check, definition: &Description) -> bool {
 /// Returns whether the command of a check may assume that the run has ended normally: that the final reads
 /// were made, the faults were repaired, or the nodes have finished writing their files. Such a command cannot
 /// check a run that ended early. To any other command, that run looks like one with a shorter time limit.
-fn may_need_end(check: &Check, definition: &Description, history: &History) -> bool {
+fn may_need_end(check: &Check, definition: &Definition, history: &History) -> bool {
     let command = check.command.concat();
     // The words "history" and "faults" are searched to find the placeholders for these two files.
     let reads_only_operations =

@@ -20,7 +20,7 @@ use std::sync::mpsc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use systems::command;
-use systems::internal::Description;
+use systems::internal::Definition;
 
 /// The first pause before the replicas are read again. Each further one is twice as long, because a reading
 /// may be expensive.
@@ -37,7 +37,7 @@ const MAX_CHARACTERS: usize = 200;
 /// A check that compares the replicas of a run.
 pub struct ReplicaCheck {
     check: Check,
-    definition: Description,
+    definition: Definition,
     directory: PathBuf,
 }
 
@@ -65,7 +65,7 @@ impl ReplicaCheck {
     /// If its command fails, or the nodes differ although nothing has happened yet.
     pub fn start(
         check: &Check,
-        definition: &Description,
+        definition: &Definition,
         directory: &Path,
         cluster: &dyn Cluster,
         stop: &AtomicBool,

@@ -13,7 +13,7 @@ use linux::virtual_time::internal::is_inside;
 use std::collections::BTreeSet;
 use std::env;
 use std::path::Path;
-use systems::internal::{Description, SystemSpec};
+use systems::internal::{Definition, SystemSpec};
 use toml::Value;
 
 /// The size of the largest file that is searched for secrets, in bytes.
@@ -131,7 +131,7 @@ impl Sources {
         variables
     }
 
-    fn add_definition(&mut self, definition: &Description) {
+    fn add_definition(&mut self, definition: &Definition) {
         let table: toml::Table = definition.source.parse().unwrap_or_default();
         for (key, value) in &table {
             self.add_toml("", key, value);
@@ -143,7 +143,7 @@ impl Sources {
         });
     }
 
-    fn add_files(&mut self, definition: &Description) {
+    fn add_files(&mut self, definition: &Definition) {
         let Some(home) = &definition.home else { return };
         self.add_name(&home.to_string_lossy());
         compose::add(definition.application(), self);

@@ -1,8 +1,8 @@
 //! The disk of the node's data, which may be a lossy disk: a FUSE file system that can lose unsynced data.
 
-use crate::internal::{DiskAnswer, DiskRequest};
+use crate::protocol::{DiskAnswer, DiskRequest};
 use linux::disk::internal::DiskModel;
-use linux::disk::{self, DiskCounters, DiskFaults, LossyDisk, NameDurability, PowerCutLosses};
+use linux::disk::{self, DiskCounters, DiskFaults, LossyDisk, NameDurability};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -33,20 +33,6 @@ impl Disk {
         let mounted = mounted.and_then(|disk| disk.set_model(DiskModel::default()).map(|()| disk));
         self.lossy = Some(mounted.map_err(|why| why.to_string())?);
         Ok(())
-    }
-
-    /// Simulates a power failure, and returns what was lost: all unsynced data or, if `tear` contains a
-    /// random seed, a random part of it.
-    ///
-    /// # Errors
-    /// If the disk is not a lossy one, or the data directory below it cannot be changed.
-    pub fn cut_power(&self, tear: Option<u64>) -> Result<PowerCutLosses, String> {
-        let disk = self.lossy()?;
-        let losses = match tear {
-            Some(seed) => disk.tear(seed),
-            None => disk.lose_unsynced(),
-        };
-        losses.map_err(|why| why.to_string())
     }
 
     /// Executes a request to the lossy disk.

@@ -4,7 +4,6 @@ use super::clock::ProcessClocks;
 use super::data::DataDirectory;
 use super::disk::Disk;
 use super::resource_limit::{Group, ResourceLimit};
-use crate::internal::{DiskAnswer, DiskRequest};
 use crate::protocol::{Answer, Request};
 use linux::cgroup::Limit;
 use std::path::Path;
@@ -51,7 +50,7 @@ impl NodeFaults {
                 *self.disk.write().unwrap_or_else(PoisonError::into_inner) = Some(disk);
                 Ok(Answer::Done)
             }
-            Request::CutPower(tear) => self.with_disk(|disk| disk.cut_power(tear)).map(Answer::Lost),
+            Request::LossyDisk(request) => self.with_disk(|disk| disk.run(request)).map(Answer::LossyDisk),
             Request::SetDiskFaults(faults) => {
                 self.with_disk(|disk| disk.set_faults(faults)).map(Answer::Disk)
             }
@@ -67,15 +66,6 @@ impl NodeFaults {
             Request::Release => locked(&self.limit).release().map(|()| Answer::Done),
             other => Err(format!("this is no fault of a node; please report this bug: {other:?}")),
         }
-    }
-
-    /// Executes a request to the lossy disk.
-    ///
-    /// # Errors
-    /// If there is no such disk, or the request fails.
-    #[doc(hidden)]
-    pub fn run_on_disk(&self, request: DiskRequest) -> Result<DiskAnswer, String> {
-        self.with_disk(|disk| disk.run(request))
     }
 
     /// Executes [`Request::LimitResources`] in this cgroup.

@@ -7,7 +7,7 @@
 
 use super::durability::DiskModel;
 use super::error::DiskError;
-use super::faults::{DiskCounters, DiskFaults, PowerCut, PowerCutLosses};
+use super::faults::{DiskCounters, DiskFaults, PowerCut};
 use super::filesystem::LossyFilesystem;
 use super::kernel::{self, Unmount};
 use super::leftovers::source;
@@ -123,32 +123,15 @@ impl LossyDisk {
         &self.at
     }
 
-    /// Simulates a power cut: everything that was not synced is lost. Returns what that was. The processes
-    /// that used the disk must have been killed.
-    ///
-    /// # Errors
-    /// If the backing directory cannot be changed.
-    pub fn lose_unsynced(&self) -> Result<PowerCutLosses, DiskError> {
-        self.cut_power(None).map(|cut| cut.losses)
-    }
-
-    /// Simulates a power cut during a write-back, with torn writes: a random part of the unsynced data
-    /// survives, in sectors, and so do the creations, renames and removals of files up to a random one.
-    /// `seed` is the random seed. Returns what was lost. The processes that used the disk must have been
+    /// Simulates a power cut, and returns what was lost. The processes that used the disk must have been
     /// killed.
     ///
-    /// # Errors
-    /// If the backing directory cannot be changed.
-    pub fn tear(&self, seed: u64) -> Result<PowerCutLosses, DiskError> {
-        self.cut_power(Some(seed)).map(|cut| cut.losses)
-    }
-
-    /// Does what [`LossyDisk::lose_unsynced`] does or, with a seed, [`LossyDisk::tear`], and also returns the
-    /// names of the files.
+    /// Without `tear`, everything that was not synced is lost. With this random seed, the power fails during
+    /// a write-back: a random part of the unsynced data survives, in sectors, and so do the creations,
+    /// renames and removals of files up to a random one.
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
-    #[doc(hidden)]
     pub fn cut_power(&self, tear: Option<u64>) -> Result<PowerCut, DiskError> {
         self.set_off(true)?;
         // Data written through a memory mapping is only in the kernel's page cache until the cache is written

@@ -63,7 +63,7 @@ impl Bench {
     }
 
     fn cut_power(&self) -> PowerCutLosses {
-        self.disk().lose_unsynced().unwrap()
+        self.disk().cut_power(None).unwrap().losses
     }
 
     /// Unmounts, and checks that nothing is left behind.
@@ -210,7 +210,7 @@ fn torn_writes_leave_synced_bytes_alone() {
             new[offset..offset + data.len()].copy_from_slice(&data);
         }
         let before = bench.disk().counters().unsynced_bytes;
-        let torn = bench.disk().tear(seed).unwrap();
+        let torn = bench.disk().cut_power(Some(seed)).unwrap().losses;
         let found = bench.content(&name);
         assert!((old.len()..=new.len()).contains(&found.len()), "seed {seed}");
         for (at, byte) in found.iter().enumerate() {

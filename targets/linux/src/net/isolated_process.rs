@@ -76,14 +76,6 @@ impl IsolatedProcess {
     }
 }
 
-/// Makes this process and its future children see `file` as `/etc/hosts`. No other process is affected.
-///
-/// # Errors
-/// If this process has several threads, or may not mount.
-pub fn use_hosts_file(file: &Path) -> io::Result<()> {
-    replace_file(c"/etc/hosts", file)
-}
-
 /// Makes this process and its future children see `file` in place of `original`. No other process is
 /// affected.
 ///

@@ -45,7 +45,7 @@ pub use impaired::impairment::{FrameCounts, Impairment};
 pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;
-pub use isolated_process::{IsolatedProcess, use_hosts_file};
+pub use isolated_process::IsolatedProcess;
 pub use links::{End, Links, Mac};
 pub use namespace::Namespace;
 pub use netlink::NetError;
@@ -56,7 +56,7 @@ pub(crate) use user::advice;
 pub use user::{enter_user_namespace, is_privileged};
 pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 
-/// What only the other crates of Tribunal use. It may change in any release.
+/// What only the other crates of Tribunal use.
 #[doc(hidden)]
 pub mod internal {
     pub use super::isolated_process::{gain_right_to_mount, replace_file};

@@ -3,7 +3,6 @@
 use super::transport::Transport;
 use crate::process;
 use crate::run_id::RunId;
-use agent::internal::{DiskAnswer, DiskRequest};
 use agent::protocol::{Answer, Request};
 use agent::{Group, NodeFaults};
 use history::NodeId;
@@ -45,10 +44,6 @@ impl Transport for LocalControl {
             Group::New(RunId::group_name(node)?)
         };
         self.faults(node).limit(pid, limit, group)
-    }
-
-    fn disk_request(&self, node: NodeId, request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        Some(self.faults(node).run_on_disk(request))
     }
 
     fn send_signal(&self, _: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {

@@ -1,11 +1,11 @@
 //! Controls a node's process on its host: signals, clocks, disk and resource limits.
 
 use agent::ClocksBeforeAfter;
-use agent::internal::{DiskAnswer, DiskRequest};
+use agent::protocol::{DiskAnswer, DiskRequest};
 use history::{FileCorruption, NodeId};
 use linux::cgroup::{CgroupStats, Limit};
 use linux::clock::ClockChange;
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use linux::disk::{DiskCounters, DiskFaults};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::io;
@@ -55,18 +55,11 @@ pub trait NodeControl: Send + Sync {
     /// If it cannot be mounted.
     fn mount_disk(&self, node: NodeId, data: &Path) -> Result<(), String>;
 
-    /// Cuts the power of a node's lossy disk, and returns what was lost. The node must not be running. All
-    /// unsynced writes are lost or, if `tear` is a random seed, any part of them survives.
+    /// Executes a request to a node's lossy disk, such as a power cut.
     ///
     /// # Errors
-    /// If the underlying file system fails.
-    fn cut_power(&self, node: NodeId, tear: Option<u64>) -> Result<PowerCutLosses, String>;
-
-    /// Executes a request to a node's lossy disk. `None` if this control has only the other methods for it.
-    #[doc(hidden)]
-    fn request_of_disk(&self, _node: NodeId, _request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        None
-    }
+    /// If the node has no such disk, or the underlying file system fails.
+    fn request_of_disk(&self, node: NodeId, request: DiskRequest) -> Result<DiskAnswer, String>;
 
     /// Sets the faults of a node's lossy disk, in place of earlier ones. Returns how many requests and errors
     /// the disk had before.

@@ -2,7 +2,7 @@
 
 use super::node_control::NodeControl;
 use super::transport::Transport;
-use agent::protocol::{Answer, Request};
+use agent::protocol::{Answer, DiskAnswer, Request};
 use history::NodeId;
 use linux::clock::{ClockShifts, Shift};
 use nix::sys::signal::Signal;
@@ -47,6 +47,7 @@ impl Transport for RefusingControl {
         self.answer(match request {
             Request::ChangeClock { .. } | Request::Restore => Answer::Clocks((TRUE_CLOCKS, TRUE_CLOCKS)),
             Request::SetDiskFaults(_) => Answer::Disk(Default::default()),
+            Request::LossyDisk(_) => Answer::LossyDisk(DiskAnswer::Done),
             Request::Damage { .. } => Answer::Damaged("corrupted".to_owned()),
             Request::LimitResources { .. } => Answer::Pressure(Default::default()),
             _ => Answer::Done,

@@ -3,12 +3,11 @@
 
 use super::node_control::NodeControl;
 use agent::ClocksBeforeAfter;
-use agent::internal::{DiskAnswer, DiskRequest};
-use agent::protocol::{Answer, Request};
+use agent::protocol::{Answer, DiskAnswer, DiskRequest, Request};
 use history::{FileCorruption, NodeId};
 use linux::cgroup::{CgroupStats, Limit};
 use linux::clock::ClockChange;
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use linux::disk::{DiskCounters, DiskFaults};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::io;
@@ -19,11 +18,6 @@ pub trait Transport: Send + Sync {
     /// Executes a request on a node's host. `data` is the node's data directory on this machine, if the
     /// request needs it.
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String>;
-
-    /// Executes a request to a node's lossy disk; `None` if nodes have no such disks.
-    fn disk_request(&self, _node: NodeId, _request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        None
-    }
 
     /// As [`NodeControl::signal`].
     fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()>;
@@ -89,12 +83,8 @@ impl<T: Transport> NodeControl for T {
         self.request(node, Request::Mount, Some(data)).map(drop)
     }
 
-    fn cut_power(&self, node: NodeId, tear: Option<u64>) -> Result<PowerCutLosses, String> {
-        content!(Lost, self.request(node, Request::CutPower(tear), None))
-    }
-
-    fn request_of_disk(&self, node: NodeId, request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        self.disk_request(node, request)
+    fn request_of_disk(&self, node: NodeId, request: DiskRequest) -> Result<DiskAnswer, String> {
+        content!(LossyDisk, self.request(node, Request::LossyDisk(request), None))
     }
 
     fn set_disk_faults(&self, node: NodeId, faults: DiskFaults) -> Result<DiskCounters, String> {

@@ -12,7 +12,7 @@ use super::first_start::FirstStart;
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
-use agent::internal::{DiskAnswer, DiskRequest};
+use agent::protocol::{DiskAnswer, DiskRequest};
 use cluster::HarnessError;
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, NodeId, Rng, Unsynced, fact};
@@ -88,7 +88,8 @@ impl LossyDisks {
     pub fn set_model(&self, model: DiskModel) -> Result<(), HarnessError> {
         let lossy = self.mounted().lossy.clone();
         for node in lossy {
-            self.request(node, DiskRequest::SetModel(model))
+            self.control
+                .request_of_disk(node, DiskRequest::SetModel(model))
                 .map_err(|why| HarnessError::new(format!("give {node} the disk model {model}"), why))?;
         }
         Ok(())
@@ -111,16 +112,12 @@ impl LossyDisks {
         Ok(())
     }
 
-    fn request(&self, node: NodeId, request: DiskRequest) -> Result<DiskAnswer, String> {
-        self.control.request_of_disk(node, request).unwrap_or(Ok(DiskAnswer::Done))
-    }
-
     /// Asks every disk whether it has failed itself, and returns [`LossyDisks::failure`].
     pub fn check(&self) -> Option<HarnessError> {
         let lossy = self.mounted().lossy.clone();
         for node in lossy {
             // A host that does not answer is reported elsewhere.
-            if let Ok(DiskAnswer::Failed(why)) = self.request(node, DiskRequest::Check) {
+            if let Ok(DiskAnswer::Failed(why)) = self.control.request_of_disk(node, DiskRequest::Check) {
                 let error = HarnessError::new(format!("simulate the disk of {node}"), why);
                 self.mounted().failure.get_or_insert(error.advise(DISK_FAILURE_ADVICE));
             }
@@ -148,7 +145,7 @@ impl LossyDisks {
 
     /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them
     /// survives. `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the
-    /// node may call sync(2). Returns what was lost, and the whole answer of the disk if it gives one.
+    /// node may call sync(2). Returns what was lost, and the whole answer of the disk.
     ///
     /// # Errors
     /// If the node has no lossy disk, or the underlying file system fails.
@@ -157,19 +154,19 @@ impl LossyDisks {
         node: NodeId,
         unsynced: Option<Unsynced>,
         may_sync_all: bool,
-    ) -> Result<(Evidence, Option<PowerCut>), String> {
+    ) -> Result<(Evidence, PowerCut), String> {
         let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
         let torn = tear.is_some();
-        let how = if torn { "torn: " } else { "" };
         let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
-        let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| {
+        let answer = self.control.request_of_disk(node, DiskRequest::CutPower(tear)).inspect_err(|_| {
             self.check();
         })?;
         let DiskAnswer::Cut(cut) = answer else {
-            let lost = self.control.cut_power(node, tear)?;
-            return Ok((fact!("power-cut", "{how}{losses}", torn, losses = lost), None));
+            return Err(format!(
+                "the disk gave no result of the power cut; please report this bug: {answer:?}"
+            ));
         };
 
         let cut = cut.after_first_start(since_start);
@@ -177,17 +174,17 @@ impl LossyDisks {
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
             self.mounted().may_have_missed_syncs = true;
-            return Ok((seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())), Some(cut)));
+            return Ok((seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())), cut));
         }
-        Ok((seen, Some(cut)))
+        Ok((seen, cut))
     }
 
     /// Returns whether the disk of any real node has a file.
     fn hold_files(&self) -> bool {
         let lossy = self.mounted().lossy.clone();
-        lossy
-            .into_iter()
-            .any(|node| self.request(node, DiskRequest::HoldsFiles) == Ok(DiskAnswer::HoldsFiles(true)))
+        lossy.into_iter().any(|node| {
+            self.control.request_of_disk(node, DiskRequest::HoldsFiles) == Ok(DiskAnswer::HoldsFiles(true))
+        })
     }
 
     /// Injects a fault into a node's lossy disk, in place of an earlier one. Returns how many requests and
@@ -317,7 +314,8 @@ async fn set_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
     let shared = Arc::clone(injector);
     let setting = spawn_blocking(move || {
         for node in nodes {
-            let _reported_later = shared.lossy_disks.request(node, DiskRequest::SetOff(is_off));
+            let _reported_later =
+                shared.lossy_disks.control.request_of_disk(node, DiskRequest::SetOff(is_off));
         }
     });
     let _reported_later = setting.await;
@@ -332,7 +330,7 @@ async fn power_cut(
     let may_sync_all = injector.cluster.system.starts_other_programs();
     let cut = spawn_blocking(move || {
         let (lost, cut) = shared.lossy_disks.cut_power(node, unsynced, may_sync_all)?;
-        Ok((lost, cut.map_or(Reach::Files, |cut| reach_of(&shared, node, &cut))))
+        Ok((lost, reach_of(&shared, node, &cut)))
     });
     cut.await.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }

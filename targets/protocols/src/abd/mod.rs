@@ -132,8 +132,6 @@ impl Protocol for Abd {
         tolerates: TOLERATED_BY_QUORUMS,
         detects_retries: false,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
-        &[("held", "query-reply"), ("stored", "store-reply")];
 
     fn boot(me: NodeId, founders: &[NodeId], disk: Vec<Record>, options: Options, _: Time, _: Rng) -> Abd {
         let mut boot = 0;

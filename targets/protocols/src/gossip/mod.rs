@@ -122,7 +122,6 @@ impl Protocol for Gossip {
         tolerates: &["partition", "kill", "crash", "pause", "packets", "clock", "disk", "pressure"],
         detects_retries: false,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] = &[("got", "ack")];
 
     fn boot(
         me: NodeId,

@@ -123,11 +123,11 @@ impl MultiPaxos {
         let RoleState::Leader(leader) = &mut self.role else { return };
         leader.next_heartbeat = now + timing.heartbeat;
         leader.transfer_requested = false;
-        if self.variant.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
+        if self.options.variant.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
             return self.step_down(now, out);
         }
-        if self.variant.lease_reads {
-            let lease = now + self.variant.lease(timing.election);
+        if self.options.variant.lease_reads {
+            let lease = now + self.options.variant.lease(timing.election);
             leader.reads.requested_leases.push_back((leader.reads.round + 1, lease));
         }
         self.propose_again(out);

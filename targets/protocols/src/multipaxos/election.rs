@@ -20,7 +20,7 @@ impl MultiPaxos {
         }
         let round = self.highest.max(self.promised).round + 1;
         let ballot = Ballot { round, node: self.me };
-        if !self.variant.pre_vote {
+        if !self.options.variant.pre_vote {
             return self.start_election(now, ballot, out);
         }
         self.role = RoleState::PreCandidate(ballot, Tally::default());

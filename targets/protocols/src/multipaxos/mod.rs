@@ -108,7 +108,6 @@ pub use record::Record;
 
 use crate::catalog::{ProtocolInfo, TOLERATED_BY_QUORUMS};
 use crate::paxos::Ballot;
-use crate::variant::Variant;
 use crate::{Bug, Effect, Input, Options, Protocol, RequestId, Role, Status, Store, majority};
 use history::{Call, CallId, FailReason, NodeId, Outcome, Rng, Time};
 use record::Recovered;
@@ -125,7 +124,6 @@ pub struct MultiPaxos {
     me: NodeId,
     nodes: Vec<NodeId>,
     options: Options,
-    variant: Variant,
     rng: Rng,
     /// Durable: the highest promised ballot. It accepts no lower one.
     promised: Ballot,
@@ -163,7 +161,6 @@ impl Protocol for MultiPaxos {
         tolerates: TOLERATED_BY_QUORUMS,
         detects_retries: true,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] = &[("alive", "heartbeat-reply")];
 
     fn boot(
         me: NodeId,
@@ -184,7 +181,6 @@ impl Protocol for MultiPaxos {
             me,
             nodes: founders.to_vec(),
             options,
-            variant: Variant::default(),
             rng,
             promised,
             accepted,
@@ -200,10 +196,6 @@ impl Protocol for MultiPaxos {
         };
         node.restart_election_timer(now);
         node
-    }
-
-    fn set_variant(&mut self, variant: Variant) {
-        self.variant = variant;
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
@@ -255,12 +247,12 @@ impl MultiPaxos {
 
     /// Returns the number of promises with which a candidate becomes leader.
     fn election_quorum(&self) -> usize {
-        self.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(election, _)| election)
+        self.options.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(election, _)| election)
     }
 
     /// Returns the number of acceptances with which a command is chosen.
     fn write_quorum(&self) -> usize {
-        self.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(_, write)| write)
+        self.options.variant.quorums(self.nodes.len()).map_or(self.quorum(), |(_, write)| write)
     }
 
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {

@@ -79,7 +79,7 @@ impl MultiPaxos {
 
     /// Whether this node must ignore requests for promises, because a leader may have a lease.
     pub(super) fn protects_lease(&self, now: Time) -> bool {
-        self.variant.lease_reads && (now < self.lease_granted || self.has_live_leader(now))
+        self.options.variant.lease_reads && (now < self.lease_granted || self.has_live_leader(now))
     }
 
     /// Starts a heartbeat round.

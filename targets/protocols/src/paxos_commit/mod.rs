@@ -96,7 +96,6 @@ impl Protocol for PaxosCommit {
         tolerates: &["partition", "kill", "crash", "pause", "packets", "clock", "disk", "pressure"],
         detects_retries: true,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] = &[("ask", "promise-request")];
 
     fn boot(
         me: NodeId,

@@ -163,8 +163,6 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
             detects_retries: true,
         }
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
-        &[("beat", "heartbeat"), ("lack", "fetch")];
 
     fn boot(
         me: NodeId,

@@ -21,7 +21,7 @@ impl Raft {
             self.role = RoleState::Follower(None);
             return;
         }
-        if !self.variant.pre_vote {
+        if !self.options.variant.pre_vote {
             return self.start_election(now, out);
         }
         self.role = RoleState::PreCandidate(VoteTally::default());

@@ -124,7 +124,6 @@ pub use record::Record;
 pub use snapshot::Snapshot;
 
 use crate::catalog::ProtocolInfo;
-use crate::variant::Variant;
 use crate::{Bug, ClockReading, Effect, Input, Options, Protocol, RequestId, Role, Status, Store};
 use history::{Call, CallId, FailReason, Membership, NodeId, Outcome, Reply, Rng, Time};
 use record::Recovered;
@@ -146,7 +145,6 @@ fn has_empty_reply(call: &Call) -> bool {
 #[derive(Debug)]
 pub struct Raft {
     me: NodeId,
-    variant: Variant,
     options: Options,
     rng: Rng,
     /// Durable.
@@ -221,7 +219,6 @@ impl Protocol for Raft {
         };
         let mut raft = Raft {
             me,
-            variant: Variant::default(),
             options,
             rng,
             term,
@@ -246,10 +243,6 @@ impl Protocol for Raft {
             raft.commit_up_to(now, raft.log.last_index(), &mut Vec::new());
         }
         raft
-    }
-
-    fn set_variant(&mut self, variant: Variant) {
-        self.variant = variant;
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {

@@ -65,7 +65,7 @@ impl Raft {
 
     /// Whether a leader serves reads under a lease.
     pub(super) fn uses_leases(&self) -> bool {
-        self.variant.lease_reads || self.has(Bug::LeaseReads)
+        self.options.variant.lease_reads || self.has(Bug::LeaseReads)
     }
 
     /// Whether the leader's lease is valid by its own clock.
@@ -76,7 +76,7 @@ impl Raft {
 
     /// Whether this node must ignore vote requests, because a leader may have a lease.
     pub(super) fn protects_lease(&self, now: Time) -> bool {
-        let has_granted = self.variant.lease_reads && now < self.lease_granted;
+        let has_granted = self.options.variant.lease_reads && now < self.lease_granted;
         has_granted || (self.uses_leases() && self.has_live_leader(now))
     }
 
@@ -106,7 +106,7 @@ impl Raft {
             && round <= confirmed
         {
             leader.round_starts.pop_front();
-            leader.lease = started + self.variant.lease(self.options.timing.election);
+            leader.lease = started + self.options.variant.lease(self.options.timing.election);
         }
         self.serve_reads(out);
         let RoleState::Leader(leader) = &self.role else { return };

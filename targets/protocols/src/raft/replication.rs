@@ -207,7 +207,7 @@ impl Raft {
         leader.transfer_requested = false;
         // Planted bug reads-without-quorum, late-step-down: it does not check its quorum.
         let never_checks = matches!(self.options.bug, Some(Bug::ReadsWithoutQuorum | Bug::LateStepDown));
-        if self.variant.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
+        if self.options.variant.check_quorum && !never_checks && !leader.has_quorum(now - timing.election) {
             self.step_down(now, out);
             return;
         }

@@ -134,8 +134,6 @@ impl Protocol for Sharded {
         tolerates: TOLERATED_BY_QUORUMS,
         detects_retries: false,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
-        &[("outcome", "decision"), ("ask", "inquire")];
 
     // The messages of the groups are printed as `raft`, which is not the name of their variant.
     fn message_names() -> &'static [&'static str] {
@@ -180,12 +178,6 @@ impl Protocol for Sharded {
             stopping: false,
             ended: Vec::new(),
             lock_changes: Vec::new(),
-        }
-    }
-
-    fn set_variant(&mut self, variant: crate::variant::Variant) {
-        for group in &mut self.groups {
-            group.set_variant(variant);
         }
     }
 

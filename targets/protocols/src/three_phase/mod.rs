@@ -98,8 +98,6 @@ impl Protocol for ThreePhase {
         tolerates: &["kill", "crash"],
         detects_retries: true,
     };
-    const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
-        &[("busy", "undecided"), ("lost", "restarted"), ("ask", "state-request"), ("stand", "state-reply")];
 
     fn boot(
         me: NodeId,

@@ -9,7 +9,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 use tribunal_protocols::raft::{Command, LogEntry, Raft, Record};
 use tribunal_protocols::{
-    Bug, ClusterInvariants, Compaction, Effect, Input, Options, Protocol, RequestId, Role, Status, Timing,
+    Bug, ClusterInvariants, Compaction, Effect, Input, Options, Protocol, RequestId, Role, Status,
 };
 
 /// A simulated cluster.
@@ -79,7 +79,7 @@ type CommandResult = Result<(), String>;
 impl<P: Protocol> Cluster<P> {
     /// Starts a cluster of `founders` nodes. Another `spares` nodes are down and may join it later.
     pub fn new(founders: u16, spares: u16, bug: Option<Bug>, compaction: Compaction) -> Cluster<P> {
-        let options = Options { bug, compaction, timing: Timing::default() };
+        let options = Options { bug, compaction, ..Options::default() };
         let nodes = NodeId::all(founders + spares).into_iter().map(|node| (node, Node::default()));
         let mut cluster = Cluster {
             nodes: nodes.collect(),

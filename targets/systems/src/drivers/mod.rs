@@ -24,13 +24,12 @@ mod tls;
 mod value_size;
 mod zookeeper;
 
-pub use crate::compat::driver_of;
 #[doc(hidden)]
 pub use http::escaping::KEPT_IN_URLS;
 
 use crate::application::Application;
-use crate::description::Description;
-use crate::description::sections::ClientDefinition;
+use crate::definition::Definition;
+use crate::definition::sections::ClientDefinition;
 use crate::variables::Variables;
 use cluster::{BoxFuture, Connecting};
 use history::{CallKind, FailReason, NodeId, ProcessId};
@@ -99,15 +98,6 @@ impl ClientEndpoint {
 /// The names of all drivers, as definitions set them in `[client] driver`.
 pub const DRIVERS: &[&str] = &["etcd", "http", "mysql", "nats", "postgres", "redis", "zookeeper"];
 
-/// Returns the driver that a definition's `[client]` section describes. `program` is the path of this
-/// program.
-///
-/// # Errors
-/// If there is no such driver, or an option is invalid.
-pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Driver>, String> {
-    create(client, program, &Application::default(), &RunFacts::default())
-}
-
 /// What client programs learn about a run.
 #[derive(Debug, Clone, Default)]
 pub struct RunFacts {
@@ -117,11 +107,11 @@ pub struct RunFacts {
     pub seed: Option<u64>,
 }
 
-impl Description {
+impl Definition {
     /// Returns the driver of the clients, which also executes the operations of `[workloads]`.
     ///
     /// # Errors
-    /// The same as for [`driver`], and if the driver cannot execute these operations.
+    /// If there is no such driver, an option is invalid, or the driver cannot execute these operations.
     pub fn driver(&self, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
         let application = self.application();
         let client = &self.client;

@@ -8,7 +8,7 @@ mod of_node;
 
 pub use of_node::{Report, watch};
 
-use crate::description::Description;
+use crate::definition::Definition;
 use definition_directory::Snapshot;
 use history::NodeId;
 use linux::disk::outside::{self, DEFINITION_LABEL, NODE_LABEL, OutsideFile};
@@ -33,7 +33,7 @@ pub struct Findings {
 
 impl Findings {
     /// Records that a node is about to start.
-    pub fn begin_start(&mut self, node: NodeId, definition: &Description) {
+    pub fn begin_start(&mut self, node: NodeId, definition: &Definition) {
         if self.snapshot.is_none() {
             self.snapshot = definition.home.as_deref().map(Snapshot::of);
         }
@@ -58,7 +58,7 @@ impl Findings {
 
     /// Returns the warnings of the run. The directories of nodes begin empty in each run, so their files
     /// matter only if the run has faults of disks.
-    pub fn warnings(&self, definition: &Description, has_disk_faults: bool) -> Vec<String> {
+    pub fn warnings(&self, definition: &Definition, has_disk_faults: bool) -> Vec<String> {
         let mut files: Vec<OutsideFile> =
             self.earlier.keys().flat_map(|node| self.of_node(*node)).cloned().collect();
         if let Some(snapshot) = &self.snapshot {

@@ -6,7 +6,7 @@
 //! the latest [`Report`] to the harness with each status.
 
 use super::{files_below, open_for_writing};
-use crate::description::sections::Process;
+use crate::definition::sections::Process;
 use crate::variables::Variables;
 use history::NodeId;
 use linux::disk::outside::{DEFINITION_LABEL, NODE_LABEL, OutsideFile, labelled, may_hold_data};

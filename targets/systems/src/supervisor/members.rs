@@ -2,7 +2,7 @@
 //! system's membership API. This code runs in the node's supervisor, because the commands are installed where
 //! the node runs.
 
-use crate::description::sections::{MembersDefinition, MembersDriver};
+use crate::definition::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
 use crate::probe;
 use crate::variables::{NodeVariables, Variables};

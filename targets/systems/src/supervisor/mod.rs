@@ -24,7 +24,7 @@ pub(crate) use start_commands::start_commands;
 pub use unit::{UnitArgs, run as run_unit};
 
 use crate::command;
-use crate::description::sections::Process;
+use crate::definition::sections::Process;
 use crate::outside_files;
 use crate::variables::Variables;
 use leadership::Leadership;
@@ -164,8 +164,9 @@ fn run_processes(args: &SuperviseArgs) -> Result<u8, String> {
 /// Prepares this process, and reads what it is to run.
 fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
     node::exit_with_parent(args.parent).map_err(|error| error.to_string())?;
-    let mut spec: NodeSpec = serde_json::from_str(&args.spec)
-        .map_err(|error| format!("the argument of `tribunal supervise` is not of this release: {error}"))?;
+    let mut spec: NodeSpec = serde_json::from_str(&args.spec).map_err(|error| {
+        format!("the argument of `tribunal supervise` comes from another build of Tribunal: {error}")
+    })?;
     let Variables { home, dir, .. } = &mut spec.variables;
     if !home.is_dir() {
         eprintln!(

@@ -5,7 +5,7 @@
 
 use super::working_directory;
 use crate::command;
-use crate::description::sections::Process;
+use crate::definition::sections::Process;
 use crate::variables::Variables;
 
 /// Returns a line for each `setup`, `start` and `ready` command of these processes.

@@ -1,6 +1,6 @@
 //! The working directory of a process, and the paths by which it still finds its program and its scripts.
 
-use crate::description::sections::Process;
+use crate::definition::sections::Process;
 use crate::variables::Variables;
 use std::borrow::Cow;
 use std::os::unix::fs::PermissionsExt;

@@ -406,7 +406,8 @@ mod tests {
         assert_eq!(named, [home.join("data"), home.join("server.py")]);
         let definition = project.definition(r#"["sh"]"#);
         assert_eq!(remark_on_directory(&SystemSpec::Defined(Arc::new(definition.clone()))), None);
-        let shared = Definition { home: Some("/".into()), ..definition };
+        let mut shared = definition;
+        shared.home = Some("/".into());
         assert_eq!(ProjectFiles::of_definition(&shared, Path::new(""), true).unwrap().size, 0);
         let remark = remark_on_directory(&SystemSpec::Defined(Arc::new(shared))).unwrap();
         assert!(remark.starts_with("/ is not") && remark.contains("a directory of its own"), "{remark}");

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use systems::internal::Description;
+use systems::internal::Definition;
 use systems::supervisor::test_commands::{FOLDER, INTERVAL, KILLED, LIST, NOT_STARTED, is_working_job};
 use template::{Command, Kind, Template};
 
@@ -80,7 +80,7 @@ impl TestCommands {
     /// kind. They set `violated` at a failure.
     pub fn start(
         check: &Check,
-        definition: &Description,
+        definition: &Definition,
         run: &Path,
         now: Time,
         violated: &Arc<AtomicBool>,
@@ -167,7 +167,7 @@ fn cannot_run(why: String) -> HarnessError {
 }
 
 /// Returns how long the services may take to report that they are set up.
-fn setup_limit(definition: &Description) -> Duration {
+fn setup_limit(definition: &Definition) -> Duration {
     const DEFAULT_SECONDS: u64 = 120;
     Duration::from_secs(definition.cluster.start_seconds.unwrap_or(DEFAULT_SECONDS))
 }
@@ -179,7 +179,7 @@ fn setup_limit(definition: &Description) -> Duration {
 /// If no service reports that.
 pub fn await_services(
     checks: &[Check],
-    definition: &Description,
+    definition: &Definition,
     run: &Path,
     stop: &AtomicBool,
 ) -> Result<(), HarnessError> {

@@ -121,8 +121,9 @@ impl Inputs {
         }
 
         if let SystemSpec::Defined(definition) = setup::system(&spec)? {
-            let files = vm::files_of_definition(&(*definition).clone().into(), store).map_err(|error| {
-                HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error }
+            let files = vm::files_of_definition(&definition, store).map_err(|error| HarnessError {
+                doing: format!("send the files of {} to pods", spec.system),
+                ..error
             })?;
             self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
             self.files.extend(files);

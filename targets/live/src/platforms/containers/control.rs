@@ -8,7 +8,6 @@ use super::process::ContainerProcess;
 use crate::control::local_control::LocalControl;
 use crate::control::transport::Transport;
 use agent::Group;
-use agent::internal::{DiskAnswer, DiskRequest};
 use agent::protocol::{Answer, Request};
 use history::NodeId;
 use linux::cgroup::{CgroupError, Limit, SavedSettings};
@@ -95,10 +94,6 @@ impl Transport for ContainerControl {
             }
             _ => self.local.request(node, request, data),
         }
-    }
-
-    fn disk_request(&self, node: NodeId, request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        self.local.disk_request(node, request)
     }
 
     fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {

@@ -4,8 +4,7 @@
 use super::unexpected;
 use crate::control::transport::Transport;
 use agent::NodeFaults;
-use agent::internal::{DiskAnswer, DiskRequest};
-use agent::protocol::{Answer, Request};
+use agent::protocol::{Answer, DiskAnswer, DiskRequest, Request};
 use history::NodeId;
 use linux::clock::ClockChange;
 use linux::virtual_time::internal as world;
@@ -30,6 +29,16 @@ impl Transport for SimulatedControl {
             Request::Mount => world::Request::Mount(host, data.to_owned()),
             Request::SetDiskFaults(faults) => world::Request::Disk(host, Some(faults)),
             Request::Disk => world::Request::Disk(host, None),
+            Request::LossyDisk(DiskRequest::SetModel(model)) => {
+                world::Request::SetDiskModel(host, model).send()?;
+                return Ok(Answer::LossyDisk(DiskAnswer::Done));
+            }
+            Request::LossyDisk(DiskRequest::CutPower(tear)) => world::Request::CutPower(host, tear),
+            // A machine without power stands still, and a failure of a disk itself ends the world. The answer
+            // to a power cut says whether the disk held files.
+            Request::LossyDisk(DiskRequest::SetOff(_) | DiskRequest::Check | DiskRequest::HoldsFiles) => {
+                return Ok(Answer::LossyDisk(DiskAnswer::Done));
+            }
             Request::Wall | Request::Copy | Request::Damage { .. } | Request::RestoreData => {
                 return self.files.run(request, data);
             }
@@ -39,24 +48,10 @@ impl Transport for SimulatedControl {
         match request.send()? {
             world::Answer::Done => Ok(Answer::Done),
             world::Answer::Clocks(before, after) => Ok(Answer::Clocks((before, after))),
+            world::Answer::Cut(cut) => Ok(Answer::LossyDisk(DiskAnswer::Cut(cut))),
             world::Answer::Disk(counters) => Ok(Answer::Disk(counters)),
             other => Err(unexpected(&other)),
         }
-    }
-
-    fn disk_request(&self, NodeId(host): NodeId, request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        let request = match request {
-            DiskRequest::SetModel(model) => world::Request::SetDiskModel(host, model),
-            DiskRequest::CutPower(tear) => world::Request::CutPower(host, tear),
-            // A machine without power stands still, and a failure of a disk itself ends the world.
-            DiskRequest::SetOff(_) | DiskRequest::Check => return None,
-            // The answer to a power cut has all that is needed. A further request would change the run.
-            DiskRequest::HoldsFiles => return None,
-        };
-        Some(request.send().map(|answer| match answer {
-            world::Answer::Cut(cut) => DiskAnswer::Cut(cut),
-            _ => DiskAnswer::Done,
-        }))
     }
 
     fn send_signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {

@@ -9,8 +9,9 @@
 //! repairs all faults by itself.
 
 use super::session::Connection;
-use agent::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
-use agent::protocol::{AgentMessage, Answer, Hello, ProcessExit, Request, VERSION};
+use agent::protocol::{
+    AgentMessage, Answer, Hello, LOCK_TIMEOUT, NumberedRequest, ProcessExit, Request, VERSION,
+};
 use cluster::HarnessError;
 use history::typed::shell_word;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -61,7 +62,7 @@ pub enum AgentEvent {
     Lost(String),
 }
 
-type Reply = Sender<Result<AnyAnswer, String>>;
+type Reply = Sender<Result<Answer, String>>;
 
 /// The connection to the agent on a host. When it is dropped, the agent repairs all faults, kills the node
 /// and exits.
@@ -69,7 +70,7 @@ type Reply = Sender<Result<AnyAnswer, String>>;
 pub struct AgentConnection {
     /// The agent's first message, which contains its PID and whether it runs as root.
     pub hello: Hello,
-    requests: Option<Sender<(AnyRequest, Reply)>>,
+    requests: Option<Sender<(Request, Reply)>>,
     /// A byte written here wakes the connection's thread from `poll`.
     waker: UnixStream,
     /// How long a request waits while nothing arrives from the agent.
@@ -163,11 +164,6 @@ impl AgentConnection {
     /// Sends the agent a request without waiting for the answer. If the connection is lost, the answer is an
     /// error.
     pub fn send_request(&self, request: Request) -> PendingAnswer {
-        self.send_any(request.into())
-    }
-
-    /// Like [`AgentConnection::send_request`], also for requests that are not part of the released protocol.
-    pub(crate) fn send_any(&self, request: AnyRequest) -> PendingAnswer {
         let (reply, answer) = mpsc::channel();
         // If sending fails, the answer's channel is closed, which counts as a lost connection.
         if let Some(requests) = &self.requests
@@ -177,11 +173,6 @@ impl AgentConnection {
             let _already_woken = (&self.waker).write(&[0]);
         }
         PendingAnswer { answer, limit: self.limit, received: Arc::clone(&self.received) }
-    }
-
-    /// Like [`AgentConnection::request`], also for requests that are not part of the released protocol.
-    pub(crate) fn request_any(&self, request: AnyRequest) -> Result<AnyAnswer, String> {
-        self.send_any(request).wait_for_any(&|| {})
     }
 
     /// Sends the agent a request, and waits for the answer.
@@ -209,7 +200,7 @@ fn sudo_advice(error: &str) -> &'static str {
 /// A request that was sent to an agent and may not be answered yet.
 #[derive(Debug)]
 pub struct PendingAnswer {
-    answer: Receiver<Result<AnyAnswer, String>>,
+    answer: Receiver<Result<Answer, String>>,
     /// How long the connection may be silent.
     limit: Duration,
     /// The number of bytes that were received on the connection.
@@ -231,17 +222,6 @@ impl PendingAnswer {
     /// # Errors
     /// Why the request failed.
     pub fn wait_with_progress(self, on_progress: &dyn Fn()) -> Result<Answer, String> {
-        match self.wait_for_any(on_progress)? {
-            AnyAnswer::Released(answer) => Ok(answer),
-            other => {
-                Err(format!("the agent returned an unexpected answer; please report this bug: {other:?}"))
-            }
-        }
-    }
-
-    /// Like [`PendingAnswer::wait_with_progress`], also for answers that are not part of the released
-    /// protocol.
-    pub(crate) fn wait_for_any(self, on_progress: &dyn Fn()) -> Result<AnyAnswer, String> {
         let mut received = self.received.load(Ordering::Relaxed);
         let mut last_progress = Instant::now();
         loop {
@@ -298,13 +278,13 @@ impl AgentChannel {
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
             match self.receive()?.into_iter().next() {
-                Some(AnyMessage::Released(AgentMessage::Hello(hello))) if hello.version == VERSION => {
+                Some(AgentMessage::Hello(hello)) if hello.version == VERSION => {
                     return Ok(hello);
                 }
-                Some(AnyMessage::Released(AgentMessage::Hello(hello))) => {
+                Some(AgentMessage::Hello(hello)) => {
                     return Err(format!(
                         "the program that was copied to the host has version {} of the agent protocol, not \
-                         {VERSION}: let --static-binary or TRIBUNAL_STATIC name a build of this release",
+                         {VERSION}: let --static-binary or TRIBUNAL_STATIC name a build of this program",
                         hello.version
                     ));
                 }
@@ -324,7 +304,7 @@ impl AgentChannel {
     }
 
     /// Returns all messages that have arrived.
-    fn receive(&mut self) -> Result<Vec<AnyMessage>, String> {
+    fn receive(&mut self) -> Result<Vec<AgentMessage>, String> {
         drain(&mut self.channel.stderr(), |bytes| {
             self.error_output = format!("{}{}", self.error_output, String::from_utf8_lossy(bytes));
         })?;
@@ -430,7 +410,7 @@ fn drain(source: &mut impl Read, mut take: impl FnMut(&[u8])) -> Result<(), Stri
 /// The state of the connection's thread: the channel, and the requests that have no answer yet.
 struct AgentLoop {
     connection: AgentChannel,
-    requests: Receiver<(AnyRequest, Reply)>,
+    requests: Receiver<(Request, Reply)>,
     /// The requests by id, with the time at which each was sent.
     pending: BTreeMap<u64, (Instant, Reply)>,
     /// Whether `pending` has entries. Other threads read this.
@@ -462,13 +442,13 @@ impl AgentLoop {
         loop {
             for message in self.connection.receive()? {
                 match message {
-                    AnyMessage::Answer { id, answer } => {
+                    AgentMessage::Answer { id, answer } => {
                         if let Some((_, reply)) = self.pending.remove(&id) {
                             let _not_waiting = reply.send(answer);
                         }
                     }
-                    AnyMessage::Released(AgentMessage::Ended(end)) => on_event(AgentEvent::Ended(end)),
-                    AnyMessage::Released(_) => {}
+                    AgentMessage::Ended(end) => on_event(AgentEvent::Ended(end)),
+                    AgentMessage::Hello(_) => {}
                 }
             }
 
@@ -501,16 +481,16 @@ impl AgentLoop {
 
             if last_ping.elapsed() >= PING_INTERVAL {
                 last_ping = Instant::now();
-                self.send_request(Request::Ping.into());
+                self.send_request(Request::Ping);
             }
             self.connection.send_buffered()?;
             self.connection.wait(PING_INTERVAL.saturating_sub(last_ping.elapsed()));
         }
     }
 
-    fn send_request(&mut self, request: AnyRequest) -> u64 {
+    fn send_request(&mut self, request: Request) -> u64 {
         self.last_id += 1;
-        let numbered = AnyNumberedRequest { id: self.last_id, request };
+        let numbered = NumberedRequest { id: self.last_id, request };
         let line = serde_json::to_vec(&numbered).expect("a request is plain data");
         self.connection.outgoing.extend(line);
         self.connection.outgoing.push(b'\n');
@@ -537,7 +517,7 @@ mod tests {
                 received.fetch_add(1, Ordering::Relaxed);
                 (longest_gap, previous) = (longest_gap.max(previous.elapsed()), now);
             }
-            let _too_late = reply.send(Ok(AnyAnswer::Released(Answer::Done)));
+            let _too_late = reply.send(Ok(Answer::Done));
             longest_gap.max(previous.elapsed())
         });
         let result = pending.wait();

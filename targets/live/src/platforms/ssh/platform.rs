@@ -12,7 +12,6 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
 use crate::platforms::runtime;
-use agent::internal::{AnyRequest, DiskAnswer, DiskRequest};
 use agent::protocol::{self, Answer, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, Link, NodeId, Rng};
@@ -305,14 +304,14 @@ impl Hosts for SshHosts {
         let peers = self.hosts.values().filter(|peer| peer.node != node).map(|peer| peer.listen).collect();
         // This is recorded first: if only the answer is lost, the node is silent and must be repaired.
         self.links().silent.insert(node);
-        block_in_place(|| self.host(node).request_any(AnyRequest::Silence { peers })).map(drop)
+        block_in_place(|| self.host(node).request(Request::Silence { peers })).map(drop)
     }
 
     fn end_silence(&self, node: NodeId) -> Result<(), String> {
         if !self.links().silent.remove(&node) {
             return Ok(());
         }
-        block_in_place(|| self.host(node).request_any(AnyRequest::EndSilence)).map(drop)
+        block_in_place(|| self.host(node).request(Request::EndSilence)).map(drop)
     }
 
     /// The addresses of hosts do not change.
@@ -422,6 +421,7 @@ impl Transport for SshHosts {
             Request::Mount => {
                 host.mount().map(|()| Answer::Done).map_err(|why| format!("{}: {why}", host.line.name))
             }
+            Request::LossyDisk(request) => host.request_of_disk(request).map(Answer::LossyDisk),
             Request::SetDiskFaults(faults) => host.set_disk_faults(faults),
             Request::Pressure => block_in_place(|| host.request(request)),
             // If the agent has ended, it has removed all limits.
@@ -429,10 +429,6 @@ impl Transport for SshHosts {
                 .or_else(|why| if host.is_connected() { Err(why) } else { Ok(Answer::Done) }),
             _ => host.request(request),
         }
-    }
-
-    fn disk_request(&self, node: NodeId, request: DiskRequest) -> Option<Result<DiskAnswer, String>> {
-        Some(self.host(node).request_of_disk(request))
     }
 
     fn send_signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {

@@ -3,7 +3,8 @@
 //! The agents listen in place of the nodes, so a connection that fails is never the fault of the system.
 
 use super::agent_connection::AgentConnection;
-use agent::internal::{AnyAnswer, AnyRequest, ClosedPort, closed_ports};
+use agent::closed_ports;
+use agent::protocol::{Answer, ClosedPort, Request};
 use cluster::{HarnessError, Ports};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -72,7 +73,7 @@ pub fn check(hosts: &[IdleHost<'_>]) -> Vec<Result<(), HarnessError>> {
     let mut pending = Vec::new();
     for host in &listening {
         let to = for_peers.iter().filter(|peer| peer.ip() != host.address).copied().collect();
-        pending.push((host.name, host.agent.send_any(AnyRequest::Connect { from: host.address, to })));
+        pending.push((host.name, host.agent.send_request(Request::Connect { from: host.address, to })));
     }
     let closed = closed_ports(None, &for_controller);
     let of_controller: Vec<_> =
@@ -80,22 +81,22 @@ pub fn check(hosts: &[IdleHost<'_>]) -> Vec<Result<(), HarnessError>> {
     let mut of_peers = Vec::new();
     for (from, answer) in pending {
         // A lost connection is reported below, by the next request.
-        if let Ok(AnyAnswer::ClosedPorts(closed)) = answer.wait_for_any(&|| {}) {
+        if let Ok(Answer::ClosedPorts(closed)) = answer.wait() {
             of_peers.extend(closed.into_iter().map(|port| Failure { from, port }));
         }
     }
 
     let mut results = Vec::new();
     for (host, addresses) in hosts.iter().zip(open) {
-        let stopped = addresses.and_then(|_| host.request(AnyRequest::StopListening));
+        let stopped = addresses.and_then(|_| host.request(Request::StopListening));
         results.push(stopped.and_then(|_| host.judge(&of_controller, &of_peers)));
     }
     results
 }
 
 impl IdleHost<'_> {
-    fn request(&self, request: AnyRequest) -> Result<AnyAnswer, HarnessError> {
-        let answer = self.agent.request_any(request);
+    fn request(&self, request: Request) -> Result<Answer, HarnessError> {
+        let answer = self.agent.request(request);
         answer.map_err(|why| HarnessError::new(format!("try the ports of {}", self.name), why))
     }
 
@@ -106,9 +107,9 @@ impl IdleHost<'_> {
             for_controller.iter().chain(for_peers).chain(maybe_for_peers).copied().collect();
         let address = self.address;
         let doing = format!("run a node on {}", self.name);
-        match self.request(AnyRequest::Listen { address, ports: ports.into_iter().collect() })? {
-            AnyAnswer::Listening(addresses) => Ok(addresses),
-            AnyAnswer::OtherAddresses(own) => {
+        match self.request(Request::Listen { address, ports: ports.into_iter().collect() })? {
+            Answer::Listening(addresses) => Ok(addresses),
+            Answer::OtherAddresses(own) => {
                 let why = format!(
                     "the host does not have the address {address}, as happens behind NAT; its addresses are: {}",
                     listed(own)

@@ -10,8 +10,7 @@ use super::deploy::AgentProgram;
 use super::session::Connection;
 use super::{HostLine, SshOptions};
 use crate::platform::ChildProcess;
-use agent::internal::{AnyAnswer, AnyRequest, DiskAnswer, DiskRequest};
-use agent::protocol::{Answer, Command as Line, Request, SourceFaults};
+use agent::protocol::{Answer, Command as Line, DiskAnswer, DiskRequest, Request, SourceFaults};
 use cluster::HarnessError;
 use history::NodeId;
 use linux::disk::DiskFaults;
@@ -289,11 +288,6 @@ impl RemoteHost {
         self.send_request(request)?.wait()
     }
 
-    /// Like [`RemoteHost::request`], also for requests that are not part of the released protocol.
-    pub(crate) fn request_any(&self, request: AnyRequest) -> Result<AnyAnswer, String> {
-        self.agent()?.request_any(request)
-    }
-
     /// Returns the connection to the agent, or an error if there is none.
     pub(super) fn agent(&self) -> Result<Arc<AgentConnection>, String> {
         locked(&self.agent).clone().ok_or_else(|| "the node's host is disconnected".to_owned())
@@ -331,8 +325,8 @@ impl RemoteHost {
         if let DiskRequest::SetModel(model) = request {
             locked(&self.active).disk_model = model;
         }
-        match self.request_any(AnyRequest::LossyDisk(request))? {
-            AnyAnswer::LossyDisk(answer) => Ok(answer),
+        match self.request(Request::LossyDisk(request))? {
+            Answer::LossyDisk(answer) => Ok(answer),
             other => {
                 Err(format!("the agent returned an unexpected answer; please report this bug: {other:?}"))
             }

@@ -69,21 +69,12 @@ const NETWORK_KEYS: [&str; 7] =
     ["name", "driver", "driver_opts", "internal", "ipam", "enable_ipv6", "attachable"];
 
 impl ComposeFile {
-    /// Lets Compose read a file, and those that `docker compose up` would apply to it. `command` is that of
-    /// the engine, such as `docker`.
+    /// Lets Compose read files, of which later ones override earlier ones, and those that `docker compose up`
+    /// would apply to them. `command` is that of the engine, such as `docker`.
     ///
     /// # Errors
-    /// If Compose is missing, or refuses the file.
-    pub fn read(command: &str, file: &Path) -> Result<ComposeFile, String> {
-        ComposeFile::read_all(command, &[file.to_owned()])
-    }
-
-    /// Like [`ComposeFile::read`], for files of which later ones override earlier ones.
-    ///
-    /// # Errors
-    /// Those of [`ComposeFile::read`].
-    #[doc(hidden)]
-    pub fn read_all(command: &str, files: &[PathBuf]) -> Result<ComposeFile, String> {
+    /// If Compose is missing, or refuses a file.
+    pub fn read(command: &str, files: &[PathBuf]) -> Result<ComposeFile, String> {
         let engine = Engine::new(command);
         for file in files {
             let name = if files.len() > 1 { format!("{}: ", file.display()) } else { String::new() };
@@ -107,7 +98,7 @@ impl ComposeFile {
         })
     }
 
-    /// Like [`ComposeFile::read_all`], but reuses the last result for a few seconds if the files are
+    /// Like [`ComposeFile::read`], but reuses the last result for a few seconds if the files are
     /// unchanged. A test reads its Compose file many times, and each start of Compose takes a tenth of a
     /// second.
     ///
@@ -130,7 +121,7 @@ impl ComposeFile {
             return Ok(recent.file.clone());
         }
 
-        let file = ComposeFile::read_all(command, files)?;
+        let file = ComposeFile::read(command, files)?;
         *last = Some(RecentFile { key, read_at: Instant::now(), file: file.clone() });
         Ok(file)
     }

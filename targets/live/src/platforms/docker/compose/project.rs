@@ -102,7 +102,7 @@ impl Project {
         limit: Duration,
         logs: Option<PathBuf>,
     ) -> Result<Project, String> {
-        let file = ComposeFile::read_all(engine.command(), files)?
+        let file = ComposeFile::read(engine.command(), files)?
             .selected(&selection.services)?
             .isolated(engine.command())?;
         file.check(nodes.values().map(|node| &node.service))?;

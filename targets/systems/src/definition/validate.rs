@@ -1,16 +1,16 @@
 //! Checks the rules of a parsed definition that its types do not enforce, such as unique names and ports.
 
-use super::Description;
+use super::Definition;
 use super::sections::Process;
 use crate::application::Application;
 use history::NodeId;
 use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Description {
+impl Definition {
     /// Derives the application and the number of nodes from the other fields, and checks everything. It must
     /// be called again after a setting has changed the size of a role.
-    pub(crate) fn checked(mut self) -> Result<Description, String> {
+    pub(crate) fn checked(mut self) -> Result<Definition, String> {
         self.application = Application::of(&self)?;
 
         let roles = &self.application.roles;

@@ -1,5 +1,4 @@
-//! The sections of a definition. Users of the library can read their public fields, but cannot name these
-//! types, so they may grow.
+//! The sections of a definition.
 
 use crate::application::Balance;
 use crate::probe::Probe;
@@ -246,7 +245,7 @@ impl Files {
 }
 
 /// A section `[workloads.NAME]`. This crate needs only the names of operations and arguments, and keeps the
-/// values for [`Description::workloads`](super::Description::workloads).
+/// values for [`Definition::workloads`](super::Definition::workloads).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WorkloadSection {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -3,7 +3,7 @@
 //! The user may name such a program in place of a definition file. Then a definition is generated for it. All
 //! Maelstrom definitions, generated or written, get the same default settings and may use only a few keys.
 
-use super::Description;
+use super::Definition;
 use super::sections::{ClientDefinition, Process};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -67,14 +67,14 @@ impl ClientDefinition {
     }
 }
 
-impl Description {
+impl Definition {
     /// Returns whether its process speaks Maelstrom's protocol on its standard streams.
     pub fn speaks_maelstrom(&self) -> bool {
         self.client.speaks_maelstrom()
     }
 
     /// Generates the definition for a program; `None` if the file is not a program.
-    pub(super) fn of_program(path: &Path) -> Option<Result<Description, String>> {
+    pub(super) fn of_program(path: &Path) -> Option<Result<Definition, String>> {
         let file = path.file_name()?.to_string_lossy();
         if !is_program(path) {
             return None;
@@ -88,7 +88,7 @@ impl Description {
         let text = format!(
             "name = {name:?}\nnodes = 5\nclient = {{ driver = {DRIVER:?}, directory = {directory} }}\n\n[[process]]\nname = \"node\"\nstart = [{start}]\n"
         );
-        Some(Description::parse(&text, Some(home)))
+        Some(Definition::parse(&text, Some(home)))
     }
 
     /// Adds the settings and faults that a Maelstrom definition has by default.

@@ -1,7 +1,7 @@
 //! The definition of a system, parsed once: how to run its nodes, how clients reach them, and what it
 //! guarantees. `docs/reference/definitions.md` describes the format.
 //!
-//! A new key is a field of [`Description`] or of one of its sections, and its check in `validate.rs`.
+//! A new key is a field of [`Definition`] or of one of its sections, and its check in `validate.rs`.
 
 mod conditions;
 mod node_program;
@@ -30,7 +30,7 @@ use toml::Spanned;
 /// Everything that the definition of a system says. A run carries it, and never reads the text again.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Description {
+pub struct Definition {
     /// The system's name in run directories and reports.
     #[serde(default)]
     pub name: String,
@@ -109,11 +109,11 @@ pub struct Description {
 }
 
 /// The default of `nodes`.
-pub(crate) fn three() -> u16 {
+fn three() -> u16 {
     3
 }
 
-impl Description {
+impl Definition {
     /// Returns the roles of the nodes, which of them clients use, and the operations and faults of the user.
     pub fn application(&self) -> &Application {
         &self.application

@@ -6,21 +6,21 @@ use crate::variables::{NodeVariables, Variables};
 use std::path::Path;
 
 /// Parses a definition with this section `[members]` and this argument of the process.
-fn parse(members: &str, argument: &str) -> Result<Description, String> {
+fn parse(members: &str, argument: &str) -> Result<Definition, String> {
     let text = format!(
         "name = \"kv\"\n[[process]]\nname = \"kv\"\nstart = [\"kv\", \"{argument}\"]\nports = {{ client = 7000 }}\n\
              [members]\n{members}\n[client]\ncommand = [\"c\"]\n[guarantees]\nregister = \"linearizable\""
     );
-    Description::parse(&text, None)
+    Definition::parse(&text, None)
 }
 
-fn shipped(name: &str) -> Description {
+fn shipped(name: &str) -> Definition {
     let (_, text) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == name).unwrap();
-    Description::parse(text, None).unwrap()
+    Definition::parse(text, None).unwrap()
 }
 
 /// Fills in a text of a definition for the first of this many nodes.
-fn render(definition: &Description, count: u16, text: &str) -> String {
+fn render(definition: &Definition, count: u16, text: &str) -> String {
     let node = |id: u16| NodeVariables {
         id,
         name: format!("n{id}"),
@@ -73,7 +73,7 @@ fn processes_have_names_and_files_of_their_own() {
         };
         let processes = process("kv", "client", "a") + &process(second, "peer", text);
         let rest = "[client]\ncommand = [\"c\"]\n[guarantees]\nregister = \"linearizable\"";
-        Description::parse(&format!("name = \"kv\"\n{processes}{rest}"), None)
+        Definition::parse(&format!("name = \"kv\"\n{processes}{rest}"), None)
     };
     assert!(parse("proxy", "a").is_ok(), "they may share a file");
     assert!(parse("kv", "a").unwrap_err().contains("two processes have the name \"kv\""));
@@ -85,7 +85,7 @@ fn the_files_of_the_supervisor_cannot_be_replaced() {
     let parse = |file: &str| {
         let process =
             format!("[[process]]\nname = 'kv'\nstart = ['kv']\nports.client = 1\nfiles.'{file}' = 'a'");
-        Description::parse(
+        Definition::parse(
             &format!("name = 'kv'\n{process}\n[client]\ncommand = ['c']\n[guarantees]\nset = true"),
             None,
         )
@@ -102,10 +102,10 @@ fn names_and_numbers_are_read_as_people_type_them() {
     let text = "name = 'kv'\nnodes = 3.0\n[[process]]\nname = 'kv'\nstart = ['kv']\nstop = 'sigint'\n\
                     ports = { client = '7000' }\n[cluster]\nstart_seconds = 6e1\n[client]\ndriver = 'MySQL'\n\
                     isolation = 'READ COMMITTED'\n[guarantees]\nset = true";
-    let definition = Description::parse(text, None).unwrap();
+    let definition = Definition::parse(text, None).unwrap();
     let numbers = (definition.nodes, definition.ports()["client"], definition.cluster.start_seconds);
     assert_eq!((numbers, definition.processes[0].stop.as_deref()), ((3, 7000, Some(60)), Some("INT")));
-    assert!(crate::drivers::driver(&definition.client, Path::new("tribunal")).is_ok());
+    assert!(definition.driver(Path::new("tribunal"), &crate::drivers::RunFacts::default()).is_ok());
     for (old, new, expected) in [
         ("3.0", "3.5", "3.5 is not a whole number"),
         ("3.0", "0", "1 to 99 nodes"),
@@ -113,7 +113,7 @@ fn names_and_numbers_are_read_as_people_type_them() {
         ("name = 'kv'\nstart", "name = 'bin/kv'\nstart", "without /"),
         ("set = true", "set = 1", "a consistency level in quotes"),
     ] {
-        let error = Description::parse(&text.replace(old, new), None).unwrap_err();
+        let error = Definition::parse(&text.replace(old, new), None).unwrap_err();
         assert!(error.contains(expected), "{new}: {error}");
     }
 }
@@ -145,7 +145,7 @@ fn a_missing_name_or_process_is_named() {
         ("name = 'a'", "there is no [[process]]"),
         ("name = 'a'\n[[process]]\nstart = ['a']", "missing field `name`"),
     ] {
-        let error = Description::parse(text, None).unwrap_err();
+        let error = Definition::parse(text, None).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
@@ -153,7 +153,7 @@ fn a_missing_name_or_process_is_named() {
 #[test]
 fn default_guarantees_differ_from_written_ones() {
     let text = "name = 'a'\n[[process]]\nname = 'a'\nstart = ['a']\n# [guarantees]\n";
-    let has_them = |text: &str| Description::parse(text, None).unwrap().has_guarantees();
+    let has_them = |text: &str| Definition::parse(text, None).unwrap().has_guarantees();
     assert_eq!([has_them(text), has_them(&text.replace("# ", ""))], [false, true]);
 }
 
@@ -161,11 +161,11 @@ fn default_guarantees_differ_from_written_ones() {
 fn a_client_of_compose_services_names_a_port_by_its_number() {
     let text = "name = 'a'\ncompose = 'c.yml'\nroles = { web = 1, db = 1 }\nguarantees.set = true\n\
                 client = { driver = 'redis', role = 'db', port = 6379 }";
-    let description = Description::parse(text, None).unwrap();
+    let description = Definition::parse(text, None).unwrap();
     let ports = |node| Vec::from_iter(description.processes_of(NodeId(node))[0].ports.clone());
     assert_eq!([ports(1), ports(2)], [vec![], vec![(description.client.port.clone(), 6379)]]);
     assert!(
-        Description::parse(&text.replace("6379", "'sql'"), None)
+        Definition::parse(&text.replace("6379", "'sql'"), None)
             .unwrap_err()
             .contains("the number of its port")
     );
@@ -174,7 +174,7 @@ fn a_client_of_compose_services_names_a_port_by_its_number() {
 #[test]
 fn a_definition_means_the_same_with_the_line_ends_of_windows() {
     for (name, text) in SHIPPED_DEFINITIONS {
-        let processes = |text: &str| format!("{:?}", Description::parse(text, None).unwrap().processes);
+        let processes = |text: &str| format!("{:?}", Definition::parse(text, None).unwrap().processes);
         assert_eq!(processes(&text.replace('\n', "\r\n")), processes(text), "{name}");
     }
 }

@@ -4,7 +4,7 @@
 //! must not be changed to a string. These settings are found by a scan of the words in template tags, without
 //! parsing: `{% if settings.sync %}` tests the setting `sync`.
 
-use super::Description;
+use super::Definition;
 use std::collections::BTreeSet;
 use toml::de::DeValue;
 
@@ -44,7 +44,7 @@ fn tested_by(expression: &str) -> Vec<String> {
     settings
 }
 
-impl Description {
+impl Definition {
     /// Returns the value to store for a changed setting. If the setting is a boolean that a condition tests,
     /// a string is converted to a boolean or refused, because any non-empty string would count as true.
     pub(crate) fn for_condition(

@@ -1,7 +1,7 @@
 //! The sections `[[scenario]]` of a definition: each is one promise of the system, with the settings, the
 //! load and the faults that test it.
 
-use super::Description;
+use super::Definition;
 use crate::ranges::SettingRange;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ pub enum ScenarioFor {
     Search,
 }
 
-impl Description {
+impl Definition {
     /// Returns the scenario that the settings select, if they do.
     pub fn scenario(&self) -> Option<&Scenario> {
         let name = self.settings.get(SETTING)?.as_str()?;

@@ -1,10 +1,10 @@
-//! Parses the TOML text of a definition into a [`Description`].
+//! Parses the TOML text of a definition into a [`Definition`].
 //!
 //! The text is deserialized first. Then the parts that it need not spell out are added: a placeholder process
 //! for each container, the processes of the built-in ("shipped") definitions that it names with `use`, and
 //! default faults. Finally, `validate.rs` checks the result.
 
-use super::Description;
+use super::Definition;
 use super::conditions::tested_settings;
 use super::sections::Process;
 use crate::shipped::SHIPPED_DEFINITIONS;
@@ -21,15 +21,15 @@ const USUAL_FAULTS: [&str; 4] = ["partition", "kill", "pause", "packets"];
 /// The name that the port for clients gets in a service of a Compose file, or in a pod.
 const SERVICE_PORT: &str = "client";
 
-impl Description {
+impl Definition {
     /// Reads a definition from a file. A program stands for one whose nodes speak Maelstrom's protocol.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what
     /// is expected.
-    pub fn read(path: &Path) -> Result<Description, HarnessError> {
-        if let Some(description) = Description::of_program(path) {
-            return description.map_err(|why| unreadable(path, why));
+    pub fn read(path: &Path) -> Result<Definition, HarnessError> {
+        if let Some(definition) = Definition::of_program(path) {
+            return definition.map_err(|why| unreadable(path, why));
         }
         if path.is_dir() {
             let advice =
@@ -41,7 +41,7 @@ impl Description {
         let file = path.canonicalize().map_err(|error| unreadable(path, error.to_string()))?;
         let home = file.parent().map(Path::to_owned);
 
-        Description::parse(&text, home).map_err(|why| unreadable(path, with_line(why, &text)))
+        Definition::parse(&text, home).map_err(|why| unreadable(path, with_line(why, &text)))
     }
 
     /// Parses and checks the text of a definition. `home` is the directory of its file; `None` if it is part
@@ -49,39 +49,39 @@ impl Description {
     ///
     /// # Errors
     /// If the text is not a valid definition. The error says where the mistake is and what is expected.
-    pub fn parse(text: &str, home: Option<PathBuf>) -> Result<Description, String> {
-        let description = Description { home, ..Description::unchecked(text)? };
-        if !description.written.contains("name") {
+    pub fn parse(text: &str, home: Option<PathBuf>) -> Result<Definition, String> {
+        let definition = Definition { home, ..Definition::unchecked(text)? };
+        if !definition.written.contains("name") {
             return Err("there is no `name`; begin with a line such as name = \"shop\"".to_owned());
         }
-        description.checked()
+        definition.checked()
     }
 
     /// Parses a text, and fills in the processes and defaults that it need not write.
-    pub(crate) fn unchecked(text: &str) -> Result<Description, String> {
+    fn unchecked(text: &str) -> Result<Definition, String> {
         // The parser keeps the line ends of the file in texts of several lines, and a shell takes CR for part
         // of a word.
-        let mut description = deserialize(&text.replace("\r\n", "\n"))?;
+        let mut definition = deserialize(&text.replace("\r\n", "\n"))?;
 
-        if description.has_containers() {
-            description.add_services()?;
+        if definition.has_containers() {
+            definition.add_services()?;
         }
-        description.add_shipped_processes()?;
+        definition.add_shipped_processes()?;
 
-        if !description.has_guarantees() {
-            description.guarantees.faults = USUAL_FAULTS.map(str::to_owned).to_vec();
+        if !definition.has_guarantees() {
+            definition.guarantees.faults = USUAL_FAULTS.map(str::to_owned).to_vec();
         }
-        if description.speaks_maelstrom() {
-            description.add_maelstrom_defaults();
+        if definition.speaks_maelstrom() {
+            definition.add_maelstrom_defaults();
         }
 
-        let has_own_size = description.written.contains("nodes") || description.members.is_some();
-        if !description.roles.is_empty() && has_own_size {
+        let has_own_size = definition.written.contains("nodes") || definition.members.is_some();
+        if !definition.roles.is_empty() && has_own_size {
             return Err(
                 "[roles] excludes `nodes` and [members]: each role has a fixed number of nodes".to_owned()
             );
         }
-        Ok(description)
+        Ok(definition)
     }
 
     /// Adds a process for each service of the Compose file, or each workload. It is never started, and only
@@ -154,7 +154,7 @@ fn unreadable(path: &Path, why: String) -> HarnessError {
 }
 
 /// Returns what a text says literally.
-fn deserialize(text: &str) -> Result<Description, String> {
+fn deserialize(text: &str) -> Result<Definition, String> {
     let mut table = DeTable::parse(text).map_err(|error| error.to_string())?;
     let written = table.get_ref().keys().map(|key| key.get_ref().to_string()).collect();
     let tested_settings =
@@ -168,11 +168,11 @@ fn deserialize(text: &str) -> Result<Description, String> {
         }
     }
 
-    let description = Description::deserialize(Deserializer::from(table)).map_err(|mut error| {
+    let definition = Definition::deserialize(Deserializer::from(table)).map_err(|mut error| {
         error.set_input(Some(text));
         error.to_string()
     })?;
-    Ok(Description { source: text.to_owned(), written, tested_settings, ..description })
+    Ok(Definition { source: text.to_owned(), written, tested_settings, ..definition })
 }
 
 /// Gives a process with `use` the `name` that all processes need, after checking that it says only where and
@@ -191,13 +191,13 @@ fn name_after_use(process: &mut DeTable<'_>) -> Result<(), String> {
 }
 
 /// Returns the shipped definition that a process names with `use`.
-fn shipped_part(name: &str) -> Result<Description, String> {
+fn shipped_part(name: &str) -> Result<Definition, String> {
     let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == name) else {
         let known: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
         return Err(format!("use = {name:?}: use one of {}", known.join(", ")));
     };
 
-    let part = Description::unchecked(text)?;
+    let part = Definition::unchecked(text)?;
     if !part.roles.is_empty() {
         return Err(format!(
             "use = {name:?}: it has roles of its own; copy them from `tribunal show {name}`"
