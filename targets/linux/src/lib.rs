@@ -19,6 +19,7 @@ pub mod pidfd;
 #[doc(hidden)]
 pub mod portable_program;
 pub mod preemption;
+pub mod proc;
 pub mod process;
 pub mod scheduling;
 #[doc(hidden)]

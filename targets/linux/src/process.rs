@@ -8,6 +8,7 @@
 #![expect(unsafe_code, reason = "prctl(2) between fork(2) and execve(2), kill(2)")]
 
 use crate::pidfd::ProcessHandle;
+use crate::proc::{self, Stat};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -40,8 +41,8 @@ impl Process {
     /// Returns the process that has this pid now; `None` if there is none, or it has ended and was not reaped
     /// yet.
     pub fn of(pid: u32) -> Option<Process> {
-        let stat = Stat::of(pid).filter(|stat| !has_ended(stat.state))?;
-        Some(Process { pid, birth: stat.birth })
+        let stat = proc::stat(pid).ok().filter(|stat| !has_ended(stat.state))?;
+        Some(Process { pid, birth: stat.starttime })
     }
 
     /// Returns whether this process has ended, even if it was not reaped yet.
@@ -57,7 +58,7 @@ impl Process {
         let pid = i32::try_from(self.pid).map_err(|_| io::Error::from_raw_os_error(libc::ESRCH))?;
         let handle = ProcessHandle::open(self.pid);
         // From here on the handle refers to one process. If that is the right one, it stays the right one.
-        if Stat::of(self.pid).map(|stat| stat.birth) != Some(self.birth) {
+        if proc::stat(self.pid).ok().map(|stat| stat.starttime) != Some(self.birth) {
             return Err(io::Error::from_raw_os_error(libc::ESRCH));
         }
         if let Ok(handle) = handle {
@@ -128,35 +129,35 @@ pub fn is_stopped(pid: u32) -> Option<bool> {
 fn states(pid: u32) -> Vec<char> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let stats =
-        threads.filter_map(|thread| Stat::read(&fs::read_to_string(thread.path().join("stat")).ok()?));
+        threads.filter_map(|thread| proc::stat(format!("{pid}/task/{}", thread.file_name().display())).ok());
     stats.map(|stat| stat.state).filter(|state| !has_ended(*state)).collect()
 }
 
 /// Returns the children of a process that have not ended.
 pub fn children(pid: u32) -> Vec<Process> {
-    let children = all().into_iter().filter(|(_, stat)| stat.parent == pid);
+    let children = all().into_iter().filter(|(_, stat)| stat.ppid.cast_unsigned() == pid);
     children.filter_map(|(child, _)| Process::of(child)).collect()
 }
 
 /// Returns the kernel's letter for the state of a process or thread; `None` if there is none with this id.
 pub(crate) fn state(id: u32) -> Option<char> {
-    Some(Stat::of(id)?.state)
+    Some(proc::stat(id).ok()?.state)
 }
 
 /// Returns the pid of the parent of a process or thread; `None` if there is none with this id.
 pub(crate) fn parent(id: u32) -> Option<u32> {
-    Some(Stat::of(id)?.parent)
+    Some(proc::stat(id).ok()?.ppid.cast_unsigned())
 }
 
 fn all() -> BTreeMap<u32, Stat> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    numbers.filter_map(|number| Some((number, Stat::of(number)?))).collect()
+    numbers.filter_map(|number| Some((number, proc::stat(number).ok()?))).collect()
 }
 
 /// Returns a process (first), its descendants, and the process group that it leads.
 pub fn tree_and_group(pid: u32) -> Vec<Process> {
-    gather(pid, |stat| stat.group == pid)
+    gather(pid, |stat| stat.pgrp.cast_unsigned() == pid)
 }
 
 /// Returns the process `pid` (first), every process that `belongs`, and all their descendants. For a
@@ -174,7 +175,8 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     let mut known: BTreeSet<u32> = found.iter().copied().collect();
     let mut next = 0;
     while let Some(parent) = found.get(next).copied() {
-        let children = all.iter().filter(|(_, stat)| stat.parent == parent).map(|(number, _)| *number);
+        let children =
+            all.iter().filter(|(_, stat)| stat.ppid.cast_unsigned() == parent).map(|(number, _)| *number);
         found.extend(children.filter(|child| known.insert(*child)));
         if let Some(group) = represented_group(parent) {
             let members = all.keys().copied().filter(|pid| !known.contains(pid) && is_in_group(*pid, &group));
@@ -184,7 +186,7 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
         }
         next += 1;
     }
-    found.into_iter().map(|pid| Process { pid, birth: all[&pid].birth }).collect()
+    found.into_iter().map(|pid| Process { pid, birth: all[&pid].starttime }).collect()
 }
 
 /// Returns the cgroup that a process represents. Only this program itself does so, as
@@ -258,38 +260,6 @@ fn set_parent_death_signal(signal: i32, parent: u32) -> io::Result<()> {
     }
 }
 
-/// The fields of `/proc/PID/stat`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stat {
-    /// The kernel's letter for its state.
-    state: char,
-    parent: u32,
-    group: u32,
-    /// The start time, in clock ticks since boot.
-    birth: u64,
-}
-
-impl Stat {
-    fn of(pid: u32) -> Option<Stat> {
-        Stat::read(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
-    }
-
-    fn read(text: &str) -> Option<Stat> {
-        // The second field is a name in parentheses, which may contain anything. So the list begins with the
-        // third.
-        const FIRST: usize = 3;
-        const START_TIME: usize = 22;
-        let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-        let [state, parent, group] = fields.first_chunk()?;
-        Some(Stat {
-            state: state.chars().next()?,
-            parent: parent.parse().ok()?,
-            group: group.parse().ok()?,
-            birth: fields.get(START_TIME - FIRST)?.parse().ok()?,
-        })
-    }
-}
-
 /// Returns whether this letter stands for a process or thread that has ended and was not reaped yet.
 fn has_ended(state: char) -> bool {
     matches!(state, 'Z' | 'X' | 'x')
@@ -341,16 +311,7 @@ mod tests {
     }
 
     fn has_state(pid: u32, state: char) -> bool {
-        Stat::of(pid).is_some_and(|stat| stat.state == state)
-    }
-
-    #[test]
-    fn a_name_with_parentheses_does_not_hide_the_fields() {
-        let rest = "7 12 12 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 9876 1 1";
-        let stat = Stat::read(&format!("12 (a) T (b)) S {rest}")).unwrap();
-        assert_eq!(stat, Stat { state: 'S', parent: 7, group: 12, birth: 9876 });
-        assert_eq!(Stat::read("12 (node) T 1 12"), None);
-        assert_eq!(Stat::read("nonsense"), None);
+        proc::stat(pid).is_ok_and(|stat| stat.state == state)
     }
 
     #[test]

@@ -75,7 +75,7 @@ fn is_warden_cleaning_up() -> bool {
         let directory = process.path();
         let Some(controller) = controller_in(&read_lossy(&directory.join("cmdline"))) else { return false };
         // In another PID namespace, the controller's PID means another process.
-        Process::of(controller).is_none() && is_in_this_namespace(&read_lossy(&directory.join("status")))
+        Process::of(controller).is_none() && !is_in_nested_namespace(process.file_name().display())
     })
 }
 
@@ -84,11 +84,9 @@ fn read_lossy(file: &Path) -> String {
     String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
 }
 
-/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. A process in a nested
-/// namespace has several PIDs in the line `NSpid`.
-fn is_in_this_namespace(status: &str) -> bool {
-    let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-    pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
+/// Whether a process is in a PID namespace below that of this one. It then has several PIDs.
+fn is_in_nested_namespace(process: impl std::fmt::Display) -> bool {
+    linux::proc::status(process).is_ok_and(|status| status.nspid.is_some_and(|pids| pids.len() > 1))
 }
 
 /// Returns the PID of the controller in the command line of a warden, as `/proc/PID/cmdline` has it; `None`
@@ -154,8 +152,7 @@ mod tests {
     fn the_controller_of_a_warden_is_found_in_its_command_line() {
         assert_eq!(controller_in("tribunal\0warden\0--controller\x007\0--directory\0/runs/1\0"), Some(7));
         assert_eq!(controller_in("tribunal\0test\0warden\0--controller\x007\0"), None);
-        assert!(is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\n"));
-        assert!(!is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\t7\n"), "it runs in a container");
+        assert!(!is_in_nested_namespace("self"));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! kernel cannot reclaim. "Version 1" and "version 2" are the two cgroup interfaces, with different files.
 
 use super::hierarchy::{Controller, Hierarchy};
+use crate::proc;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -22,7 +23,7 @@ const IN_USE: [&str; 8] =
 /// available, or what is left in one of its cgroups, or half of its address space, whichever is least.
 /// Returns `None` if the kernel does not report it.
 pub fn available_memory() -> Option<u64> {
-    let machine = available(&fs::read_to_string("/proc/meminfo").ok()?)?;
+    let machine = proc::memory().ok()?.mem_available?;
     // Stacks, code and the reserves of the allocator take much of a limited address space.
     let addressable = address_space().map_or(u64::MAX, |limit| limit / 2);
     let own = machine.min(addressable);
@@ -34,12 +35,6 @@ fn address_space() -> Option<u64> {
     let limits = fs::read_to_string("/proc/self/limits").ok()?;
     let line = limits.lines().find_map(|line| line.strip_prefix("Max address space"))?;
     line.split_whitespace().next()?.parse().ok()
-}
-
-/// Parses the available memory in the text of `/proc/meminfo`.
-fn available(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 /// The cgroups around a process that limit its memory, each with its limit in bytes.
@@ -105,10 +100,7 @@ mod tests {
 
     #[test]
     fn the_available_memory_is_at_most_that_of_the_machine() {
-        assert_eq!(available("MemTotal: 24594936 kB\nMemAvailable:   23560124 kB\n"), Some(23560124 << 10));
-        assert_eq!(available("MemTotal: 24594936 kB\n"), None);
-        let total = fs::read_to_string("/proc/meminfo").unwrap().replace("MemTotal", "MemAvailable");
-        assert!((1 << 20..=available(&total).unwrap()).contains(&available_memory().unwrap()));
+        assert!((1 << 20..=proc::memory().unwrap().mem_total).contains(&available_memory().unwrap()));
     }
 
     #[test]

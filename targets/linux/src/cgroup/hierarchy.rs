@@ -5,6 +5,7 @@
 //! a process in each of them.
 
 use super::error::CgroupError;
+use crate::proc::{self, Mount};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,7 +41,7 @@ pub struct Hierarchy {
     pub mount: PathBuf,
     /// The cgroup that the mount point shows, as a path in the hierarchy; in a container it need not
     /// be `/`.
-    pub(super) root: String,
+    pub(super) root: PathBuf,
 }
 
 impl Hierarchy {
@@ -49,8 +50,8 @@ impl Hierarchy {
     /// # Errors
     /// If there is none.
     pub fn with(controller: Controller) -> Result<Hierarchy, CgroupError> {
-        let path = Path::new("/proc/self/mountinfo");
-        let mounts = fs::read_to_string(path).map_err(CgroupError::at("read", path))?;
+        let mounts =
+            proc::mounts("self").map_err(|why| CgroupError::new("read /proc/self/mountinfo", why))?;
         choose(&mounts, controller, |mount| offers(mount, controller)).ok_or_else(|| {
             let why = io::Error::new(io::ErrorKind::NotFound, "no mounted hierarchy has this controller");
             CgroupError::new(format!("find cgroups for {}", controller.name()), why)
@@ -86,36 +87,35 @@ fn offers(mount: &Path, controller: Controller) -> bool {
     controllers.split_whitespace().any(|name| name == controller.name())
 }
 
-/// Returns the hierarchy that has this controller; `None` if there is none. `mounts` is the text of
-/// `/proc/self/mountinfo`, and `has` checks whether the hierarchy of version 2 at a mount point has the
-/// controller. Hierarchies of version 1 come first: if one has the controller, that of version 2 lacks it.
-pub(super) fn choose(mounts: &str, controller: Controller, has: impl Fn(&Path) -> bool) -> Option<Hierarchy> {
-    let all: Vec<(String, Hierarchy)> = mounts.lines().filter_map(mounted).collect();
-    for (options, hierarchy) in &all {
-        if !hierarchy.unified && options.split(',').any(|option| option == controller.name()) {
-            return Some(hierarchy.clone());
-        }
+/// Returns the hierarchy among `mounts` that has this controller; `None` if there is none. `has` checks
+/// whether the hierarchy of version 2 at a mount point has the controller. Hierarchies of version 1 come
+/// first: if one has the controller, that of version 2 lacks it.
+pub(super) fn choose(
+    mounts: &[Mount],
+    controller: Controller,
+    has: impl Fn(&Path) -> bool,
+) -> Option<Hierarchy> {
+    let of_version_1 = mounts.iter().find(|mount| {
+        mount.file_system == "cgroup" && mount.options.iter().any(|option| option == controller.name())
+    });
+    if let Some(mount) = of_version_1 {
+        return hierarchy_of(mount);
     }
 
     // Version 2 can freeze groups without a controller.
-    let mut hierarchies = all.into_iter().map(|(_, hierarchy)| hierarchy);
+    let mut hierarchies = mounts.iter().filter_map(hierarchy_of);
     hierarchies
         .find(|hierarchy| hierarchy.unified && (controller == Controller::Freezer || has(&hierarchy.mount)))
 }
 
-/// Parses a line of `/proc/PID/mountinfo` (proc(5)): a hierarchy and its mount options.
-fn mounted(line: &str) -> Option<(String, Hierarchy)> {
-    let (mount, filesystem) = line.split_once(" - ")?;
-    let mut filesystem = filesystem.split(' ');
-    let unified = match filesystem.next()? {
+/// Returns the hierarchy that a mount shows; `None` for other file systems.
+fn hierarchy_of(mount: &Mount) -> Option<Hierarchy> {
+    let unified = match mount.file_system.as_str() {
         "cgroup" => false,
         "cgroup2" => true,
         _ => return None,
     };
-    let mut fields = mount.split(' ').skip(3);
-    let root = fields.next()?.to_owned();
-    let mount = PathBuf::from(fields.next()?);
-    Some((filesystem.nth(1)?.to_owned(), Hierarchy { unified, mount, root }))
+    Some(Hierarchy { unified, mount: mount.at.clone(), root: mount.root.clone() })
 }
 
 /// Returns the group for this controller in the lines of `/proc/PID/cgroup`.
@@ -135,8 +135,8 @@ fn group(lines: &str, unified: bool, controller: Controller) -> Option<String> {
 /// Returns the path of every cgroup with a name that begins with this prefix, in every mounted
 /// hierarchy: so the groups that a killed process has left can be found.
 pub fn find(prefix: &str) -> Vec<PathBuf> {
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    find_below(mounts.lines().filter_map(mounted).map(|(_, hierarchy)| hierarchy.mount).collect(), prefix)
+    let mounts = proc::mounts("self").unwrap_or_default();
+    find_below(mounts.iter().filter_map(hierarchy_of).map(|hierarchy| hierarchy.mount).collect(), prefix)
 }
 
 /// Returns the path of every cgroup below these with a name that begins with this prefix.
@@ -196,10 +196,14 @@ mod tests {
         41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n";
     const TWO: &str = "31 23 0:28 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate\n";
 
+    fn parsed(table: &str) -> Vec<Mount> {
+        proc::parse_mounts(table.as_bytes()).unwrap()
+    }
+
     #[test]
     fn controllers_are_found_in_either_version() {
         let found = |mounts, controller, has: bool| {
-            let hierarchy: Hierarchy = choose(mounts, controller, |_| has)?;
+            let hierarchy: Hierarchy = choose(&parsed(mounts), controller, |_| has)?;
             Some((hierarchy.unified, hierarchy.mount.display().to_string()))
         };
         let at = |unified, mount: &str| Some((unified, mount.to_owned()));
@@ -225,10 +229,10 @@ mod tests {
         assert_eq!(group(lines, false, Controller::Cpu), Some("/x".to_owned()));
         assert_eq!(group(lines, true, Controller::Cpu), Some("/y/z".to_owned()));
         assert_eq!(group(lines, false, Controller::Freezer), None);
-        let memory = choose(ONE, Controller::Memory, |_| false).unwrap();
+        let memory = choose(&parsed(ONE), Controller::Memory, |_| false).unwrap();
         assert_eq!(memory.below("/docker/4711/a b"), Some(PathBuf::from("/sys/fs/cgroup/memory/a b")));
         assert_eq!(memory.below("/docker/4712"), None);
-        let cpu = choose(ONE, Controller::Cpu, |_| false).unwrap();
+        let cpu = choose(&parsed(ONE), Controller::Cpu, |_| false).unwrap();
         assert_eq!(cpu.below("/../other"), None, "outside of this process's cgroup namespace");
     }
 }

@@ -341,7 +341,7 @@ mod tests {
         let file = place.path().join("cpu.max");
         fs::write(&file, "max").unwrap();
         let before = SavedSettings::of([file.clone()]).unwrap();
-        let hierarchy = Hierarchy { unified: true, mount: group.clone(), root: "/".to_owned() };
+        let hierarchy = Hierarchy { unified: true, mount: group.clone(), root: "/".into() };
         let limit = Limit::Cpu { permille: 10 };
         let mut limit = AppliedLimit::unset(limit, hierarchy, group, false);
         limit.before = before;

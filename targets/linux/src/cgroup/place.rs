@@ -198,7 +198,7 @@ mod tests {
         group(&mount, "domain", "", "memory");
         group(&slice, "domain", "", "");
         group(&session, "domain", "1\n2\n", "");
-        let two = Hierarchy { unified: true, mount: mount.clone(), root: "/".to_owned() };
+        let two = Hierarchy { unified: true, mount: mount.clone(), root: "/".into() };
         attributes::set(&slice, "tribunal.try", "").expect("the file system has extended attributes");
         let made = |controller| create_group(&two, controller, &session, "tribunal-test").unwrap();
         // Freezing needs no controller, so the group is created where the processes are.
@@ -226,7 +226,7 @@ mod tests {
         let session = place.path().join("mount/session");
         group(&mount, "domain threaded", "", "");
         group(&session, "domain", "1\n", "");
-        let two = Hierarchy { unified: true, mount, root: "/".to_owned() };
+        let two = Hierarchy { unified: true, mount, root: "/".into() };
         let why = create_group(&two, Controller::Cpu, &session, "tribunal-test").unwrap_err().to_string();
         assert!(
             why.contains("session: it contains processes") && why.contains("mount: it is a threaded"),

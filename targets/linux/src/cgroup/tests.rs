@@ -85,12 +85,12 @@ fn a_process_that_exceeds_its_memory_limit_is_killed() {
 #[ignore = "real: needs root and control groups"]
 fn a_frozen_process_does_not_run_in_either_version() {
     require("freeze", Limit::Freeze);
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
+    let mut mounts = crate::proc::mounts("self").unwrap();
     let mut hierarchies = vec![Hierarchy::with(Controller::Freezer).unwrap()];
     // Beside a hierarchy of version 1 there is often one of version 2 with hardly any controllers, which can
     // at least freeze.
-    let only: Vec<&str> = mounts.lines().filter(|line| line.contains(" - cgroup2 ")).collect();
-    hierarchies.extend(super::hierarchy::choose(&only.join("\n"), Controller::Freezer, |_| false));
+    mounts.retain(|mount| mount.file_system == "cgroup2");
+    hierarchies.extend(super::hierarchy::choose(&mounts, Controller::Freezer, |_| false));
     for hierarchy in hierarchies {
         let busy = shell("while :; do :; done");
         let mut limit =

@@ -6,6 +6,7 @@
 #![expect(unsafe_code, reason = "ptrace(2), to see whether it is forbidden")]
 
 use super::{memory, skew};
+use crate::proc;
 use std::fs;
 
 /// The number of the capability CAP_SYS_PTRACE.
@@ -53,24 +54,23 @@ pub fn refusal(thread: i32) -> String {
     if let Err(why) = check_support() {
         return why;
     }
-    let status = fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
-    reason(&status, yama(), capable())
+    reason(tracer(thread), yama(), capable())
 }
 
 /// Returns whether another process traces this thread.
 pub fn is_traced(thread: i32) -> bool {
-    tracer(&fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default()).is_some()
+    tracer(thread).is_some()
 }
 
-/// Returns the pid of the tracer in a `/proc/PID/status`.
-fn tracer(status: &str) -> Option<&str> {
-    let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?;
-    Some(tracer.trim()).filter(|pid| *pid != "0")
+/// Returns the pid of the process that traces a thread.
+fn tracer(thread: i32) -> Option<i32> {
+    let status = proc::status(thread).ok()?;
+    (status.tracerpid != 0).then_some(status.tracerpid)
 }
 
-/// Returns the reason for a process with this `/proc/PID/status`, on a machine where children can be traced.
-fn reason(status: &str, scope: u32, capable: bool) -> String {
-    if let Some(tracer) = tracer(status) {
+/// Returns the reason for a process with this tracer, on a machine where children can be traced.
+fn reason(tracer: Option<i32>, scope: u32, capable: bool) -> String {
+    if let Some(tracer) = tracer {
         return format!("process {tracer} traces it already (a debugger, strace); end that first");
     }
     let why = match (scope, capable) {
@@ -89,11 +89,9 @@ fn reason(status: &str, scope: u32, capable: bool) -> String {
 /// Returns what to do if this process is in a sandbox that filters system calls, as containers are; otherwise
 /// nothing.
 fn filtered() -> &'static str {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mode = status.lines().find_map(|line| line.strip_prefix("Seccomp:")).unwrap_or_default();
-    match mode.trim() {
+    match proc::status("self").ok().and_then(|status| status.seccomp) {
         // Mode 2 is `SECCOMP_MODE_FILTER`.
-        "2" => " by the system call filter (seccomp) of this container: add the capability SYS_PTRACE",
+        Some(2) => " by the system call filter (seccomp) of this container: add the capability SYS_PTRACE",
         _ => "",
     }
 }
@@ -106,10 +104,7 @@ fn yama() -> u32 {
 
 /// Returns whether this process has CAP_SYS_PTRACE.
 fn capable() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask >> SYS_PTRACE & 1 == 1)
+    proc::status("self").is_ok_and(|status| status.capeff >> SYS_PTRACE & 1 == 1)
 }
 
 /// Returns the error of an attempt to interrupt this process, which it does not trace. That is `ESRCH`,
@@ -138,16 +133,14 @@ mod tests {
 
     #[test]
     fn a_refusal_names_its_reason_and_what_to_do() {
-        let untraced = "Name:\tnode\nTracerPid:\t0\nUid:\t7\t7\t7\t7\n";
-        let traced = untraced.replace("TracerPid:\t0", "TracerPid:\t4711");
-        for (status, scope, capable, expected) in [
-            (traced.as_str(), 1, false, "process 4711 traces it already"),
-            (untraced, 1, false, "start it from here, run as root, or set that to 0"),
-            (untraced, 0, false, "it belongs to another user"),
-            (untraced, 1, true, "it is a kernel thread"),
-            ("", 0, true, "it is a kernel thread"),
+        for (tracer, scope, capable, expected) in [
+            (Some(4711), 1, false, "process 4711 traces it already"),
+            (None, 1, false, "start it from here, run as root, or set that to 0"),
+            (None, 0, false, "it belongs to another user"),
+            (None, 1, true, "it is a kernel thread"),
+            (None, 0, true, "it is a kernel thread"),
         ] {
-            let why = reason(status, scope, capable);
+            let why = reason(tracer, scope, capable);
             assert!(why.contains(expected), "scope {scope}, capable {capable}: {why}");
         }
     }

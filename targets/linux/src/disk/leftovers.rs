@@ -7,10 +7,10 @@
 use super::error::DiskError;
 use super::kernel::{self, Unmount};
 use super::probe;
+use crate::proc;
 use crate::process::{Process, pid_namespace};
 use std::fs;
 use std::io;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -37,7 +37,7 @@ pub fn source() -> io::Result<String> {
 /// # Errors
 /// If the list of mounts cannot be read.
 pub fn leftovers() -> Result<Vec<PathBuf>, DiskError> {
-    let ended = mounts(Path::new("/proc/self/mountinfo"))?.into_iter().filter(|mount| mount.is_unserved());
+    let ended = mounts("self")?.into_iter().filter(|mount| mount.is_unserved());
     Ok(ended.map(|mount| mount.at).collect())
 }
 
@@ -47,7 +47,7 @@ pub fn leftovers() -> Result<Vec<PathBuf>, DiskError> {
 /// # Errors
 /// If the list of mounts cannot be read.
 pub fn remove_leftovers() -> Result<Vec<PathBuf>, DiskError> {
-    let all = mounts(Path::new("/proc/self/mountinfo"))?;
+    let all = mounts("self")?;
     let (ended, served): (Vec<Mount>, Vec<Mount>) = all.into_iter().partition(Mount::is_unserved);
     for mount in ended.iter().filter(|mount| served.iter().all(|other| other.at != mount.at)) {
         // It may belong to another user, or another process removes it at the same time.
@@ -104,7 +104,7 @@ pub fn is_visible_to(pid: u32, path: &Path) -> Result<bool, DiskError> {
     if !mounted()?.iter().any(|mount| mount == path) {
         return Ok(true);
     }
-    let theirs = mounted_for(Path::new(&format!("/proc/{pid}/mountinfo")))?;
+    let theirs = mounted_for(&pid.to_string())?;
     Ok(theirs.iter().any(|mount| mount == path))
 }
 
@@ -124,53 +124,32 @@ impl Mount {
         self.pid_namespace == pid_namespace() && self.server.is_gone()
     }
 
-    /// Parses a line of `/proc/PID/mountinfo` (proc(5)); `None` if it is not a lossy disk.
-    fn of(line: &str) -> Option<Mount> {
-        let (mount, filesystem) = line.split_once(" - ")?;
-        let source = filesystem.strip_prefix("fuse ")?.split(' ').next()?;
-        let mut server = source.strip_prefix(SOURCE)?.strip_prefix('-')?.splitn(3, '-');
+    /// Returns `None` if a mount is not a lossy disk.
+    fn of(mount: proc::Mount) -> Option<Mount> {
+        if mount.file_system != "fuse" {
+            return None;
+        }
+        let mut server = mount.source.strip_prefix(SOURCE)?.strip_prefix('-')?.splitn(3, '-');
         let pid_namespace = server.next()?.parse().ok()?;
         let pid = server.next()?.parse().ok()?;
         let birth = server.next()?.parse().ok()?;
-        // The mount point is the fifth field.
-        Some(Mount { at: unescaped(mount.split(' ').nth(4)?), pid_namespace, server: Process { pid, birth } })
+        Some(Mount { at: mount.at, pid_namespace, server: Process { pid, birth } })
     }
 }
 
 /// Returns the mount points of all lossy disks.
 fn mounted() -> Result<Vec<PathBuf>, DiskError> {
-    mounted_for(Path::new("/proc/self/mountinfo"))
+    mounted_for("self")
 }
 
-fn mounted_for(list: &Path) -> Result<Vec<PathBuf>, DiskError> {
-    Ok(mounts(list)?.into_iter().map(|mount| mount.at).collect())
+fn mounted_for(process: &str) -> Result<Vec<PathBuf>, DiskError> {
+    Ok(mounts(process)?.into_iter().map(|mount| mount.at).collect())
 }
 
-fn mounts(list: &Path) -> Result<Vec<Mount>, DiskError> {
-    let text = fs::read_to_string(list).map_err(DiskError::at("read", list))?;
-    Ok(text.lines().filter_map(Mount::of).collect())
-}
-
-/// Decodes a path in `mountinfo`, where the kernel escapes spaces, tabs, newlines and backslashes as a
-/// backslash and three octal digits.
-fn unescaped(text: &str) -> PathBuf {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let Some((first, others)) = rest.split_first() {
-        let code = others.get(..3).and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = code.and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match (first, code) {
-            (b'\\', Some(code)) => {
-                bytes.push(code);
-                rest = &others[3..];
-            }
-            _ => {
-                bytes.push(*first);
-                rest = others;
-            }
-        }
-    }
-    PathBuf::from(std::ffi::OsString::from_vec(bytes))
+fn mounts(process: &str) -> Result<Vec<Mount>, DiskError> {
+    let list = PathBuf::from(format!("/proc/{process}/mountinfo"));
+    let all = proc::mounts(process).map_err(DiskError::at("read", &list))?;
+    Ok(all.into_iter().filter_map(Mount::of).collect())
 }
 
 #[cfg(test)]
@@ -182,7 +161,7 @@ mod tests {
         let mount = |kind: &str, source: &str| {
             let line =
                 format!("36 25 0:32 / /tmp/a\\040b\\134c rw,nosuid shared:1 - {kind} {source} rw,user_id=0");
-            Mount::of(&line)
+            Mount::of(proc::parse_mounts(line.as_bytes()).unwrap().remove(0))
         };
         let ours = source().unwrap();
         let served = mount("fuse", &ours).unwrap();
@@ -197,7 +176,6 @@ mod tests {
             assert_eq!(mount("fuse", source), None, "{source}");
         }
         assert_eq!(mount("ext4", &ours), None);
-        assert_eq!(Mount::of("nonsense"), None);
     }
 
     #[test]

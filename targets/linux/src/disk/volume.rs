@@ -638,17 +638,12 @@ fn record_removal(state: &mut State, number: u64, place: &DirectoryEntry, handle
 
 /// Returns whether SIGKILL is pending for a thread, or the thread is gone (proc_pid_status(5)).
 fn is_being_killed(thread: u32) -> bool {
-    let status = match fs::read_to_string(format!("/proc/{thread}/status")) {
-        Ok(status) => status,
+    match crate::proc::status(thread) {
+        // These are the pending signals of the thread and of its process. Signal `n` has bit `n - 1`.
+        Ok(status) => (status.sigpnd | status.shdpnd) >> (libc::SIGKILL - 1) & 1 == 1,
         // The id is 0 for requests of the kernel itself, and of processes that this one cannot see.
-        Err(error) => return error.kind() == io::ErrorKind::NotFound,
-    };
-    // These lines are the pending signals of the thread and of its process. Signal `n` has bit `n - 1`.
-    let masks =
-        status.lines().filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
-    masks
-        .filter_map(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-        .any(|mask| mask >> (libc::SIGKILL - 1) & 1 == 1)
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
 }
 
 fn errno(error: i32) -> io::Error {

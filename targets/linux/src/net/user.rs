@@ -45,9 +45,7 @@ pub fn enter_user_namespace() -> Result<(), String> {
 /// Returns whether this process has the capabilities to create namespaces, and links and raw sockets in them.
 /// An ordinary user's process gets them by [`enter_user_namespace`].
 pub fn is_privileged() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let effective = effective.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok()).unwrap_or(0);
+    let effective = crate::proc::status("self").map_or(0, |status| status.capeff);
     [CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_ADMIN].iter().all(|bit| effective & (1 << bit) != 0)
 }
 

@@ -228,7 +228,7 @@ impl Invariants {
         let accepted = self.proposed.get(&(slot, ballot)).map(|one| &one.accepted);
         let accepted = accepted.map_or(0, BTreeSet::len);
         let nodes = state.nodes.len();
-        let quorum = state.variant.quorums(nodes).map_or(crate::majority(nodes), |(_, write)| write);
+        let quorum = state.options.variant.quorums(nodes).map_or(crate::majority(nodes), |(_, write)| write);
         if accepted < quorum {
             let explanation = format!(
                 "{node} considers its proposal for slot {slot} under ballot {ballot} chosen, but only {accepted} of {nodes} nodes have accepted it"

@@ -7,8 +7,6 @@
 
 use super::mounts::Steps;
 use std::collections::BTreeSet;
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -32,7 +30,8 @@ impl Layer {
         let real =
             used.filter_map(|path| path.ancestors().find(|ancestor| ancestor.is_dir())?.canonicalize().ok());
         let used = real.flat_map(|path| path.ancestors().map(Path::to_owned).collect::<Vec<_>>()).collect();
-        Ok(Layer { mount_points: mount_points(&fs::read("/proc/thread-self/mountinfo")?), used, overlays: 0 })
+        let mount_points = crate::proc::mounts("thread-self")?.into_iter().map(|mount| mount.at).collect();
+        Ok(Layer { mount_points, used, overlays: 0 })
     }
 
     /// Lets the entries of the directory `source` that are `wanted` appear in `target`. Changes are kept in
@@ -102,32 +101,4 @@ impl Layer {
 /// Returns the mode for the copy of a directory: the original one, with all rights for the owner.
 fn mode_in_layer(directory: &Path) -> u32 {
     directory.metadata().map_or(0o755, |found| found.mode() & 0o1777 | 0o700)
-}
-
-/// Decodes a path in `mountinfo`, in which a backslash and three octal digits stand for a byte.
-fn unescaped(field: &[u8]) -> PathBuf {
-    let mut parts = field.split(|byte| *byte == b'\\');
-    let mut path = parts.next().unwrap_or_default().to_vec();
-    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
-        path.push(digits.iter().fold(0, |byte, digit| byte << 3 | digit & 7));
-        path.extend(rest);
-    }
-    PathBuf::from(OsString::from_vec(path))
-}
-
-/// Returns the mount points in the text of `/proc/PID/mountinfo`.
-fn mount_points(table: &[u8]) -> Vec<PathBuf> {
-    let lines = table.split(|byte| *byte == b'\n');
-    lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4)).map(unescaped).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn mount_points_may_have_spaces_and_backslashes() {
-        let table = b"2 1 8:0 / / rw - ext4 a rw\n3 2 8:1 / /media/my\\040disk\\134 rw - vfat b rw\n";
-        assert_eq!(mount_points(table), ["/", "/media/my disk\\"].map(PathBuf::from));
-    }
 }

@@ -9,6 +9,7 @@
 use crate::process::tree;
 use linux::cgroup::{CgroupError, SavedSettings};
 use linux::pidfd::ProcessHandle;
+use linux::proc::{self, Mount};
 use linux::process::Process;
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
@@ -178,30 +179,30 @@ impl fmt::Display for NotVerified {
 
 /// Whether a cgroup of a process is named after the container with this id.
 fn is_in_cgroup_of(pid: u32, id: &str) -> bool {
-    fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| names_container(&groups, "", id))
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| names_container(&groups, &[], id))
 }
 
 /// Whether a process is in the container with this id. `process` is a PID or `self`, as in `/proc`.
 fn is_in(process: &str, id: &str) -> Result<bool, NotVerified> {
-    Ok(names_container(&read_proc(process, "cgroup")?, &read_proc(process, "mountinfo")?, id))
+    let groups = fs::read_to_string(format!("/proc/{process}/cgroup")).map_err(not_verified)?;
+    let mounts = proc::mounts(process).map_err(not_verified)?;
+    Ok(names_container(&groups, &mounts, id))
 }
 
-fn read_proc(process: &str, file: &str) -> Result<String, NotVerified> {
-    fs::read_to_string(format!("/proc/{process}/{file}")).map_err(|why| {
-        let is_gone =
-            why.kind() == io::ErrorKind::NotFound || why.raw_os_error() == Some(Errno::ESRCH as i32);
-        if is_gone { NotVerified::Missing } else { NotVerified::Unreadable(why.to_string()) }
-    })
+/// Converts the error of reading a file of a process.
+fn not_verified(why: io::Error) -> NotVerified {
+    let is_gone = why.kind() == io::ErrorKind::NotFound || why.raw_os_error() == Some(Errno::ESRCH as i32);
+    if is_gone { NotVerified::Missing } else { NotVerified::Unreadable(why.to_string()) }
 }
 
 /// Whether `/proc/PID/cgroup` and `/proc/PID/mountinfo` show a process of the container with this id.
-fn names_container(groups: &str, mounts: &str, id: &str) -> bool {
+fn names_container(groups: &str, mounts: &[Mount], id: &str) -> bool {
     if !is_id(id) {
         return false;
     }
     let named: Vec<&str> = groups.lines().filter_map(innermost).collect();
     // An engine may leave a container in the cgroup in which the engine itself was started.
-    if named.is_empty() { mounts.lines().any(|line| mounts_file_of(line, id)) } else { named.contains(&id) }
+    if named.is_empty() { mounts.iter().any(|mount| is_file_of(mount, id)) } else { named.contains(&id) }
 }
 
 /// Checks that these settings are those of a cgroup that belongs to the container with this id.
@@ -240,20 +241,20 @@ fn is_id(text: &str) -> bool {
     text.len() == ID_LENGTH && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Whether a line of `/proc/PID/mountinfo` is one of the files that an engine keeps for this container. An id
-/// elsewhere in such a line proves nothing, because processes of the host see the file systems of every
-/// container.
-fn mounts_file_of(line: &str, id: &str) -> bool {
-    // The fourth field is the path within the mounted file system, and the fifth is the mount point.
-    let mut fields = line.split(' ').skip(3);
-    let (Some(root), Some(mount_point)) = (fields.next(), fields.next()) else { return false };
-    FILES_OF_ENGINE.contains(&mount_point) && root.split('/').any(|part| part == id)
+/// Whether a mount is one of the files that an engine keeps for this container. An id in other mounts proves
+/// nothing, because processes of the host see the file systems of every container.
+fn is_file_of(mount: &Mount, id: &str) -> bool {
+    FILES_OF_ENGINE.iter().any(|file| mount.at == Path::new(file)) && mount.root.iter().any(|part| part == id)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::process::Command;
+
+    fn parsed(table: &str) -> Vec<Mount> {
+        proc::parse_mounts(table.as_bytes()).unwrap()
+    }
 
     impl ContainerProcess {
         /// Returns this process without verifying that it is in a container.
@@ -284,8 +285,8 @@ mod tests {
             "0::/system.slice/system.slice:docker:ID\n",
         ] {
             let group = group.replace("ID", ID).replace("OTHER", OTHER);
-            assert!(names_container(&group, "", ID), "{group}");
-            assert!(!names_container(&group, "", OTHER), "{group}");
+            assert!(names_container(&group, &[], ID), "{group}");
+            assert!(!names_container(&group, &[], OTHER), "{group}");
         }
     }
 
@@ -301,10 +302,10 @@ mod tests {
             &ID[..12]
         );
         for group in groups.split('|') {
-            assert!(!names_container(group, &host, ID), "{group}");
+            assert!(!names_container(group, &parsed(&host), ID), "{group}");
         }
         assert!(
-            !names_container("0::/docker/\n", "1 2 0:3 / /etc/hostname rw - ext4 a rw\n", ""),
+            !names_container("0::/docker/\n", &parsed("1 2 0:3 / /etc/hostname rw - ext4 a rw\n"), ""),
             "an empty id matches nothing"
         );
     }
@@ -314,10 +315,10 @@ mod tests {
         let mounts = format!(
             "700 600 254:0 /var/lib/docker/containers/{ID}/hostname /etc/hostname rw - ext4 /dev/vda rw\n"
         );
-        assert!(names_container("0::/user.slice\n", &mounts, ID));
-        assert!(!names_container("0::/user.slice\n", &mounts, OTHER));
+        assert!(names_container("0::/user.slice\n", &parsed(&mounts), ID));
+        assert!(!names_container("0::/user.slice\n", &parsed(&mounts), OTHER));
         assert!(
-            !names_container(&format!("0::/docker/{OTHER}\n"), &mounts, ID),
+            !names_container(&format!("0::/docker/{OTHER}\n"), &parsed(&mounts), ID),
             "the cgroup takes precedence"
         );
     }

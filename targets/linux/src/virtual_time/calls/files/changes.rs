@@ -128,10 +128,9 @@ impl Call<'_> {
 /// Returns whether a file is on one of the overlay mounts of a container; `None` if its mount is unknown.
 fn is_on_layer_mount(tracee: Tracee, file: &Descriptor) -> Option<bool> {
     let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.file.as_raw_fd())).ok()?;
-    let mount_id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
-    let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", tracee.0)).ok()?;
-    let mount = mounts.lines().find(|line| line.split(' ').next() == Some(mount_id))?;
-    Some(mount.contains(&format!(" - overlay {LAYER} ")))
+    let mount_id: i32 = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim().parse().ok()?;
+    let mount = crate::proc::mounts(tracee.0).ok()?.into_iter().find(|mount| mount.id == mount_id)?;
+    Some(mount.file_system == "overlay" && mount.source == LAYER)
 }
 
 impl FileWrite<'_> {

@@ -41,10 +41,7 @@ const STATUS: [&str; 12] = [
 ];
 
 const CONSTANTS: &[(&str, &str)] = &[
-    (
-        "proc/meminfo",
-        "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nBuffers: 0 kB\nCached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB",
-    ),
+    ("proc/meminfo", MEMORY),
     ("proc/loadavg", "0.00 0.00 0.00 1/1 1"),
     ("proc/mounts", MOUNTS),
     ("proc/sys/fs/aio-max-nr", "65536"),
@@ -61,6 +58,11 @@ const CONSTANTS: &[(&str, &str)] = &[
     ("proc/sys/vm/max_map_count", "1048576"),
     ("proc/sys/vm/overcommit_memory", "0"),
 ];
+/// It has all the lines that the kernel always writes, because strict parsers need them.
+const MEMORY: &str = "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nBuffers: 0 kB\nCached: 0 kB\n\
+                      SwapTotal: 0 kB\nSwapFree: 0 kB\nSwapCached: 0 kB\nActive: 0 kB\nInactive: 0 kB\nDirty: 0 kB\n\
+                      Writeback: 0 kB\nMapped: 0 kB\nSlab: 0 kB\nCommitted_AS: 0 kB\nVmallocTotal: 0 kB\n\
+                      VmallocUsed: 0 kB\nVmallocChunk: 0 kB";
 const MOUNTS: &str = "/dev/root / ext4 rw 0 0";
 
 /// Handles a call that opens such a file; `None` if the kernel opens it.
