@@ -442,13 +442,8 @@ fn pressure(machines: &Path) {
     installed(bench.inject(press(4, Pressure::Freeze)));
     let old_groups = groups();
     kill_agent(4);
-    let begin = Instant::now();
     // After the reconnect the node is frozen again, in a control group of the new agent.
-    while old_groups.lines().all(|group| Path::new(group).exists()) || groups().is_empty() {
-        assert!(begin.elapsed() < Duration::from_secs(20), "{old_groups}, {}", groups());
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    println!("frozen again {:.2} s after its agent was killed", begin.elapsed().as_secs_f64());
+    wait_until(|| old_groups.lines().any(|group| !Path::new(group).exists()) && !groups().is_empty());
     // A limit has no effect on a node that happens to need no more memory.
     assert_eq!(bench.write(2, 888), Outcome::Ok(Reply::Done));
     bench.cluster.inject(press(2, Pressure::Memory { spare_kib: 16 })).unwrap();
@@ -482,11 +477,15 @@ fn packets(machines: &Path) {
     let evidence = installed(bench.inject(Fault::Impair { links: vec![link(1, 2)], trouble }));
     assert!(evidence.contains("on 1 of 1 links 0 were lost"), "{evidence}");
     let late = round_trip("10.56.0.2");
-    let other = round_trip("10.56.0.3");
-    let control = round_trip("10.55.0.2");
-    println!("link with 50 ms delay: {late:?}; another link: {other:?}; control connection: {control:?}");
-    assert!(late >= Duration::from_millis(50) && other < late / 2 && control < late / 2);
+    assert!(late >= Duration::from_millis(50), "{late:?}");
     assert_eq!(bench.write(2, 4), Outcome::Ok(Reply::Done), "clients are not delayed");
+
+    // A connection that this fault affected would never be made.
+    let trouble = LinkFault { hold: true, ..LinkFault::default() };
+    installed(bench.inject(Fault::Impair { links: vec![link(1, 2)], trouble }));
+    round_trip("10.56.0.3");
+    round_trip("10.55.0.2");
+    installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
 
     let trouble = LinkFault { loss: 200, duplicate: 200, reorder: 200, corrupt: 200, ..LinkFault::default() };
     let links = [1, 2].iter().flat_map(|from| [3, 4, 5].map(|to| link(*from, to))).collect();
@@ -537,14 +536,9 @@ fn lossy(machines: &Path) {
     installed(bench.inject(Fault::Repair { kind: FaultKind::Crash }));
     assert_eq!(bench.write(2, 1), Outcome::Ok(Reply::Done));
     kill_agent(2);
-    let begin = Instant::now();
-    let within = |what| assert!(begin.elapsed() < Duration::from_secs(20), "{what}");
-    while bench.write(2, 1) == Outcome::Ok(Reply::Done) {
-        within("n2 is not killed");
-    }
-    while bench.write(2, 1) != Outcome::Ok(Reply::Done) {
-        within("n2 is not restarted");
-    }
+    // The guard kills the node, and the new agent starts it again.
+    wait_until(|| bench.write(2, 1) != Outcome::Ok(Reply::Done));
+    wait_until(|| bench.write(2, 1) == Outcome::Ok(Reply::Done));
     assert_eq!(mounts(2), "1", "the old disk was unmounted, and a new one mounted");
     bench.stop();
     assert_eq!(mounts(2), "0");
@@ -600,11 +594,7 @@ fn wait_to_be_killed(machines: &Path) -> ! {
 fn start_controller_with_faults(machines: &Path) -> Child {
     let mut controller = Command::new(std::env::current_exe().unwrap());
     let controller = controller.env(CONTROLLER, machines).spawn().unwrap();
-    let begin = Instant::now();
-    while !machines.join("faults-installed").exists() {
-        assert!(begin.elapsed() < Duration::from_secs(60), "the faults should be installed by now");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait_until(|| machines.join("faults-installed").exists());
     controller
 }
 
@@ -636,8 +626,8 @@ fn killed_controller(machines: &Path) {
 fn silent_controller(machines: &Path) {
     let mut controller = start_controller_with_faults(machines);
     // The connections stay open, but nothing is sent any more.
-    stop(&controller);
     let silent = Instant::now();
+    stop(&controller);
     wait_until(|| count_processes() == 0);
     assert_eq!((mounts(2).as_str(), groups().as_str()), ("0", ""));
     println!(
