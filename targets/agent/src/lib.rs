@@ -24,7 +24,7 @@ mod systemd;
 
 pub use args::AgentArgs;
 pub use earlier_runs::is_run_directory;
-pub use faults::clock::{ClocksBeforeAfter, ProcessClocks};
+pub use faults::clock::ClocksBeforeAfter;
 pub use faults::data::DataDirectory;
 pub use faults::node_faults::NodeFaults;
 pub use faults::resource_limit::Group;

@@ -24,7 +24,7 @@ pub const LABEL: &str = "tribunal";
 pub struct RunId {
     owner: Process,
     number: u32,
-    /// The machine on which the owner's PID is valid. Names of version 0.1 do not contain it.
+    /// The machine on which the owner's PID is valid; `None` if the name does not contain it.
     machine: Option<u32>,
 }
 
@@ -157,7 +157,7 @@ mod tests {
         let successor = Process { birth: owner.birth + 1, ..owner };
         let over = RunId { owner: successor, ..run };
         assert!(over.is_over(), "its PID was reused by another process");
-        assert!(RunId { machine: None, ..over }.is_over(), "a name of version 0.1");
+        assert!(RunId { machine: None, ..over }.is_over(), "a name without a machine");
         assert!(
             !RunId { machine: Some(!*THIS_MACHINE), ..over }.is_over(),
             "the controller may run on another machine"

@@ -26,7 +26,6 @@ pub struct Options {
 
 /// The limits that exercises set; `None` for no limit.
 #[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
 pub struct Limits {
     /// The share of the operations that must succeed.
     pub availability: Option<f64>,

@@ -24,7 +24,6 @@ pub struct Environment {
 
 /// What makes the network of a run harsher than the one that its seed draws.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Conditions {
     /// How many messages arrive up to eight seconds late, out of a thousand.
     pub stragglers: u16,

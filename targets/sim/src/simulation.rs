@@ -155,12 +155,6 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Lets clients send a call again if no response arrived, as `--retry` does.
-    #[must_use]
-    pub fn retrying(self) -> Simulation<P> {
-        Simulation { retry: Retry::All, ..self }
-    }
-
     /// Makes the network harsher than the seed has drawn it.
     #[must_use]
     pub fn under(mut self, conditions: Conditions) -> Simulation<P> {

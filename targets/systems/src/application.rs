@@ -26,7 +26,6 @@ const RESERVED: [&str; 9] =
 
 /// What a definition says about roles, clients, operations and faults. By default all nodes are alike.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Application {
     /// The roles of the nodes.
     pub roles: Roles,
@@ -81,7 +80,6 @@ pub struct Application {
 /// How clients choose the node for an operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Balance {
     /// Each client keeps its node.
     #[default]

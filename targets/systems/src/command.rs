@@ -23,7 +23,6 @@ const MAX_SHOWN: usize = 1000;
 
 /// A command that has exited.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Finished {
     /// Its exit status.
     pub status: ExitStatus,

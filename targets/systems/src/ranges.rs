@@ -9,7 +9,6 @@ use toml::Value;
 /// The values that a setting may have in a run with `--swarm`.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(try_from = "Value")]
-#[non_exhaustive]
 pub enum SettingRange {
     /// One of these.
     Choices(Vec<Value>),

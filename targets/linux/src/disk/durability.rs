@@ -25,7 +25,6 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 /// What a disk keeps in a power cut, apart from what was synced.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum DiskModel {
     /// What ext4 keeps with its default options: data after 30 s, names and lengths after 5 s, and the
     /// content of a file that has replaced another.

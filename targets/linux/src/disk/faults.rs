@@ -113,7 +113,6 @@ impl std::fmt::Display for PowerCutLosses {
 
 /// What a simulated power cut destroyed, with the names of the files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PowerCut {
     /// The model that decided what was durable.
     pub model: DiskModel,

@@ -1,6 +1,6 @@
 //! Controls nodes on this machine, in this process.
 
-use super::transport::Transport;
+use super::node_control::NodeControl;
 use crate::process;
 use crate::run_id::RunId;
 use agent::protocol::{Answer, Request};
@@ -33,7 +33,7 @@ impl LocalControl {
     }
 }
 
-impl Transport for LocalControl {
+impl NodeControl for LocalControl {
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
         let Request::LimitResources { pid, limit } = request else {
             return self.faults(node).run(request, data.unwrap_or(Path::new("")));
@@ -46,15 +46,15 @@ impl Transport for LocalControl {
         self.faults(node).limit(pid, limit, group)
     }
 
-    fn send_signal(&self, _: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, _: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         Ok(process::signal(pid, signal)?)
     }
 
-    fn has_stopped(&self, _: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, _: NodeId, pid: Pid) -> Option<bool> {
         process::is_stopped(pid)
     }
 
-    fn unmount(&self) -> Vec<String> {
+    fn unmount_disks(&self) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         nodes
             .iter()

@@ -5,4 +5,3 @@ pub(crate) mod namespaces;
 pub(crate) mod node_control;
 #[cfg(test)]
 pub(crate) mod refusing_control;
-pub(crate) mod transport;

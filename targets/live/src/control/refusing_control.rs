@@ -1,7 +1,6 @@
 //! A mock [`NodeControl`] without real nodes, for tests of repairs that fail.
 
 use super::node_control::NodeControl;
-use super::transport::Transport;
 use agent::protocol::{Answer, DiskAnswer, Request};
 use history::NodeId;
 use linux::clock::{ClockShifts, Shift};
@@ -42,7 +41,7 @@ const TRUE_CLOCKS: ClockShifts = {
     ClockShifts { wall: shift, monotonic: shift }
 };
 
-impl Transport for RefusingControl {
+impl NodeControl for RefusingControl {
     fn request(&self, _: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         self.answer(match request {
             Request::ChangeClock { .. } | Request::Restore => Answer::Clocks((TRUE_CLOCKS, TRUE_CLOCKS)),
@@ -54,11 +53,11 @@ impl Transport for RefusingControl {
         })
     }
 
-    fn send_signal(&self, _: NodeId, _: Pid, _: Signal) -> io::Result<()> {
+    fn signal(&self, _: NodeId, _: Pid, _: Signal) -> io::Result<()> {
         self.answer(()).map_err(io::Error::other)
     }
 
-    fn has_stopped(&self, _: NodeId, _: Pid) -> Option<bool> {
+    fn is_stopped(&self, _: NodeId, _: Pid) -> Option<bool> {
         None
     }
 }

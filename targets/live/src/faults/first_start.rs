@@ -8,7 +8,6 @@ use std::str::FromStr;
 /// sync their identity, and that one bug would hide all others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum FirstStart {
     /// All disks are synced when the cluster is ready.
     Synced,

@@ -6,7 +6,7 @@
 
 use super::process::ContainerProcess;
 use crate::control::local_control::LocalControl;
-use crate::control::transport::Transport;
+use crate::control::node_control::NodeControl;
 use agent::Group;
 use agent::protocol::{Answer, Request};
 use history::NodeId;
@@ -82,7 +82,7 @@ impl ContainerControl {
     }
 }
 
-impl Transport for ContainerControl {
+impl NodeControl for ContainerControl {
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
         match request {
             Request::LimitResources { pid, limit } => {
@@ -96,17 +96,17 @@ impl Transport for ContainerControl {
         }
     }
 
-    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         // The signal is sent through a pidfd, so it cannot reach another process.
         self.registered(node, pid)?.signal(signal)
     }
 
-    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         let _alive = self.process(node, pid).ok()?;
-        self.local.has_stopped(node, pid)
+        self.local.is_stopped(node, pid)
     }
 
-    fn unmount(&self) -> Vec<String> {
-        self.local.unmount()
+    fn unmount_disks(&self) -> Vec<String> {
+        self.local.unmount_disks()
     }
 }

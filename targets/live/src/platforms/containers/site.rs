@@ -11,7 +11,7 @@ use super::network::{Attachment, ContainerNetwork};
 use super::process::{ContainerProcess, NotVerified};
 use super::tcp_sockets;
 use crate::control::namespaces::{NamespaceFaults, NamespaceRequest};
-use crate::control::transport::Transport;
+use crate::control::node_control::NodeControl;
 use crate::link::LinkCondition;
 use crate::network::{Network, local_addresses};
 use history::{Link, LinkFault, NodeId};
@@ -209,7 +209,7 @@ impl Site {
                 }
                 Value::Null
             }
-            SiteRequest::HasStopped(node, pid) => json!(self.control.has_stopped(node, Pid::from_raw(pid))),
+            SiteRequest::HasStopped(node, pid) => json!(self.control.is_stopped(node, Pid::from_raw(pid))),
             SiteRequest::Clocks(node) => {
                 let times = self
                     .nodes()

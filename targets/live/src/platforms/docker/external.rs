@@ -7,7 +7,6 @@
 use super::container::output_command;
 use super::published_ports;
 use crate::control::node_control::NodeControl;
-use crate::control::transport::Transport;
 use crate::network::{Network, local_addresses};
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
 use crate::platforms::containers::control::ContainerControl;
@@ -430,7 +429,7 @@ impl Hosts for ExternalContainers {
 }
 
 /// Every change that would outlive this process is recorded before it is made.
-impl Transport for ExternalContainers {
+impl NodeControl for ExternalContainers {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         match request {
             Request::Wall | Request::Pressure => self.control.request(node, request, None),
@@ -475,7 +474,7 @@ impl Transport for ExternalContainers {
         }
     }
 
-    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         match signal {
             Signal::SIGKILL | Signal::SIGTERM => self.record(node, |changes| changes.killed = true)?,
             Signal::SIGSTOP => {
@@ -494,7 +493,7 @@ impl Transport for ExternalContainers {
         if signal == Signal::SIGCONT { self.record(node, |changes| changes.paused = None) } else { Ok(()) }
     }
 
-    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         self.control.is_stopped(node, pid)
     }
 }

@@ -10,7 +10,7 @@ use super::machines::Machines;
 use super::objects::{FORGOTTEN_AFTER, Pod};
 use super::roster::{End, Roster};
 use super::watch::Watch;
-use crate::control::transport::Transport;
+use crate::control::node_control::NodeControl;
 use crate::platform::ChildProcess;
 use crate::platforms::containers::site::SiteRequest;
 use agent::protocol::{Answer, Request};
@@ -121,12 +121,12 @@ impl Processes {
     }
 }
 
-impl Transport for Processes {
+impl NodeControl for Processes {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         self.machines.ask(node, &SiteRequest::Control(node, request))
     }
 
-    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         let taken = locked(&self.latest).get(&node).cloned().ok_or(io::ErrorKind::NotFound)?;
         let stops = matches!(signal, Signal::SIGKILL | Signal::SIGTERM);
         if stops && taken.exits >= MOST_STOPS && taken.since.elapsed() < FORGOTTEN_AFTER {
@@ -142,7 +142,7 @@ impl Transport for Processes {
         sent.map_err(io::Error::other)
     }
 
-    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         self.machines.ask(node, &SiteRequest::HasStopped(node, pid.as_raw())).ok().flatten()
     }
 }

@@ -2,7 +2,7 @@
 //! *world*).
 
 use super::unexpected;
-use crate::control::transport::Transport;
+use crate::control::node_control::NodeControl;
 use agent::NodeFaults;
 use agent::protocol::{Answer, DiskAnswer, DiskRequest, Request};
 use history::NodeId;
@@ -20,7 +20,7 @@ pub struct SimulatedControl {
     files: NodeFaults,
 }
 
-impl Transport for SimulatedControl {
+impl NodeControl for SimulatedControl {
     fn request(&self, NodeId(host): NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
         let data = data.unwrap_or(Path::new(""));
         let request = match request {
@@ -54,11 +54,11 @@ impl Transport for SimulatedControl {
         }
     }
 
-    fn send_signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
         world::Request::Signal(node.0, signal as i32).send().map(drop).map_err(io::Error::other)
     }
 
-    fn has_stopped(&self, node: NodeId, _: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, _: Pid) -> Option<bool> {
         match world::Request::IsPaused(node.0).send() {
             Ok(world::Answer::Paused(is_paused)) => is_paused,
             _ => None,

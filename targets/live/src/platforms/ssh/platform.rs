@@ -7,7 +7,6 @@ use super::probe::probe_with_ports;
 use super::reachability::{self, IdleHost, NodePorts};
 use super::{AgentProgram, HostLine, RemoteHost, SshOptions};
 use crate::control::node_control::NodeControl;
-use crate::control::transport::Transport;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
@@ -414,7 +413,7 @@ impl Network for SshHosts {
 }
 
 /// Each agent unmounts its disk before it removes the node's directory or exits.
-impl Transport for SshHosts {
+impl NodeControl for SshHosts {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         let host = self.host(node);
         match request {
@@ -431,7 +430,7 @@ impl Transport for SshHosts {
         }
     }
 
-    fn send_signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
         let request = match signal {
             Signal::SIGKILL => Request::Kill,
             Signal::SIGTERM => Request::Terminate,
@@ -443,7 +442,7 @@ impl Transport for SshHosts {
         self.host(node).send_request(request).map(drop).map_err(io::Error::other)
     }
 
-    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         match self.host(node).request(Request::Status) {
             Ok(Answer::Process(process)) if process.pid.cast_signed() == pid.as_raw() => {
                 match process.state {

@@ -31,7 +31,6 @@ pub struct ComposeFile {
 
 /// A service of a Compose file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ComposeService {
     /// Its name.
     pub name: String,

@@ -7,7 +7,6 @@
 use super::project::Project;
 use crate::control::namespaces::NamespaceRequest;
 use crate::control::node_control::NodeControl;
-use crate::control::transport::Transport;
 use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
 use crate::platforms::containers::helper_link::{Mirror, report_loss};
@@ -285,12 +284,12 @@ impl Hosts for ComposeHosts {
     }
 }
 
-impl Transport for ComposeHosts {
+impl NodeControl for ComposeHosts {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         self.access.ask(SiteRequest::Control(node, request))
     }
 
-    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         // Like `docker stop`, a graceful stop sends the container's stop signal to its init process only.
         let only_first = signal == Signal::SIGTERM;
         let (stop_signal, _) = self.service(node).stop;
@@ -300,7 +299,7 @@ impl Transport for ComposeHosts {
             .map_err(io::Error::other)
     }
 
-    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         self.access.ask(SiteRequest::HasStopped(node, pid.as_raw())).ok().flatten()
     }
 }
