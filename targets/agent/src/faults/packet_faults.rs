@@ -181,6 +181,7 @@ fn advice(why: &NetError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn the_controller_is_never_cut() {

@@ -8,9 +8,8 @@ use super::place_data::Watch;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// The revision of worlds, which runs record. It must grow in each release in which a seed gives another
-/// history than before.
-pub const REVISION: u32 = 3;
+/// The revision of worlds, which runs record. It must grow when a seed gives another history than before.
+pub const REVISION: u32 = 4;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";
