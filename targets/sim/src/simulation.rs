@@ -173,7 +173,6 @@ impl<P: Protocol> Simulation<P> {
         self.environment
     }
 
-
     pub(crate) fn machine(&mut self, node: NodeId) -> &mut Machine<P> {
         &mut self.machines[usize::from(node.0 - 1)]
     }
