@@ -71,12 +71,6 @@ impl<T> EventQueue<T> {
         self.vacant.extend(out.iter().map(|Reverse((_, _, slot))| *slot));
         out.into_iter().filter_map(|Reverse((_, _, slot))| slots[slot as usize].take()).collect()
     }
-
-    /// Returns how many events were scheduled since the queue was created: a measure of how much the
-    /// simulation had to do.
-    pub fn scheduled(&self) -> u64 {
-        self.scheduled
-    }
 }
 
 #[cfg(test)]
