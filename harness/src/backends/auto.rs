@@ -1,6 +1,6 @@
 //! `--on auto`: stands for the target that suits the system and this machine, until that is chosen.
 
-use super::{Backend, Deployed, Form, Properties, Request};
+use super::{Backend, Created, Form, Properties, Request};
 use cluster::HarnessError;
 
 /// The backend of a test that has no target yet. It refuses nothing that another might run, and runs nothing.
@@ -15,7 +15,7 @@ impl Backend for Auto {
         Properties::PROCESSES
     }
 
-    fn create(&self, _: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, _: &Request<'_>) -> Result<Created, HarnessError> {
         Err(HarnessError::new("use --on auto", "no target was chosen; please report this bug"))
     }
 

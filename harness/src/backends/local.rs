@@ -3,7 +3,7 @@
 use super::nodes::maelstrom_programs::{self, Clock};
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
-use super::{Backend, Deployed, Form, Properties, Request};
+use super::{Backend, Created, Form, Properties, Request};
 use cluster::HarnessError;
 use live::LocalCluster;
 
@@ -19,12 +19,12 @@ impl Backend for Local {
         Properties { delays_threads: true, ..Properties::PROCESSES }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         let cluster = match request.form() {
             Some(Form::Maelstrom) => maelstrom_programs::cluster(request, Clock::Real),
             _ => processes::cluster(request, program::find()?, StartedBy::Tribunal, LocalCluster::new),
         };
-        cluster.map(Deployed::Cluster)
+        cluster.map(Created::Cluster)
     }
 
     fn forms(&self) -> &'static [Form] {

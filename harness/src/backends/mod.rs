@@ -16,7 +16,7 @@ pub(crate) mod sim_servers;
 pub(crate) mod ssh;
 pub(crate) mod vm;
 
-pub(crate) use interface::{Backend, Cost, Deployed, Disks, Form, Properties, Request, SPARES};
+pub(crate) use interface::{Backend, Cost, Created, Disks, Form, Properties, Request, SPARES};
 
 use docker::EngineOptions;
 use serde::{Deserialize, Serialize};

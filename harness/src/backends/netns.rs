@@ -2,7 +2,7 @@
 
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
-use super::{Backend, Deployed, Properties, Request};
+use super::{Backend, Created, Properties, Request};
 use cluster::{Cluster, HarnessError};
 use live::NetnsCluster;
 
@@ -23,14 +23,14 @@ impl Backend for Netns {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         // In a virtual machine all faults are possible.
         let cluster = if vm::is_guest() {
             without_fault_checks(request)
         } else {
             processes::cluster(request, program::find()?, StartedBy::Tribunal, NetnsCluster::new)
         };
-        cluster.map(Deployed::Cluster)
+        cluster.map(Created::Cluster)
     }
 }
 

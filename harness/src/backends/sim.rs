@@ -3,7 +3,7 @@
 
 use super::interface::Words;
 use super::nodes::maelstrom_programs::{self, Clock};
-use super::{Backend, Cost, Deployed, Disks, Form, Properties, Request};
+use super::{Backend, Cost, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
 use protocols::{Compaction, Options};
@@ -39,9 +39,9 @@ impl Backend for SimOptions {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         if request.form() == Some(Form::Maelstrom) {
-            return maelstrom_programs::cluster(request, Clock::Virtual).map(Deployed::Cluster);
+            return maelstrom_programs::cluster(request, Clock::Virtual).map(Created::Cluster);
         }
 
         let name = request.system.name();
@@ -49,7 +49,7 @@ impl Backend for SimOptions {
             let why = "the simulator runs only protocols of the reference node, such as raft";
             HarnessError::new(format!("simulate {name}"), why).advise("Use --on netns or --on local.")
         })?;
-        Ok(Deployed::Cluster(simulator(setup(request, *self), &request.rng)))
+        Ok(Created::Cluster(simulator(setup(request, *self), &request.rng)))
     }
 
     fn forms(&self) -> &'static [Form] {

@@ -3,7 +3,7 @@
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
-use crate::run::{PreparedTest, Test, program};
+use crate::run::{Deployed, Test, program};
 use crate::spec::TestSpec;
 use cluster::HarnessError;
 use std::ffi::{OsStr, OsString};
@@ -38,7 +38,7 @@ fn read_spec(json: &OsStr, store: &OsStr) -> Result<TestSpec, HarnessError> {
     Ok(TestSpec { store: store.into(), ..spec.with_files_read()? })
 }
 
-fn prepare(spec: TestSpec) -> Result<PreparedTest, HarnessError> {
+fn prepare(spec: TestSpec) -> Result<Deployed, HarnessError> {
     let (on, _) = spec.on.clone().resolve_for(&spec.system)?;
     Test::from(TestSpec { on, ..spec }).prepare()
 }

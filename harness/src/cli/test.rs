@@ -7,7 +7,7 @@ use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
 use crate::check::rules;
 use crate::report::text;
-use crate::run::{PreparedTest, RunResult, Test};
+use crate::run::{Deployed, RunResult, Test};
 use crate::spec::{TestSpec, command, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -38,7 +38,7 @@ pub fn test(args: TestArgs) -> Exit {
 }
 
 /// Returns the prepared test, and the reason if `--on auto` chose local processes.
-fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
+fn prepare(args: TestArgs) -> Result<(Deployed, Option<String>), HarnessError> {
     let (spec, auto_reason) = spec_of(args)?;
     let prepared = Test::from(spec).prepare();
     // Without a run there is no banner that gives the reason.
@@ -94,9 +94,9 @@ pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
 ///
 /// # Errors
 /// If the harness failed before there was anything to check.
-pub fn run(test: PreparedTest, auto_reason: Option<&str>, quiet: bool) -> Result<RunResult, HarnessError> {
+pub fn run(test: Deployed, auto_reason: Option<&str>, quiet: bool) -> Result<RunResult, HarnessError> {
     if !quiet {
-        terminal::print(&text::banner(&test.test_file(), auto_reason, &test.run_directory.path));
+        terminal::print(&text::banner(&test.test_file(), auto_reason, test.directory()));
     }
     let mut progress = Progress::new(test.spec().time_limit, !quiet);
     let run = test.run(&mut progress, &*signals::stop_flag()?)?;

@@ -11,7 +11,7 @@ use super::test;
 use crate::report::count::counted;
 use crate::report::text;
 use crate::run::by_hand::{Connection, Response, Session};
-use crate::run::{PreparedTest, Reporter, Test};
+use crate::run::{Deployed, Reporter, Test};
 use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
 use serde_json::json;
@@ -33,17 +33,17 @@ pub fn up(mut args: TestArgs) -> Exit {
     // Unlike in `tribunal test`, the command is not part of the test specification: it runs beside the
     // cluster.
     let command = std::mem::take(&mut args.command);
-    let (mut test, auto_reason) = match prepare(args) {
+    let (test, auto_reason) = match prepare(args) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    terminal::print(&text::banner(&test.test_file(), auto_reason.as_deref(), &test.run_directory.path));
+    terminal::print(&text::banner(&test.test_file(), auto_reason.as_deref(), test.directory()));
 
     let session = match signals::stop_flag_at_terminal() {
         Ok(stop) => Session { command, stop, ..Session::default() },
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    test.session = Some(session.clone());
+    let test = test.with_session(session.clone());
     match test.run(&mut Announcer { has_command: !session.command.is_empty() }, &session.stop) {
         Ok(run) => {
             let without_effect =
@@ -91,7 +91,7 @@ fn exit_of_command(session: &Session) -> Exit {
 }
 
 /// Returns a test without planned faults, and the reason if `--on auto` chose local processes.
-fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
+fn prepare(args: TestArgs) -> Result<(Deployed, Option<String>), HarnessError> {
     let (spec, auto_reason) = test::spec_of(args)?;
     if spec.faults != Faults::Default || spec.swarm || spec.disk_model.is_some() || spec.first_start.is_some()
     {

@@ -1,7 +1,7 @@
 //! Builds the `test.json` of a run, from which the run can be checked again and repeated.
 
-use super::PreparedTest;
-use super::assembly::Assembly;
+use super::context::Context;
+use super::resolved::Resolved;
 use crate::backends::Disks;
 use crate::spec::{Faults, TestSpec, command, passwords};
 use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, NamedFaults, TestFile};
@@ -13,101 +13,102 @@ use std::path::Path;
 use std::time::Duration;
 use systems::internal::SystemSpec;
 
-impl PreparedTest {
-    /// Returns the configuration of the run, as in `test.json`.
-    pub(crate) fn test_file(&self) -> TestFile {
-        let Assembly { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &self.assembly;
-        let spec = &test.spec;
-        let faults = &self.faults;
-        let run = &self.run_directory.path;
-        let repeated = if test.is_built_in() { Some(self.repeated()) } else { None };
-        let reproduce =
-            repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
-        let (nemesis_file, plan_file) = match &spec.faults {
-            Faults::File { file, .. } => (Some(file.clone()), None),
-            Faults::Plan(plan) => (None, plan.file().map(Path::to_owned)),
-            _ => (None, None),
-        };
-        let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
-        let on = spec.on.properties();
-        let has_files = on.disks != Disks::Simulated || matches!(system, SystemSpec::Defined(_));
-        let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash.into());
+/// Returns the configuration of the run, as in `test.json`.
+pub(super) fn test_file(context: &Context) -> TestFile {
+    let Resolved { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &context.resolved;
+    let spec = &test.spec;
+    let faults = &context.faults;
+    let run = &context.files.directory.path;
+    let repeated = if test.is_built_in() { Some(repeating_spec(context)) } else { None };
+    let reproduce = repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
+    let (nemesis_file, plan_file) = match &spec.faults {
+        Faults::File { file, .. } => (Some(file.clone()), None),
+        Faults::Plan(plan) => (None, plan.file().map(Path::to_owned)),
+        _ => (None, None),
+    };
+    let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
+    let on = spec.on.properties();
+    let has_files = on.disks != Disks::Simulated || matches!(system, SystemSpec::Defined(_));
+    let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash.into());
 
-        let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
-        let has_simulated_servers = on.disks == Disks::Traced;
+    let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
+    let has_simulated_servers = on.disks == Disks::Traced;
 
-        let [(missing, other_missing), (left_out, other_left_out)] =
-            [&faults.missing, &faults.left_out].map(NamedFaults::split);
-        let planned =
-            faults.kinds.iter().filter(|kind| matches!(kind, Kind::Named(_))).map(Kind::to_string).collect();
+    let [(missing, other_missing), (left_out, other_left_out)] =
+        [&faults.missing, &faults.left_out].map(NamedFaults::split);
+    let planned =
+        faults.kinds.iter().filter(|kind| matches!(kind, Kind::Named(_))).map(Kind::to_string).collect();
 
-        TestFile {
-            seal: Some(seal::seal_of_run(run, &reproduce, &self.secrets.hidden_in_definition(definition))),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
-            reproduce,
-            spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
-            given: Some(self.assembly.given.clone()),
-            application: ApplicationFacts {
-                faults: faults.required(Kind::is_own),
-                ..self.assembly.application.clone()
-            },
-            started: self.started.clone(),
-            system: system.name().to_owned(),
-            place: self.place.clone(),
-            target: spec.on.name().to_owned(),
-            // `tribunal check` must not take the checkers of a built-in workload for those of the user.
-            workload: format!("{}{}", if test.workload.is_some() { "own-" } else { "" }, workload.name),
-            expect: level.clone(),
-            keys: spec.keys,
-            key_dist: spec.key_dist.map(|distribution| distribution.name().to_owned()),
-            ops_per_key: spec.ops_per_key,
-            txn_length: spec.txn_length,
-            lease_ms: spec.lease.map(millis),
-            retry: spec.retry,
-            nemesis: faults.basic_kinds(),
-            nemesis_list: faults.nemesis.clone(),
-            nemesis_file,
-            plan_file,
-            swarm: spec.swarm,
-            missing,
-            left_out,
-            named_faults: NamedFaults { planned, missing: other_missing, left_out: other_left_out },
-            nemesis_optional: faults.optional,
-            extensible: faults.extensible.is_some(),
-            disk_model: if cuts_power { Some(disk_model) } else { None },
-            nodes: *nodes,
-            concurrency: *concurrency,
-            rate: spec.rate,
-            time_limit_ms: millis(spec.time_limit),
-            nemesis_interval_ms: millis(faults.interval),
-            timeout_ms: millis(spec.timeout()),
-            seed: *seed,
-            bug: bug.map(|bug| bug.name().to_owned()),
-            black_box: on.is_simulated && !on.checks_invariants,
-            simulated_servers: has_simulated_servers,
-            simulator_revision: if has_simulated_servers { Some(REVISION) } else { None },
-            processors: spec.processors,
-            healing: !spec.no_heal,
-            host: Host::here(),
-            vm: None,
-        }
+    TestFile {
+        seal: Some(seal::seal_of_run(
+            run,
+            &reproduce,
+            &context.files.secrets.hidden_in_definition(definition),
+        )),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
+        reproduce,
+        spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
+        given: Some(context.resolved.given.clone()),
+        application: ApplicationFacts {
+            faults: faults.required(Kind::is_own),
+            ..context.resolved.application.clone()
+        },
+        started: context.files.started.clone(),
+        system: system.name().to_owned(),
+        place: context.place.clone(),
+        target: spec.on.name().to_owned(),
+        // `tribunal check` must not take the checkers of a built-in workload for those of the user.
+        workload: format!("{}{}", if test.workload.is_some() { "own-" } else { "" }, workload.name),
+        expect: level.clone(),
+        keys: spec.keys,
+        key_dist: spec.key_dist.map(|distribution| distribution.name().to_owned()),
+        ops_per_key: spec.ops_per_key,
+        txn_length: spec.txn_length,
+        lease_ms: spec.lease.map(millis),
+        retry: spec.retry,
+        nemesis: faults.basic_kinds(),
+        nemesis_list: faults.nemesis.clone(),
+        nemesis_file,
+        plan_file,
+        swarm: spec.swarm,
+        missing,
+        left_out,
+        named_faults: NamedFaults { planned, missing: other_missing, left_out: other_left_out },
+        nemesis_optional: faults.optional,
+        extensible: faults.extensible.is_some(),
+        disk_model: if cuts_power { Some(disk_model) } else { None },
+        nodes: *nodes,
+        concurrency: *concurrency,
+        rate: spec.rate,
+        time_limit_ms: millis(spec.time_limit),
+        nemesis_interval_ms: millis(faults.interval),
+        timeout_ms: millis(spec.timeout()),
+        seed: *seed,
+        bug: bug.map(|bug| bug.name().to_owned()),
+        black_box: on.is_simulated && !on.checks_invariants,
+        simulated_servers: has_simulated_servers,
+        simulator_revision: if has_simulated_servers { Some(REVISION) } else { None },
+        processors: spec.processors,
+        healing: !spec.no_heal,
+        host: Host::here(),
+        vm: None,
     }
+}
 
-    /// Returns the test that repeats the run. The original files may change or vanish, so it names the copies
-    /// in the run.
-    fn repeated(&self) -> TestSpec {
-        let run = &self.run_directory.path;
-        let mut spec = self.assembly.reproducible(&self.faults).naming_copies(run);
-        spec.command = passwords::hide_in_command(&spec.command);
+/// Returns the test that repeats the run. The original files may change or vanish, so it names the copies
+/// in the run.
+fn repeating_spec(context: &Context) -> TestSpec {
+    let run = &context.files.directory.path;
+    let mut spec = context.resolved.reproducible(&context.faults).naming_copies(run);
+    spec.command = passwords::hide_in_command(&spec.command);
 
-        // An unpacked definition is temporary, so its copy in the run is named. Any other definition keeps
-        // its path, because it may have programs beside it of which the run has no copies.
-        if portable::is_unpacked(Path::new(&spec.system)) {
-            spec.system = run.join(DEFINITION_FILE).display().to_string();
-        }
-        spec
+    // An unpacked definition is temporary, so its copy in the run is named. Any other definition keeps
+    // its path, because it may have programs beside it of which the run has no copies.
+    if portable::is_unpacked(Path::new(&spec.system)) {
+        spec.system = run.join(DEFINITION_FILE).display().to_string();
     }
+    spec
 }
 
 fn millis(span: Duration) -> u64 {

@@ -30,8 +30,11 @@ impl<'e> Executor<'e> {
     /// # Errors
     /// If the test is invalid, or the harness failed before there was anything to check.
     pub fn execute(&self, test: impl Into<Test>) -> Result<RunResult, HarnessError> {
-        let mut prepared = Test { measures_resources: self.measures_resources, ..test.into() }.prepare()?;
-        prepared.becomes_latest = self.becomes_latest;
+        let test = Test { measures_resources: self.measures_resources, ..test.into() };
+        let mut prepared = test.prepare()?;
+        if !self.becomes_latest {
+            prepared = prepared.one_of_many();
+        }
 
         if let Some((recorded, is_exact)) = self.recorded {
             prepared = prepared.repeating(recorded, is_exact);

@@ -5,63 +5,63 @@
 //! start, a control run without that kill decides: if the cluster starts there, the kill was the cause, and
 //! the run gets a short history in which the node has crashed.
 
+use super::context::Context;
 use super::engine::EndReason;
-use super::{Executor, PreparedTest, Reporter, Test};
+use super::{Executor, Reporter, Test};
 use crate::spec::{Faults, Operations, TestSpec};
 use checkers::internal::FAILED_SECOND_START;
 use cluster::HarnessError;
 use history::internal::LAST_LOG_LINE;
 use history::{Event, NodeId, Phase, Time, jsonl};
+use linux::virtual_time::internal::Survey;
 use live::internal::FirstStart;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-impl PreparedTest {
-    /// Returns why a run has ended. `end` is the reason that its enclosure has reported.
-    pub(super) fn judge_first_start(
-        &self,
-        end: EndReason,
-        reporter: &mut dyn Reporter,
-        stop: &AtomicBool,
-    ) -> Result<EndReason, HarnessError> {
-        let Some((node, call)) = &self.assembly.places.explored.survey.first_start else { return Ok(end) };
-        reporter
-            .warning(&format!("n{node} was killed during its first start, before {call}, and started again"));
-        let has_begun = self.run_directory.history_path().metadata().is_ok_and(|history| history.len() > 0);
-        if has_begun || !matches!(end, EndReason::Failed(_)) || !self.starts_without_kill(stop) {
-            return Ok(end);
-        }
-
-        let log = self.run_directory.path.join(format!("nodes/n{node}/node.log"));
-        let how = format!(
-            "{FAILED_SECOND_START}, before {call}; {LAST_LOG_LINE}{}",
-            live::internal::cause_in_log(&log)
-        );
-        let mut text = Vec::new();
-        let written = jsonl::Writer::new(&mut text).and_then(|mut writer| {
-            writer.add(Time::ZERO, Event::Phase(Phase::Main))?;
-            writer.add(Time::ZERO, Event::Died { node: NodeId(*node), how })?;
-            writer.commit()
-        });
-        written.map_err(|error| HarnessError::new("write the history", error))?;
-        self.run_directory.write_unmasked("history.jsonl", &text)?;
-        Ok(EndReason::Violated)
+/// Returns why a run has ended. `end` is the reason that its enclosure has reported.
+pub(super) fn judge_first_start(
+    context: &Context,
+    survey: &Survey,
+    end: EndReason,
+    reporter: &mut dyn Reporter,
+    stop: &AtomicBool,
+) -> Result<EndReason, HarnessError> {
+    let Some((node, call)) = &survey.first_start else { return Ok(end) };
+    reporter.warning(&format!("n{node} was killed during its first start, before {call}, and started again"));
+    let has_begun = context.files.directory.history_path().metadata().is_ok_and(|history| history.len() > 0);
+    if has_begun || !matches!(end, EndReason::Failed(_)) || !starts_without_kill(context, stop) {
+        return Ok(end);
     }
 
-    /// Returns whether the nodes start in a control run in which none is killed.
-    fn starts_without_kill(&self, stop: &AtomicBool) -> bool {
-        let calm = self.spec().clone().following(Operations::default(), Faults::List("none".to_owned()));
-        let spec = TestSpec {
-            first_start: Some(FirstStart::Synced),
-            strikes: Vec::new(),
-            survey: None,
-            time_limit: Duration::from_millis(10),
-            ..calm
-        };
-        let Ok(control) = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() }) else {
-            return false;
-        };
-        let _kept = std::fs::remove_dir_all(&control.run_directory.path);
-        true
-    }
+    let log = context.files.directory.path.join(format!("nodes/n{node}/node.log"));
+    let how = format!(
+        "{FAILED_SECOND_START}, before {call}; {LAST_LOG_LINE}{}",
+        live::internal::cause_in_log(&log)
+    );
+    let mut text = Vec::new();
+    let written = jsonl::Writer::new(&mut text).and_then(|mut writer| {
+        writer.add(Time::ZERO, Event::Phase(Phase::Main))?;
+        writer.add(Time::ZERO, Event::Died { node: NodeId(*node), how })?;
+        writer.commit()
+    });
+    written.map_err(|error| HarnessError::new("write the history", error))?;
+    context.files.directory.write_unmasked("history.jsonl", &text)?;
+    Ok(EndReason::Violated)
+}
+
+/// Returns whether the nodes start in a control run in which none is killed.
+fn starts_without_kill(context: &Context, stop: &AtomicBool) -> bool {
+    let calm = context.spec().clone().following(Operations::default(), Faults::List("none".to_owned()));
+    let spec = TestSpec {
+        first_start: Some(FirstStart::Synced),
+        strikes: Vec::new(),
+        survey: None,
+        time_limit: Duration::from_millis(10),
+        ..calm
+    };
+    let Ok(control) = Executor::new(stop).execute(Test { spec, ..context.resolved.test.clone() }) else {
+        return false;
+    };
+    let _kept = std::fs::remove_dir_all(&control.run_directory.path);
+    true
 }

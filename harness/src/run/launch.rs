@@ -1,7 +1,7 @@
 //! The ways to run a [`Test`], or to find out what its run would do.
 
-use super::assembly::Assembly;
-use super::{PreparedTest, Reporter, RunResult, Silent, Simulated, Test};
+use super::resolved::Resolved;
+use super::{Deployed, Reporter, RunResult, Silent, Simulated, Test};
 use crate::spec::TestSpec;
 use crate::spec::faults::FaultPlanner;
 use cluster::HarnessError;
@@ -41,34 +41,35 @@ impl Test {
     /// # Errors
     /// If the description is invalid, or its target is not the simulator.
     pub fn simulate(&self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
-        Assembly::new(self.clone())?.simulate(stop)
+        Resolved::new(self.clone())?.simulate(stop)
     }
 
-    /// Validates the test and creates its run directory. The target must have been resolved.
-    pub(crate) fn prepare(&self) -> Result<PreparedTest, HarnessError> {
-        PreparedTest::new(Assembly::new(self.clone())?)
+    /// Validates the test, and creates its run directory and its nodes, which do not start yet.
+    /// The target must have been resolved.
+    pub(crate) fn prepare(&self) -> Result<Deployed, HarnessError> {
+        Deployed::new(Resolved::new(self.clone())?)
     }
 
     /// Returns the steps of the plan of a test that runs without files. It starts nothing.
     pub(crate) fn planned(self) -> Result<Vec<nemesis::internal::Step>, HarnessError> {
-        let (_, faults) = Assembly::new(self)?.deploy(None)?;
+        let (_, faults) = Resolved::new(self)?.deploy(None)?;
         Ok(faults.plan.0)
     }
 
     /// Returns the faults that the system tolerates in this test, its roles, and the test with what its seed
     /// chooses. It starts nothing.
     pub(crate) fn promised(self) -> Result<(Vec<Intent>, cluster::Roles, TestSpec), HarnessError> {
-        let assembly = Assembly::new(self)?;
-        let directory = if assembly.test.spec.on.properties().runs_without_files {
+        let resolved = Resolved::new(self)?;
+        let directory = if resolved.test.spec.on.properties().runs_without_files {
             None
         } else {
             Some(TempDir::new().map_err(|error| HarnessError::new("create a temporary directory", error))?)
         };
 
-        let Assembly { test, system, nodes, requested, .. } = &assembly;
-        let (_, support) = assembly.create(directory.as_ref().map(TempDir::path))?;
+        let Resolved { test, system, nodes, requested, .. } = &resolved;
+        let (_, support) = resolved.create(directory.as_ref().map(TempDir::path))?;
         let faults = FaultPlanner { spec: &test.spec, system, nodes: *nodes, support: &support }
             .promised(requested)?;
-        Ok((faults, system.application().roles.clone(), assembly.test.spec))
+        Ok((faults, system.application().roles.clone(), resolved.test.spec))
     }
 }

@@ -1,23 +1,31 @@
-//! Runs a test: assembles its parts, deploys the cluster, executes the workload under faults, and checks the
-//! history.
+//! Runs a test. A run is a chain of values:
 //!
-//! `assembly/` completes a [`Test`] and builds its engine. `engine/` has the main loop and the phases, and
-//! `parts/` the features that hook into it. The other files surround that with a run directory, an enclosure
-//! and control runs.
+//! 1. A [`Test`] is what the user has described.
+//! 2. `Resolved` is that test without open options, with its workload and its requested faults.
+//! 3. `Deployed` adds a run directory, nodes that have not started, and a plan of the faults that they support.
+//! 4. `Recorded` is a run that has ended. `engine/` has its main loop and its phases, and `parts/` the features
+//!    that hook into them.
+//! 5. [`RunResult`] has the verdict.
+//!
+//! A run without files goes from `Resolved` straight to [`Simulated`].
 
-mod assembly;
+mod checking;
+mod context;
+mod deployed;
 mod description;
 mod enclosed;
 mod engine;
 mod executor;
+mod files;
 mod first_start;
 mod floods;
 mod launch;
 mod masked;
 mod online_check;
 mod parts;
-mod prepared;
+mod recording;
 mod recovery;
+mod resolved;
 mod result;
 mod simulated;
 mod suite;
@@ -27,12 +35,11 @@ pub(crate) mod warden;
 mod without_faults;
 
 pub(crate) use crate::backends::nodes::program;
-pub(crate) use assembly::random_seed;
+pub(crate) use deployed::Deployed;
 pub(crate) use engine::RunConfig;
-pub(crate) use engine::places;
 pub(crate) use executor::Executor;
-pub(crate) use parts::{by_hand, extension};
-pub use prepared::PreparedTest;
+pub(crate) use parts::{by_hand, extension, places};
+pub(crate) use resolved::random_seed;
 pub use result::{Reporter, RunResult, Silent};
 pub use simulated::Simulated;
 pub use test::Test;

@@ -1,8 +1,8 @@
 //! Runs a test in the simulator without any file.
 
-use super::assembly::{Assembly, Recording};
 use super::engine::EndReason;
-use super::engine::places::Explored;
+use super::parts::places::Explored;
+use super::resolved::{Executed, Recording, Resolved};
 use crate::check::claims::{self, Demands};
 use crate::check::reach::Reach;
 use crate::check::{rules, scenario};
@@ -48,7 +48,7 @@ impl Simulated {
     }
 }
 
-impl Assembly {
+impl Resolved {
     /// Runs and checks the test in memory.
     ///
     /// # Errors
@@ -59,8 +59,8 @@ impl Assembly {
             return Err(HarnessError::new("run the test without files", why));
         }
 
-        let (deployed, mut faults) = self.deploy(None)?;
-        let mut cluster = deployed.into_cluster()?;
+        let (nodes, mut faults) = self.deploy(None)?;
+        let mut cluster = nodes.into_cluster()?;
         cluster.start()?;
 
         // Run the test, and record its history in memory.
@@ -77,7 +77,8 @@ impl Assembly {
             progress: None,
             by_hand: None,
         };
-        let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
+        let Executed { end, course, explored } =
+            self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
         cluster.stop()?;
         let messages_sent = cluster.resource_usage().messages;
 
@@ -94,7 +95,7 @@ impl Assembly {
         }
 
         if self.scenario.is_some() {
-            scenario::conclude(&mut reports, Some(&self.course), &history, &faults.basic_kinds());
+            scenario::conclude(&mut reports, Some(&course), &history, &faults.basic_kinds());
         } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {
             scenario::excuse_brevity(&mut reports, &history, &faults.basic_kinds());
         }
@@ -110,7 +111,7 @@ impl Assembly {
             verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
             reports,
             reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
-            explored: self.explored(&history),
+            explored: self.test.spec.survey.map(|_| explored.with_history(&history)),
             history,
             failure,
             messages_sent: messages_sent.unwrap_or(0),

@@ -24,7 +24,7 @@ pub fn run_without_faults(
     let state = State::new(cluster, config, clients, Journal::new(&mut history), &never_stop);
 
     let parts: Vec<Box<dyn Part>> = vec![Box::new(EndWithWorkload::default())];
-    let engine = Engine { state, workload, rng, places: None, recovery: None, parts };
+    let engine = Engine { state, workload, rng, recovery: None, parts };
     match engine.run(Plan::default()) {
         EndReason::Failed(error) => Err(error),
         _ => Ok(history),

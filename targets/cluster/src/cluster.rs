@@ -263,6 +263,15 @@ pub enum ClusterEvent {
         /// The evidence as data, if the fault or the repair has taken effect.
         facts: Vec<Fact>,
     },
+    /// The cluster has injected a fault by itself, because a node has reached a place that was watched.
+    Triggered {
+        /// The fault.
+        fault: Fault,
+        /// Its evidence.
+        result: Injection,
+        /// The evidence as data.
+        facts: Vec<Fact>,
+    },
     /// A node exited although the harness had not stopped it.
     Exited {
         /// The node that exited.

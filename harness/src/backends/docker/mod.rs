@@ -9,7 +9,7 @@ pub use options::EngineOptions;
 use super::interface::{Cleaned, Support, Words};
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
-use super::{Backend, Deployed, Disks, Form, Properties, Request, SPARES};
+use super::{Backend, Created, Disks, Form, Properties, Request, SPARES};
 use cluster::{Cluster, HarnessError};
 use live::{DockerOptions, DockerPlatform, LiveCluster};
 use systems::internal::SystemSpec;
@@ -31,12 +31,12 @@ impl Backend for EngineOptions {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         let cluster = match request.form() {
             Some(Form::Compose) => compose::cluster(self, request),
             _ => cluster(self.for_system(&request.system, true)?, request),
         };
-        cluster.map(Deployed::Cluster)
+        cluster.map(Created::Cluster)
     }
 
     fn forms(&self) -> &'static [Form] {

@@ -1,7 +1,7 @@
 //! The trait that each target implements.
 //!
 //! A *target* is where nodes run, as chosen with `--on`. Its [`Backend`] takes a [`Request`] and returns a
-//! [`Deployed`]: either a cluster that this process drives, or an *enclosure*, such as a virtual machine,
+//! [`Nodes`]: either a cluster that this process drives, or an *enclosure*, such as a virtual machine,
 //! that runs the whole test inside itself. The other methods validate a test before it starts, record the
 //! target's options with a run, and serve the commands `doctor` and `clean`.
 
@@ -28,7 +28,7 @@ pub trait Backend {
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError>;
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError>;
 
     // Validation and sizing of a test.
 
@@ -142,7 +142,7 @@ impl dyn Backend + '_ {
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
-    pub fn deploy(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    pub fn deploy(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         self.admit(request)?;
         self.create(request)
     }
@@ -166,19 +166,19 @@ impl dyn Backend + '_ {
 }
 
 /// What a backend creates for a request.
-pub enum Deployed {
+pub enum Created {
     /// Nodes that the main loop of this process drives.
     Cluster(Box<dyn Cluster>),
     /// Something that runs the whole test inside itself.
     Enclosure(Box<dyn Enclosure>),
 }
 
-impl Deployed {
+impl Created {
     /// Returns the operations and faults that the nodes support.
     pub fn abilities(&self) -> Abilities {
         match self {
-            Deployed::Cluster(cluster) => cluster.abilities(),
-            Deployed::Enclosure(enclosure) => enclosure.abilities(),
+            Created::Cluster(cluster) => cluster.abilities(),
+            Created::Enclosure(enclosure) => enclosure.abilities(),
         }
     }
 
@@ -188,8 +188,8 @@ impl Deployed {
     /// If the nodes are in an enclosure.
     pub fn into_cluster(self) -> Result<Box<dyn Cluster>, HarnessError> {
         match self {
-            Deployed::Cluster(cluster) => Ok(cluster),
-            Deployed::Enclosure(_) => {
+            Created::Cluster(cluster) => Ok(cluster),
+            Created::Enclosure(_) => {
                 Err(HarnessError::new("reach the nodes", "this target runs only whole tests"))
             }
         }
@@ -210,7 +210,7 @@ impl Support {
     ///
     /// # Errors
     /// If `created` is an error.
-    pub fn of(created: Result<Deployed, HarnessError>) -> Result<Vec<Support>, String> {
+    pub fn of(created: Result<Created, HarnessError>) -> Result<Vec<Support>, String> {
         let deployed = created.map_err(|error| error.to_string())?;
         let support = deployed.abilities();
         Ok(Registry::default()

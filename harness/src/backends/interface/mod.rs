@@ -8,7 +8,7 @@ mod request;
 pub(crate) mod secret;
 mod words;
 
-pub(crate) use backend::{Backend, Cleaned, Deployed, SPARES, Support};
+pub(crate) use backend::{Backend, Cleaned, Created, SPARES, Support};
 pub(crate) use enclosure::{Enclosure, Guest, Interior, Task};
 pub(crate) use form::Form;
 pub(crate) use properties::{Cost, Disks, Properties};

@@ -12,7 +12,7 @@ pub use options::{IMAGE_VARIABLE, KubernetesOptions};
 use super::interface::{Cleaned, Support, Words};
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
-use super::{Backend, Deployed, Disks, Form, Properties, Request};
+use super::{Backend, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use history::internal::Kind;
 use live::LiveCluster;
@@ -35,7 +35,7 @@ impl Backend for KubernetesOptions {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         cluster(self.platform(request)?, request)
     }
 
@@ -172,7 +172,7 @@ impl KubernetesOptions {
     }
 }
 
-fn cluster(platform: PodPlatform, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+fn cluster(platform: PodPlatform, request: &Request<'_>) -> Result<Created, HarnessError> {
     let cluster = processes::cluster(
         request,
         program::find()?,
@@ -181,5 +181,5 @@ fn cluster(platform: PodPlatform, request: &Request<'_>) -> Result<Deployed, Har
             LiveCluster::with_platform(platform.running(system.clone()), system, nodes, home, seed)
         },
     );
-    cluster.map(Deployed::Cluster)
+    cluster.map(Created::Cluster)
 }

@@ -16,7 +16,7 @@ pub use world::ASSERTION_TIMES;
 
 use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
-use crate::backends::{Backend, Cost, Deployed, Disks, Form, Properties, Request};
+use crate::backends::{Backend, Cost, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
 use linux::virtual_time::internal::is_inside;
@@ -48,14 +48,14 @@ impl Backend for Servers {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         // If the start of the cluster depended on the faults, the end of a plan would change the beginning of
         // its run.
         let uniform = Request { lossy_disks: true, clock_faults: false, ..request.clone() };
         let cluster =
             processes::cluster(&uniform, program::find()?, StartedBy::Tribunal, SimulatedCluster::new)?;
         if is_inside() {
-            return Ok(Deployed::Cluster(cluster));
+            return Ok(Created::Cluster(cluster));
         }
 
         let (home, source, shared) = match &request.system {
@@ -88,7 +88,7 @@ impl Backend for Servers {
             .simulated_image
             .clone()
             .map(|name| Image { name, nodes: request.nodes + request.spares });
-        Ok(Deployed::Enclosure(Box::new(Plan {
+        Ok(Created::Enclosure(Box::new(Plan {
             run: request.home.clone(),
             home,
             text,

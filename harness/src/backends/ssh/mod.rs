@@ -12,7 +12,7 @@ pub use options::{HostOptions, REMOTE_DIR, SSH_PASSWORD_VARIABLE, Secret};
 
 use super::interface::{Cleaned, SecretOption, Support, Words};
 use super::nodes::program;
-use super::{Backend, Deployed, Disks, Form, Properties, Request};
+use super::{Backend, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 #[cfg(not(feature = "ssh"))]
 use disabled as hosts;
@@ -34,8 +34,8 @@ impl Backend for HostOptions {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
-        hosts::cluster(self, request).map(Deployed::Cluster)
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
+        hosts::cluster(self, request).map(Created::Cluster)
     }
 
     fn forms(&self) -> &'static [Form] {

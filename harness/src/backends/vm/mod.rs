@@ -5,7 +5,7 @@ mod machine;
 use super::docker::EngineOptions;
 use super::interface::{Cleaned, Support, Words};
 use super::nodes::program;
-use super::{Backend, Cost, Deployed, Properties, Request, netns};
+use super::{Backend, Cost, Created, Properties, Request, netns};
 use cluster::HarnessError;
 use machine::Machine;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ impl Backend for VmOptions {
         }
     }
 
-    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    fn create(&self, request: &Request<'_>) -> Result<Created, HarnessError> {
         // Refuses an image for a system that has none.
         self.engine.for_system(&request.system, false)?;
 
@@ -48,7 +48,7 @@ impl Backend for VmOptions {
         let inside = netns::without_fault_checks(request)?;
         let abilities = vm::abilities(inside.abilities());
         let machine = Machine { options: self.clone(), system: request.system.clone(), abilities };
-        Ok(Deployed::Enclosure(Box::new(machine)))
+        Ok(Created::Enclosure(Box::new(machine)))
     }
 
     fn add_words(&self, words: &mut Words) {

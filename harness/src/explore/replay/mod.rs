@@ -14,7 +14,7 @@ mod until;
 
 use crate::explore::variants::{Files, Variants};
 use crate::recorded::run::RecordedRun;
-use crate::run::{Executor, PreparedTest, Reporter, Test, extension};
+use crate::run::{Deployed, Executor, Reporter, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, TestSpec};
 use crate::store::files;
@@ -47,7 +47,7 @@ impl<'r> Replay<'r> {
     ///
     /// # Errors
     /// If the test is invalid on this machine.
-    pub fn prepare(&self) -> Result<PreparedTest, HarnessError> {
+    pub fn prepare(&self) -> Result<Deployed, HarnessError> {
         Ok(Test::from(self.spec.clone()).prepare()?.repeating(&self.run.test, self.is_exact))
     }
 

@@ -6,9 +6,7 @@
 //! one.
 
 use super::part::{Notice, Part};
-use super::places::Places;
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
-use crate::spec::faults::strikes;
 use cluster::{ClusterEvent, HarnessError};
 use history::internal::{Fact, Fault};
 use history::{Call, Event, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
@@ -25,9 +23,6 @@ pub struct Engine<'r> {
     pub workload: &'r mut Workload,
     /// Chooses the nodes of faults that the plan leaves open.
     pub rng: Rng,
-    /// The steps of the plan that wait for a place in a node's code; `None` if the plan can have no such
-    /// step.
-    pub places: Option<&'r mut Places>,
     /// How long the final phase waits for its first success; `None` if its calls must not be paced.
     pub recovery: Option<Duration>,
     pub parts: Vec<Box<dyn Part + 'r>>,
@@ -91,7 +86,7 @@ impl Engine<'_> {
         // Most iterations end here. The executor is not optimised in the profile `release`, so they call it
         // as little as possible.
         let next_due = executor.next_due();
-        let is_waiting = executor.is_waiting() || self.places.as_deref().is_some_and(Places::is_waiting);
+        let is_waiting = executor.is_waiting() || self.parts.iter().any(|part| part.is_watching());
         if !is_waiting && next_due > now {
             return Ok(next_due);
         }
@@ -99,14 +94,14 @@ impl Engine<'_> {
         let received = self.state.cluster.take_awaited_messages();
         let mut view = self.state.view(now);
         view.received = received;
-        if let Some(places) = &mut self.places {
-            places.strike(&view, executor);
+        for part in &mut self.parts {
+            part.trigger_steps(executor, &view);
         }
         let due = executor.due_actions(&view);
 
         let mut awaited = executor.awaited_messages();
-        if let Some(places) = &mut self.places {
-            awaited.extend(places.follow(executor, now)?);
+        for part in &mut self.parts {
+            awaited.extend(part.watch(executor, now)?);
         }
         self.state.cluster.await_messages(awaited);
         self.record_steps(due)?;
@@ -254,6 +249,13 @@ impl Engine<'_> {
         match event {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
             ClusterEvent::Injected { fault, result, facts } => {
+                self.state.faults.in_progress = self.state.faults.in_progress.saturating_sub(1);
+                self.handle_fault_result(fault.into(), result, &facts)
+            }
+            ClusterEvent::Triggered { fault, result, facts } => {
+                // The engine has not requested this fault, so it records the request just before the result.
+                self.notify(&Notice::FaultBegins)?;
+                self.record(Event::Inject(Box::new(fault.clone())))?;
                 self.handle_fault_result(fault.into(), result, &facts)
             }
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
@@ -295,20 +297,6 @@ impl Engine<'_> {
         result: Injection,
         facts: &[Fact],
     ) -> Result<(), HarnessError> {
-        if matches!(result, Injection::Installed(_))
-            && let Some((strike, _, node)) = strikes::of_hold(&fault)
-        {
-            // A hold suspends one thread when it reaches a given place. The engine has not requested the
-            // hold, so it records the request now, just before the result.
-            if let Some(places) = &mut self.places {
-                places.add_hit(strike, node);
-            }
-            self.notify(&Notice::FaultBegins)?;
-            self.record(Event::Inject(Box::new(fault.clone().into())))?;
-        } else {
-            self.state.faults.in_progress = self.state.faults.in_progress.saturating_sub(1);
-        }
-
         // The members may have changed.
         self.state.clients.nodes = self.state.cluster.client_nodes();
         if matches!(result, Injection::Skipped(_)) {

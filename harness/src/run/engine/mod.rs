@@ -16,7 +16,6 @@ mod late_calls;
 mod main_loop;
 mod part;
 mod phases;
-pub mod places;
 mod state;
 #[cfg(test)]
 mod tests;

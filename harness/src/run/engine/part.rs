@@ -10,7 +10,8 @@
 use super::state::State;
 use cluster::HarnessError;
 use history::internal::{CallName, Fact, Fault};
-use history::{Call, Event, Injection, Outcome, Time};
+use history::{Call, Event, Injection, MessageKind, Outcome, Time};
+use nemesis::ClusterView;
 use nemesis::internal::{Executor, Step};
 
 /// A feature of a run. The engine calls each hook of all parts, in their order. By default a hook does
@@ -34,6 +35,21 @@ pub trait Part {
     /// May add steps to the plan, or postpone it, just before the due steps are taken. It may also request
     /// calls.
     fn adjust_plan(&mut self, _executor: &mut Executor, _now: Time, _state: &mut State<'_>) {}
+
+    /// Returns whether it waits for something that can trigger a step, so that [`Part::trigger_steps`] must be
+    /// called although no step is due.
+    fn is_watching(&self) -> bool {
+        false
+    }
+
+    /// May tell the executor that what a step waits for has happened.
+    fn trigger_steps(&mut self, _executor: &mut Executor, _view: &ClusterView) {}
+
+    /// Begins to watch for what the steps of the executor now wait for. Returns the kinds of messages that the
+    /// cluster must report for that.
+    fn watch(&mut self, _executor: &Executor, _now: Time) -> Result<Vec<MessageKind>, HarnessError> {
+        Ok(Vec::new())
+    }
 
     /// Returns a step that must be taken just before this call is sent.
     fn step_before(&self, _call: &Call) -> Option<Step> {
@@ -78,6 +94,10 @@ pub trait Part {
 pub enum Notice<'n> {
     /// The main phase begins.
     MainPhaseBegins,
+    /// The plan begins: the times of its steps count from now.
+    PlanBegins,
+    /// The main phase has reached its time limit, or has ended early. Overtime may follow.
+    TimeIsUp,
     /// The overtime is over, and no further step of the plan is taken. A quiet time may follow.
     PlanEnds,
     /// The main phase has ended.

@@ -70,19 +70,15 @@ impl Engine<'_> {
 
         let begin = self.state.now();
         let mut executor = Executor::new(plan, begin, self.rng.clone());
-        if let Some(places) = &self.places {
-            places.begin()?;
-        }
+        self.notify(&Notice::PlanBegins)?;
         self.run_until(begin + self.state.config.time, Phase::Main, Some(&mut executor))?;
-        if let Some(places) = &mut self.places {
-            places.end_given()?;
-        }
+        self.notify(&Notice::TimeIsUp)?;
         self.overtime(&mut executor)?;
 
         self.notify(&Notice::PlanEnds)?;
         self.record_steps(executor.end())?;
-        if let Some(places) = &mut self.places {
-            places.follow(&executor, begin)?;
+        for part in &mut self.parts {
+            part.watch(&executor, begin)?;
         }
         self.state.cluster.await_messages(Vec::new());
 

@@ -200,8 +200,7 @@ fn run_workload_on_mock(
     let clients = Clients::new(config.concurrency, mock.nodes(), &rng);
     let state = State::new(&mut mock, config, clients, Journal::new(&mut writer), &stop);
     let recovery = Some(Duration::ZERO);
-    let end =
-        Engine { state, workload: &mut workload, rng, places: None, recovery, parts: Vec::new() }.run(plan);
+    let end = Engine { state, workload: &mut workload, rng, recovery, parts: Vec::new() }.run(plan);
 
     let reading = jsonl::read(&journal.bytes.borrow()[..]).expect("it is our own history");
     let injected = reading.history.entries().iter().filter_map(|entry| match &entry.event {

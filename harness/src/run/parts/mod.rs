@@ -7,6 +7,7 @@ pub mod extension;
 pub mod interruptions;
 pub mod observation;
 pub mod pace;
+pub mod places;
 pub mod progress_checks;
 pub mod replacements;
 pub mod scenario;

@@ -58,5 +58,7 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
     let parameters =
         [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
     let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
-    ClusterEvent::injected(Fault::Open(fault), FaultResult::Installed(evidence))
+    let facts = evidence.facts.clone();
+    let result = FaultResult::Installed(evidence).into();
+    ClusterEvent::Triggered { fault: Fault::Open(fault).into(), result, facts }
 }

@@ -1,5 +1,5 @@
-//! Derives the parts of a run from a test. Runs with and without files are assembled here, so they have the
-//! same history.
+//! A test without open options, from which the parts of a run follow. Runs with and without files both begin
+//! here, so they have the same history.
 //!
 //! `steps.rs` completes the test, `request.rs` describes its cluster to a backend, `execution.rs` builds the
 //! engine, and `checking.rs` checks the history.
@@ -11,14 +11,12 @@ mod request;
 mod steps;
 mod zones;
 
-pub use execution::Recording;
+pub use execution::{Executed, Recording};
 pub use steps::random_seed;
 
-use super::engine::places::Places;
 use super::parts::interruptions::Interruptions;
 use super::test::Test;
-use crate::backends::Deployed;
-use crate::check::scenario::Course;
+use crate::backends::Created;
 use crate::spec::environment::Environment;
 use crate::spec::faults::{FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::Check;
@@ -29,15 +27,15 @@ use cluster::internal::Zones;
 use cluster::{Abilities, HarnessError};
 use history::{FaultKind, Rng};
 use live::internal::FirstStart;
+use nemesis::internal::Strike;
 use protocols::Bug;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use systems::internal::SystemSpec;
 use workloads::Workload;
 
 /// A validated test, with the values that its seed has chosen.
-pub struct Assembly {
+pub struct Resolved {
     /// The test, with its seed and its number of nodes.
     pub test: Test,
     /// A label for the faults and the seed, as far as the user has given them.
@@ -58,24 +56,21 @@ pub struct Assembly {
     /// The checks of the definition that apply to the workload.
     pub checks: Vec<Check>,
     pub application: ApplicationFacts,
-    pub places: Places,
+    /// The strikes of `--strike`.
+    pub strikes: Vec<Strike>,
     pub scenario: Option<Scenario>,
-    /// How far the run has followed the scenario.
-    pub course: Course,
-    /// How long a transaction has held locks at most, if the cluster has measured that.
-    pub longest_time_in_doubt: Option<Duration>,
 }
 
-impl Assembly {
+impl Resolved {
     /// Creates what runs the nodes, and plans the faults. `run` is the run directory, unless the test runs
     /// without files.
     ///
     /// # Errors
     /// If the target cannot be used, or does not support a fault or a call.
-    pub fn deploy(&self, run: Option<&Path>) -> Result<(Deployed, PlannedFaults), HarnessError> {
+    pub fn deploy(&self, run: Option<&Path>) -> Result<(Created, PlannedFaults), HarnessError> {
         let spec = &self.test.spec;
         let rng = Rng::new(self.seed);
-        let (deployed, support) = self.create(run)?;
+        let (nodes, support) = self.create(run)?;
         if self.zones.is_some()
             && let Err(why) = support.check(&FaultKind::Packets.into())
         {
@@ -92,14 +87,14 @@ impl Assembly {
             interruptions.check(&support)?;
         }
         setup::check_calls(&self.workload, &self.system, &support)?;
-        Ok((deployed, faults))
+        Ok((nodes, faults))
     }
 
     /// Creates what runs the nodes, and returns which faults it supports.
-    pub fn create(&self, run: Option<&Path>) -> Result<(Deployed, Abilities), HarnessError> {
-        let deployed = self.test.spec.on.backend().deploy(&self.request(run)?)?;
-        let support = deployed.abilities();
-        Ok((deployed, support))
+    pub fn create(&self, run: Option<&Path>) -> Result<(Created, Abilities), HarnessError> {
+        let nodes = self.test.spec.on.backend().deploy(&self.request(run)?)?;
+        let support = nodes.abilities();
+        Ok((nodes, support))
     }
 
     /// Returns the part that makes writes to a database fail, if the workload requests such failures.

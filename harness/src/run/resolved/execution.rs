@@ -1,9 +1,9 @@
 //! Builds the engine of a test with its parts, and runs it.
 
-use super::Assembly;
+use super::Resolved;
 use crate::backends::Disks;
 use crate::check::rules::progress::ProgressChecks;
-use crate::check::scenario;
+use crate::check::scenario::{self, Course};
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
@@ -11,6 +11,7 @@ use crate::run::parts::early_end::{EndOnFlag, EndWithWorkload};
 use crate::run::parts::extension::{Extension, Rounds};
 use crate::run::parts::observation::{Observation, ProgressLine};
 use crate::run::parts::pace::Pace;
+use crate::run::parts::places::{Explored, Places};
 use crate::run::parts::progress_checks::AwaitProgress;
 use crate::run::parts::replacements::AwaitReplacements;
 use crate::run::parts::scenario::ScenarioSteps;
@@ -26,7 +27,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use systems::internal::SystemSpec;
-use workloads::api::is_api;
 
 /// The time limits of repairs and of the final phase in real time.
 const HEAL_LIMIT: Duration = Duration::from_secs(15);
@@ -54,7 +54,15 @@ pub struct Recording<'r> {
     pub by_hand: Option<ByHand>,
 }
 
-impl Assembly {
+/// What the engine and its parts have found out, besides the history.
+pub struct Executed {
+    pub end: EndReason,
+    /// How far the run has followed its scenario.
+    pub course: Course,
+    pub explored: Explored,
+}
+
+impl Resolved {
     /// Runs all phases on a cluster that has started.
     ///
     /// # Errors
@@ -65,13 +73,15 @@ impl Assembly {
         faults: &mut PlannedFaults,
         recording: Recording<'_>,
         stop: &AtomicBool,
-    ) -> Result<EndReason, HarnessError> {
+    ) -> Result<Executed, HarnessError> {
         let spec = &self.test.spec;
         let rng = Rng::new(self.seed).split("nemesis");
         let config = self.config(faults);
         let mut rounds = self.rounds(faults, &rng);
         // Only a plan that was drawn may be changed.
         let may_postpone = rounds.is_some();
+        let mut places = self.places(cluster);
+        let mut course = Course::default();
 
         // The order matters: faults by hand are added before others are postponed, and branches follow the
         // extension.
@@ -101,13 +111,17 @@ impl Assembly {
         if let Some(flag) = recording.stop_main {
             parts.push(Box::new(EndOnFlag(flag)));
         }
-        if is_api(&self.workload) {
+        let mut recovery = Some(self.patience().unwrap_or_default());
+        if self.application.own_model {
+            // The workload for an API ends by itself, and waits for the recovery itself.
             parts.push(Box::new(EndWithWorkload::default()));
+            recovery = None;
         }
         if let Some(progress_line) = recording.progress_line {
             parts.push(Box::new(progress_line));
         }
         parts.push(Box::new(Observation(recording.observer)));
+        parts.push(Box::new(&mut places));
         if tracing::enabled!(tracing::Level::DEBUG) {
             parts.push(Box::new(LogWaits::default()));
         }
@@ -123,27 +137,20 @@ impl Assembly {
             }
         }
         clients.accept_late_answers(spec.late_answers.unwrap_or_default());
-        if spec.survey == Some(Depth::All) {
-            self.places.survey_messages(cluster);
-        }
 
-        // The workload for an API waits for the recovery itself.
-        let recovery = if is_api(&self.workload) { None } else { Some(self.patience().unwrap_or_default()) };
         if let Some(scenario) = &self.scenario {
             let run = recording.directory.map(|directory| directory.path.as_path());
-            let steps =
-                ScenarioSteps::new(scenario, &mut self.course, &self.system, run, rng.split("scenario"));
+            let steps = ScenarioSteps::new(scenario, &mut course, &self.system, run, rng.split("scenario"));
             parts.insert(0, Box::new(steps.with_zones(members_of_zones)));
         }
         let engine = Engine {
             state: State::new(cluster, config, clients, Journal::new(recording.events), stop),
             workload: &mut self.workload,
             rng,
-            places: Some(&mut self.places),
             recovery,
             parts,
         };
-        let reason = engine.run(std::mem::take(&mut faults.plan));
+        let end = engine.run(std::mem::take(&mut faults.plan));
 
         if let Some(rounds) = rounds
             && let Some(directory) = recording.directory
@@ -154,9 +161,18 @@ impl Assembly {
         if self.scenario.is_some()
             && let Some(directory) = recording.directory
         {
-            directory.write_json(scenario::FILE, &self.course)?;
+            directory.write_json(scenario::FILE, &course)?;
         }
-        Ok(reason)
+        Ok(Executed { end, course, explored: places.explored })
+    }
+
+    /// Returns the part that watches the places for which strikes wait.
+    fn places(&self, cluster: &dyn Cluster) -> Places {
+        let mut places = Places::new(faults::registry(&self.system), self.strikes.clone());
+        if self.test.spec.survey == Some(Depth::All) {
+            places.survey_messages(cluster);
+        }
+        places
     }
 
     fn config(&self, faults: &PlannedFaults) -> RunConfig {

@@ -1,11 +1,9 @@
 //! The steps from the test that a user has described to a complete one.
 
-use super::{Assembly, bursts, zones};
+use super::{Resolved, bursts, zones};
 use crate::backends::nodes::maelstrom_programs;
 use crate::check::limits;
-use crate::check::scenario::Course;
 use crate::report::results;
-use crate::run::engine::places::Places;
 use crate::run::test::Test;
 use crate::spec::environment::{Counts, Environment};
 use crate::spec::faults::{self, RequestedFaults, strikes};
@@ -17,121 +15,161 @@ use crate::spec::{
 };
 use crate::store::run_directory::ApplicationFacts;
 use cluster::HarnessError;
+use cluster::internal::Zones;
 use history::Rng;
+use std::sync::Arc;
 use std::time::Duration;
 use systems::internal::SystemSpec;
-use workloads::api::is_api;
 use workloads::own::NONE;
 use workloads::{Schedule, Workload};
 
 /// The most clients that a scenario gets for its calls in the background, unless `--concurrency` is given.
 const MAX_SCENARIO_CLIENTS: u32 = 250;
 
-impl Assembly {
-    /// Validates a test, and lets its seed choose what is left open. Each step needs the results of those
-    /// before it, and their order decides which of several mistakes is reported.
+/// A test with the settings that its system, its scenario and its seed add.
+struct Completed {
+    test: Test,
+    system: SystemSpec,
+    scenario: Option<Scenario>,
+    seed: u64,
+    /// A label for the faults and the seed, as far as the user has given them.
+    given: String,
+    /// Whether the user has chosen the number of clients.
+    has_given_clients: bool,
+}
+
+/// How many nodes and clients a test has, and where they are.
+struct Size {
+    nodes: u16,
+    clients: u32,
+    /// Whether the seed has drawn fewer clients than the environment lists.
+    has_drawn_too_few: bool,
+    environment: Option<Environment>,
+    zones: Option<Arc<Zones>>,
+}
+
+impl Resolved {
+    /// Validates a test, and lets its seed choose what is left open. The order of the steps decides which of
+    /// several mistakes is reported.
     ///
     /// # Errors
     /// If an option is invalid.
-    pub fn new(mut test: Test) -> Result<Assembly, HarnessError> {
-        // What the user has given.
-        let system = find_system(&test)?;
-        resolve_options(&mut test.spec, &system)?;
-        let given = given_variant(&test.spec);
-        let has_given_clients = test.spec.concurrency.is_some();
-
-        let scenario = follow_scenario(&mut test.spec, &system)?;
-
-        // What the seed and the defaults add.
-        let seed = test.spec.seed.unwrap_or_else(random_seed);
-        let rng = Rng::new(seed);
-        test.spec = draw_settings(test.spec, &system, seed)?;
-        let system = with_drawn_settings(system, &test)?;
-        add_defaults_of_suites(&mut test.spec, &system);
-
-        // The cluster.
+    pub fn new(test: Test) -> Result<Resolved, HarnessError> {
+        let completed = Completed::of(test)?;
+        let size = Size::of(&completed)?;
+        let Completed { test, system, scenario, seed, given, .. } = completed;
+        let Size { nodes, clients, .. } = size;
         let spec = &test.spec;
-        let nodes = faults::number_of_nodes(spec, &rng);
-        setup::check_numbers(spec, nodes)?;
-        let mut concurrency = setup::concurrency(spec.concurrency(), nodes)?;
-        if let Some(scenario) = &scenario
-            && spec.concurrency.is_none()
-            && !scenario.has_load
-        {
-            // Each client stays with one node, and any node may get all calls.
-            let needed = scenario.open_calls().saturating_mul(nodes.into());
-            concurrency = concurrency.max(needed.min(MAX_SCENARIO_CLIENTS));
-        }
-        setup::check_retry(spec, &system)?;
-        ProtocolSettings::of(spec, &system)?.check_quorums(nodes)?;
-        let environment = Environment::of(spec)?;
-        // A number of clients that the seed has drawn must be enough for the listed zones.
-        let listed_clients = environment.as_ref().map_or(0, Environment::client_entries);
-        let has_drawn_too_few = !has_given_clients && listed_clients > concurrency as usize;
-        if let Some(environment) = &environment
-            && (spec.concurrency.is_none() || has_drawn_too_few)
-        {
-            concurrency = environment.clients_for_shares(concurrency);
-        }
-        let zones = zones::of(environment.as_ref(), &system, nodes, concurrency)?;
-        let bug = match &spec.bug {
-            Some(name) => Some(setup::bug(name, system.name())?),
-            None => None,
-        };
+        let rng = Rng::new(seed);
 
-        // The workload, the faults and the checks.
+        let bug = spec.bug.as_ref().map(|name| setup::bug(name, system.name())).transpose()?;
         let (workload, level) = choose_workload(&test, &system, &rng)?;
         let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
         let spares = setup::spares(spec, &system, nodes, &requested)?;
-        if let Some(environment) = &environment {
-            environment.check_counts(Counts { nodes, spares, clients: concurrency })?;
+        if let Some(environment) = &size.environment {
+            environment.check_counts(Counts { nodes, spares, clients })?;
         }
+
         if let (Some(scenario), Some(source)) = (&scenario, &spec.scenario) {
             scenario.check_calls(&workload, &system).map_err(|mistake| source.refuse(&mistake))?;
         }
+        let is_api = workloads::api::is_api(&workload);
         let workload = match (&scenario, &spec.operations) {
             (Some(scenario), _) if !scenario.has_load => without_load(scenario, workload),
-            _ if is_api(&workload) => workload,
+            _ if is_api => workload,
             (_, Some(given)) => {
-                Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
+                Operations::of_input(given, clients, nodes + spares)?.replace_generators(workload)
             }
             (_, None) => bursts::of_seed(workload, spec, &rng),
         };
         let checks = choose_checks(&test, &system, &workload);
-        let application = describe_application(&test, &system, nodes, &workload, &checks)?;
+        let application = ApplicationFacts {
+            operations: custom_operations(&test, &system, workload.name, is_api),
+            own_model: is_api,
+            ..names_of_application(&system, nodes, &checks)?
+        };
 
-        // The choices become part of the test, so that it can be repeated.
-        test.spec.seed = Some(seed);
-        test.spec.nodes = Some(nodes);
-        if has_drawn_too_few && test.spec.concurrency.is_some() {
-            test.spec.concurrency = Some(concurrency.to_string());
-        }
-        test.spec.processors = test.spec.processors.or(test.spec.drawn_processors());
-        test.spec.first_start = first_start::choose(&test.spec, &system, &requested, &rng)?;
-
-        let places = Places::new(faults::registry(&system), strikes::parse(&test.spec, &system)?);
-        Ok(Assembly {
-            test,
+        let mut spec = with_choices(test.spec, seed, &size);
+        spec.first_start = first_start::choose(&spec, &system, &requested, &rng)?;
+        Ok(Resolved {
+            strikes: strikes::parse(&spec, &system)?,
+            test: Test { spec, ..test },
             given,
             system,
             seed,
             nodes,
             spares,
             requested,
-            concurrency,
-            environment,
-            zones,
+            concurrency: clients,
+            environment: size.environment,
+            zones: size.zones,
             bug,
             workload,
             level,
             checks,
             application,
-            places,
             scenario,
-            course: Course::default(),
-            longest_time_in_doubt: None,
         })
     }
+}
+
+impl Completed {
+    fn of(mut test: Test) -> Result<Completed, HarnessError> {
+        let system = find_system(&test)?;
+        resolve_options(&mut test.spec, &system)?;
+        let given = given_variant(&test.spec);
+        let has_given_clients = test.spec.concurrency.is_some();
+        let scenario = follow_scenario(&mut test.spec, &system)?;
+
+        let seed = test.spec.seed.unwrap_or_else(random_seed);
+        test.spec = draw_settings(test.spec, &system, seed)?;
+        let system = with_drawn_settings(system, &test)?;
+        add_defaults_of_suites(&mut test.spec, &system);
+        Ok(Completed { test, system, scenario, seed, given, has_given_clients })
+    }
+}
+
+impl Size {
+    fn of(completed: &Completed) -> Result<Size, HarnessError> {
+        let Completed { test: Test { spec, .. }, system, scenario, seed, .. } = completed;
+        let nodes = faults::number_of_nodes(spec, &Rng::new(*seed));
+        setup::check_numbers(spec, nodes)?;
+
+        let mut clients = setup::concurrency(spec.concurrency(), nodes)?;
+        if let Some(scenario) = scenario
+            && spec.concurrency.is_none()
+            && !scenario.has_load
+        {
+            // Each client stays with one node, and any node may get all calls.
+            let needed = scenario.open_calls().saturating_mul(nodes.into());
+            clients = clients.max(needed.min(MAX_SCENARIO_CLIENTS));
+        }
+        setup::check_retry(spec, system)?;
+        ProtocolSettings::of(spec, system)?.check_quorums(nodes)?;
+
+        // A number of clients that the seed has drawn must be enough for the listed zones.
+        let environment = Environment::of(spec)?;
+        let listed_clients = environment.as_ref().map_or(0, Environment::client_entries);
+        let has_drawn_too_few = !completed.has_given_clients && listed_clients > clients as usize;
+        if let Some(environment) = &environment
+            && (spec.concurrency.is_none() || has_drawn_too_few)
+        {
+            clients = environment.clients_for_shares(clients);
+        }
+        let zones = zones::of(environment.as_ref(), system, nodes, clients)?;
+        Ok(Size { nodes, clients, has_drawn_too_few, environment, zones })
+    }
+}
+
+/// Makes the choices of the seed part of a test, so that it can be repeated.
+fn with_choices(mut spec: TestSpec, seed: u64, size: &Size) -> TestSpec {
+    spec.seed = Some(seed);
+    spec.nodes = Some(size.nodes);
+    if size.has_drawn_too_few && spec.concurrency.is_some() {
+        spec.concurrency = Some(size.clients.to_string());
+    }
+    spec.processors = spec.processors.or(spec.drawn_processors());
+    spec
 }
 
 /// Returns the protocol that a Rust program supplies, or else the system that the test names.
@@ -265,12 +303,10 @@ fn choose_checks(test: &Test, system: &SystemSpec, workload: &Workload) -> Vec<C
     checks
 }
 
-/// Returns the names of the nodes, the checks and the custom operations of the test.
-fn describe_application(
-    test: &Test,
+/// Returns the names of the nodes and of the checks.
+fn names_of_application(
     system: &SystemSpec,
     nodes: u16,
-    workload: &Workload,
     checks: &[Check],
 ) -> Result<ApplicationFacts, HarnessError> {
     let mut check_names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
@@ -284,19 +320,16 @@ fn describe_application(
         }
         None => system.application().roles.names(),
     };
+    Ok(ApplicationFacts { nodes: node_names, checks: check_names, ..ApplicationFacts::default() })
+}
 
+/// Returns the names of the operations of a workload, unless it is one of Tribunal or of a Rust program.
+fn custom_operations(test: &Test, system: &SystemSpec, workload: &str, is_api: bool) -> Option<Vec<String>> {
     let rules = Rules::of_system(system).unwrap_or_default();
-    let operations = match rules.workload(workload.name) {
+    match rules.workload(workload) {
         _ if test.workload.is_some() => None,
         Some((_, custom)) => Some(custom.names()),
-        None if workload.name == NONE || is_api(workload) => Some(Vec::new()),
+        None if workload == NONE || is_api => Some(Vec::new()),
         None => None,
-    };
-    Ok(ApplicationFacts {
-        nodes: node_names,
-        checks: check_names,
-        faults: Vec::new(),
-        operations,
-        own_model: is_api(workload),
-    })
+    }
 }

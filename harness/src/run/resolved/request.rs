@@ -1,6 +1,6 @@
 //! Builds the `Request` for a backend: what the backend must know about a test to deploy its cluster.
 
-use super::Assembly;
+use super::Resolved;
 use crate::backends::Request;
 use crate::backends::interface::Details;
 use crate::spec::protocol_settings::ProtocolSettings;
@@ -14,7 +14,7 @@ use systems::internal::SystemSpec;
 use workloads::own::NONE;
 use workloads::{Generator, Settings};
 
-impl Assembly {
+impl Resolved {
     /// Describes the cluster of the test. `run` is its run directory, unless it runs without files.
     ///
     /// # Errors
@@ -62,7 +62,7 @@ impl Assembly {
     }
 }
 
-impl Details for Assembly {
+impl Details for Resolved {
     fn named_messages(&self) -> Vec<MessageKind> {
         self.requested.named_messages()
     }

@@ -1,15 +1,12 @@
 //! Checks the history of a test, and counts what its run has reached.
-//!
-//! A strike is a fault at a place, that is, at a point in a program. It hits when a node reaches that place.
 
-use super::Assembly;
+use super::Resolved;
 use crate::backends::nodes::maelstrom_programs;
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
 use crate::check::rules::recovery;
-use crate::run::engine::places::{Explored, first_fault};
-use crate::spec::faults::{PlannedFaults, strikes};
+use crate::spec::faults::PlannedFaults;
 use crate::spec::programs;
 use crate::store::observations::Observations;
 use checkers::coverage::{ended_early, withhold};
@@ -20,7 +17,7 @@ use std::time::Duration;
 use systems::internal::SystemSpec;
 use workloads::{Settings, Workload};
 
-impl Assembly {
+impl Resolved {
     /// Returns the workload with new checkers, as `tribunal check` makes it.
     ///
     /// # Errors
@@ -46,7 +43,7 @@ impl Assembly {
     /// Runs all checkers.
     ///
     /// # Errors
-    /// Those of [`Assembly::checked_workload`].
+    /// Those of [`Resolved::checked_workload`].
     pub fn check(&self, history: &History, faults: &PlannedFaults) -> Result<Vec<Report>, HarnessError> {
         let budget = Budget::new(self.test.spec.time_budget, analyze::memory_limit_of_run());
         Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
@@ -64,25 +61,6 @@ impl Assembly {
             late_after: if has_late_answers { Some(self.test.spec.timeout()) } else { None },
         };
         Reach::of(history, &setting)
-    }
-
-    /// Returns what a search learns from the run, if one has requested it.
-    pub fn explored(&mut self, history: &History) -> Option<Explored> {
-        self.places.explored.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
-        self.test.spec.survey?;
-        Some(Explored { first_fault: first_fault(history), ..self.places.explored.clone() })
-    }
-
-    /// Returns a warning if some strikes have not hit, which is the only sign of a misspelt place. Call this
-    /// after [`Assembly::explored`], which collects the hits.
-    pub fn missed_strikes(&self) -> Option<String> {
-        let mut missed = strikes::parse(&self.test.spec, &self.system).ok()?;
-        missed.retain(|strike| !self.places.explored.hits.contains(&strike.to_string()));
-        let first = missed.first()?.at.place;
-        let count = missed.len();
-        Some(format!(
-            "{count} of the strikes had no effect, because no node reached their places in time; the first: {first}"
-        ))
     }
 
     /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other

@@ -8,14 +8,15 @@
 //! There are two sources of hits:
 //!
 //! * The simulator of servers watches their code itself, and gets the strikes of `--strike` directly. This
-//!   module sends it the places that the plan waits for, and receives hits in [`Places::add_hit`].
-//! * A simulated protocol reports the messages that its nodes receive, and [`Places::strike`] matches them
+//!   module sends it the places that the plan waits for, and each hit arrives as the result of a hold.
+//! * A simulated protocol reports the messages that its nodes receive, and this module matches them
 //!   against the waiting strikes.
 
+use crate::run::engine::{Notice, Part, State};
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
 use history::internal::{HOLD, Kind, PLACES_OF_ROLES, SYNC_BEGINS};
-use history::{Event, History, MessageKind, NodeId, Phase, Time};
+use history::{Event, History, Injection, MessageKind, NodeId, Phase, Time};
 use linux::virtual_time::internal::{Request, Survey, Visit, is_inside};
 use nemesis::ClusterView;
 use nemesis::internal::{Executor, Registry, Strike};
@@ -33,6 +34,27 @@ pub struct Explored {
     /// How the test suite of the run behaves without faults.
     #[serde(default)]
     pub baseline: Option<crate::spec::suite::Baseline>,
+}
+
+impl Explored {
+    /// Adds what the history of the run shows.
+    #[must_use]
+    pub fn with_history(mut self, history: &History) -> Explored {
+        self.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
+        self.first_fault = first_fault(history);
+        self
+    }
+
+    /// Returns a warning if some of these strikes have not hit, which is the only sign of a misspelt place.
+    pub fn missed(&self, strikes: &[Strike]) -> Option<String> {
+        let missed: Vec<_> =
+            strikes.iter().filter(|strike| !self.hits.contains(&strike.to_string())).collect();
+        let first = missed.first()?.at.place;
+        let count = missed.len();
+        Some(format!(
+            "{count} of the strikes had no effect, because no node reached their places in time; the first: {first}"
+        ))
+    }
 }
 
 /// A strike that waits for its place.
@@ -77,7 +99,7 @@ pub struct Places {
 }
 
 /// Returns the millisecond of the main phase in which the first fault other than a hold was requested.
-pub fn first_fault(history: &History) -> Option<u64> {
+fn first_fault(history: &History) -> Option<u64> {
     let first = history.entries().iter().find(
         |entry| matches!(&entry.event, Event::Inject(fault) if Kind::of(fault) != Kind::built_in(HOLD)),
     )?;
@@ -105,35 +127,38 @@ impl Places {
     pub fn survey_messages(&mut self, cluster: &dyn Cluster) {
         self.surveyed = cluster.abilities().messages.into_iter().chain(SYNC_BEGINS.parse()).collect();
     }
+}
 
-    /// Notifies the simulator of servers that the main phase begins.
-    pub fn begin(&self) -> Result<(), HarnessError> {
-        send(&Request::MainPhase(true))
-    }
-
-    /// Ends the strikes of `--strike`, so that the system can recover in a main phase that is extended.
-    pub fn end_given(&mut self) -> Result<(), HarnessError> {
-        self.given.clear();
-        self.surveyed.clear();
-        send(&Request::MainPhase(false))
-    }
-
-    /// Notes that a strike has hit in a server on `node`. `strike` is its text form.
-    pub fn add_hit(&mut self, strike: &str, node: NodeId) {
-        if let Ok(strike) = Strike::parse(strike, &self.registry) {
-            self.hits.push((strike, node));
+impl Part for &mut Places {
+    fn notice(&mut self, notice: &Notice<'_>, _: &State<'_>) -> Result<(), HarnessError> {
+        match notice {
+            Notice::PlanBegins => send(&Request::MainPhase(true))?,
+            Notice::TimeIsUp => {
+                // The strikes of `--strike` end, so that the system can recover in overtime.
+                self.given.clear();
+                self.surveyed.clear();
+                send(&Request::MainPhase(false))?;
+            }
+            Notice::FaultResult { fault, result: Injection::Installed(_), .. } => {
+                if let Some((strike, _, node)) = strikes::of_hold(fault)
+                    && let Ok(strike) = Strike::parse(strike, &self.registry)
+                {
+                    self.hits.push((strike, node));
+                }
+            }
+            _ => {}
         }
+        Ok(())
     }
 
-    /// Returns whether the executor must be asked although none of its steps is due.
-    pub fn is_waiting(&self) -> bool {
+    fn is_watching(&self) -> bool {
         let awaits_message = self.planned.iter().any(|waiting| waiting.strike.at.of_role().is_some());
         awaits_message || !self.hits.is_empty() || !self.given.is_empty() || !self.surveyed.is_empty()
     }
 
     /// Matches the messages that nodes have received against the waiting strikes, and passes all hits to the
     /// executor.
-    pub fn strike(&mut self, view: &ClusterView, executor: &mut Executor) {
+    fn trigger_steps(&mut self, executor: &mut Executor, view: &ClusterView) {
         let elapsed = view.now.since(executor.start_time());
         for (kind, node) in &view.received {
             let [of_leader, of_follower] = PLACES_OF_ROLES;
@@ -159,7 +184,7 @@ impl Places {
 
     /// Updates the planned strikes to those that the executor now waits for. Returns the kinds of messages
     /// that the cluster must report for all waiting strikes and for the survey.
-    pub fn follow(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
+    fn watch(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
         let awaited = executor.awaited_places();
         if !self.planned.iter().map(|waiting| &waiting.strike).eq(awaited) {
             // A strike that still waits keeps its count of arrivals.
