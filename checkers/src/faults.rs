@@ -5,7 +5,6 @@
 //! repaired. So the order of the results does not matter: a fault is ended by a repair or a replacement that
 //! was *requested* after it, and only for the nodes and links that this names.
 
-use history::internal::Kind;
 use history::{
     DiskFault, Event, Fault, FaultKind, FileCorruption, History, Injection, Link, NodeId, Pressure, Time,
 };
@@ -75,7 +74,7 @@ pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
             Event::Injected { fault, result } => {
                 // A result belongs to the oldest open request for an equal fault. The exception is a skipped
                 // custom fault: it is skipped at once while an equal one is in progress, so it is the newest.
-                let answers_newest = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
+                let answers_newest = fault.kind().is_custom() && matches!(**result, Injection::Skipped(_));
                 let mut equal = (0..open.len()).filter(|at| requests[open[*at]].fault == fault.as_ref());
                 let answered = if answers_newest { equal.next_back() } else { equal.next() };
                 let result = Some((index, result.as_ref()));
@@ -119,13 +118,14 @@ pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     match fault {
         Fault::Sicken { nodes, illness } if illness.is_failure() => Some((ExitCause::FailingDisk, nodes)),
         Fault::Press { nodes, pressure: Pressure::Memory { .. } } => Some((ExitCause::MemoryLimit, nodes)),
-        _ => fault.as_damage().map(|(nodes, _)| (ExitCause::CorruptedData, nodes)),
+        Fault::Damage { nodes, .. } => Some((ExitCause::CorruptedData, nodes)),
+        _ => None,
     }
 }
 
 /// Returns whether a fault of this kind stops nodes. Starting a node ends a kill as well as a crash.
-fn stops_nodes(kind: &Kind) -> bool {
-    matches!(kind, Kind::Basic(FaultKind::Kill | FaultKind::Crash))
+fn stops_nodes(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Kill | FaultKind::Crash)
 }
 
 impl<'h> FaultSpan<'h> {
@@ -150,7 +150,7 @@ impl<'h> FaultSpan<'h> {
 
     /// Returns whether the fault is damage that its repair never undoes.
     pub(crate) fn is_rot(&self) -> bool {
-        matches!(self.fault.as_damage(), Some((_, FileCorruption::Rot { .. })))
+        matches!(self.fault, Fault::Damage { damage: FileCorruption::Rot { .. }, .. })
     }
 
     /// Returns the nodes on which the fault was neither repaired nor replaced when the history ends.
@@ -191,19 +191,22 @@ impl<'h> FaultSpan<'h> {
             Injection::Doubtful(_) => false,
         };
 
-        let kind = Kind::of(self.fault);
+        let kind = self.fault.kind();
         // `matters` says whether `later` can end this fault at all. `everywhere` says whether it then ends
         // the whole fault, or only the nodes and links that it names.
-        let (matters, everywhere) = match (Kind::repaired_by(later.fault), later.fault) {
-            (Some(repaired), _) => (repaired == kind || (stops_nodes(&repaired) && stops_nodes(&kind)), true),
-            (_, Fault::Members { .. }) if kind == FaultKind::Members => (true, true),
-            // A node that joins is started.
-            (_, Fault::Start { .. } | Fault::Members { .. }) => (stops_nodes(&kind), false),
-            (_, Fault::Resume { .. }) => (kind == FaultKind::Pause, false),
-            (_, Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. }) => {
-                (kind == Kind::of(later.fault), false)
+        let (matters, everywhere) = match later.fault {
+            Fault::Repair { kind: repaired } => {
+                (*repaired == kind || (stops_nodes(*repaired) && stops_nodes(kind)), true)
             }
-            (_, other) => (other.repaired_alone().as_ref() == Some(self.fault), true),
+            Fault::Members { .. } if kind == FaultKind::Members => (true, true),
+            // A node that joins is started.
+            Fault::Start { .. } | Fault::Members { .. } => (stops_nodes(kind), false),
+            Fault::Resume { .. } => (kind == FaultKind::Pause, false),
+            Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. } => {
+                (kind == later.fault.kind(), false)
+            }
+            Fault::RepairOne { fault } => (**fault == *self.fault, true),
+            _ => return None,
         };
         if !done || !matters {
             return None;
@@ -305,8 +308,8 @@ mod tests {
 
     #[test]
     fn a_fault_of_the_user_is_ended_only_by_its_own_repair() {
-        let own = Fault::own("compact", nodes(&[1]));
-        let other = Fault::own_repair("backup");
+        let own = Fault::custom("compact", nodes(&[1]));
+        let other = Fault::Repair { kind: FaultKind::Custom("backup") };
         let damage = Fault::Repair { kind: FaultKind::Damage };
         let repair = own.repair();
         let made = |fault| [(fault, None), (fault, Some(installed()))];

@@ -41,7 +41,6 @@ pub mod wildcards;
 pub use formats::Naming;
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
-pub use model::compat::own_fault;
 pub use model::custom_call::{CustomCall, JsonText};
 pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
 pub use model::fault::{
@@ -58,6 +57,9 @@ pub use model::members::{Membership, MembershipChange};
 pub use model::message_kind::MessageKind;
 pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
 pub use model::sequence::Sequence;
+pub use model::service_faults::{
+    ConnectionFault, Connections, DnsFault, PodFault, RequestFault, Requests, StatusReply, StrikeHit,
+};
 pub use model::time::Time;
 pub use naming::EventNumber;
 pub use operation::{MalformedOperation, Operation};

@@ -11,8 +11,8 @@
 use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter};
 use crate::{ResolveContext, Selector};
-use history::internal::{Fault, OpenFault, Trigger};
-use history::{FaultKind, NodeId, Rng};
+use history::internal::Trigger;
+use history::{Fault, FaultKind, NodeId, Rng};
 use std::fmt;
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ pub type Series = Vec<(Duration, Fault)>;
 /// The description of a kind of fault. Most need only data, and take their functions from [`FaultType::new`].
 #[derive(Clone, Copy)]
 pub struct FaultType {
-    /// Its name in the notation.
-    pub name: &'static str,
+    /// The kind. All custom kinds share one description.
+    pub kind: FaultKind,
     /// What happens, for help and the manual.
     pub help: &'static str,
     /// What it acts on, which decides with which other faults it may overlap.
@@ -131,10 +131,15 @@ pub struct Draw<'r> {
 }
 
 impl FaultType {
-    /// Describes a kind whose faults hit some nodes once, and are recorded as open data.
-    pub const fn new(name: &'static str, effect: Effect, help: &'static str) -> FaultType {
+    /// Describes a kind whose faults hit some nodes once.
+    pub const fn new(
+        kind: FaultKind,
+        effect: Effect,
+        record: fn(&Intent, Vec<NodeId>) -> Fault,
+        help: &'static str,
+    ) -> FaultType {
         FaultType {
-            name,
+            kind,
             help,
             effect,
             needs: &[],
@@ -145,16 +150,11 @@ impl FaultType {
             swarm_triggers: &[],
             check: |_| Ok(()),
             draw: draw_any_variant,
-            record: record_as_open,
+            record,
             resolve: resolve_once,
             span: |_| Duration::ZERO,
             provoke: |_, _| None,
         }
-    }
-
-    /// Describes a kind whose faults have types of their own in histories. The caller sets `record`.
-    pub(crate) const fn basic(kind: FaultKind, effect: Effect) -> FaultType {
-        FaultType { is_in_all: true, ..FaultType::new(kind.name(), effect, kind.about()) }
     }
 
     /// Returns the variant with this name.
@@ -269,19 +269,6 @@ fn draw_any_variant(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant) }
 }
 
-fn record_as_open(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
-    Fault::Open(OpenFault {
-        kind: intent.kind.clone(),
-        variant: intent.variant.map(|variant| variant.name.to_owned()),
-        nodes,
-        parameters: intent
-            .parameters
-            .iter()
-            .map(|(name, setting)| (name.to_owned(), setting.recorded()))
-            .collect(),
-    })
-}
-
 /// Returns the one fault of an intent, on the nodes of its selector.
 pub(crate) fn resolve_once(
     intent: &Intent,
@@ -291,17 +278,17 @@ pub(crate) fn resolve_once(
     Ok(vec![(Duration::ZERO, intent.record(intent.nodes(context, rng)?))])
 }
 
-// Names are unique, and the rest would only clutter the output.
+// Kinds and names are unique, and the rest would only clutter the output.
 
 impl PartialEq for FaultType {
     fn eq(&self, other: &FaultType) -> bool {
-        self.name == other.name
+        self.kind == other.kind
     }
 }
 
 impl fmt::Debug for FaultType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
+        f.write_str(self.kind.name())
     }
 }
 

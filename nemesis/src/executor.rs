@@ -18,8 +18,8 @@ use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::strike::Strike;
 use crate::{ResolveContext, Selector};
-use history::internal::{Fault, HOLD, Kind, PlaceTrigger, Trigger};
-use history::{AwaitedEvent, MessageKind, NodeId, Rng, Time};
+use history::internal::{PlaceTrigger, Trigger};
+use history::{AwaitedEvent, Fault, FaultKind, MessageKind, NodeId, Rng, Time};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub struct Executor {
     /// The strikes that have hit, ascending by the time of their faults.
     struck: Vec<Struck>,
     /// The kinds of faults that were injected, and not repaired since.
-    in_force: BTreeSet<Kind>,
+    in_force: BTreeSet<FaultKind>,
     corrupted: CorruptedLogs,
     rng: Rng,
     begin: Time,
@@ -102,9 +102,10 @@ impl ClusterView {
     /// Refuses to stop nodes if they and the nodes that are still recovering would be more than a minority:
     /// no copy of the state might be left to recover from. A fault that stops more than a minority by itself
     /// is allowed, because the user has requested that.
-    fn spare_last_copies(&self, fault: &history::Fault) -> Result<(), String> {
-        use history::Fault::{Crash, Kill, Terminate};
-        let (Kill { nodes } | Terminate { nodes } | Crash { nodes, .. }) = fault else { return Ok(()) };
+    fn spare_last_copies(&self, fault: &Fault) -> Result<(), String> {
+        let (Fault::Kill { nodes } | Fault::Terminate { nodes } | Fault::Crash { nodes, .. }) = fault else {
+            return Ok(());
+        };
 
         let others = self.recovering.iter().filter(|node| !nodes.contains(node));
         let others = others.collect::<Vec<_>>();
@@ -228,7 +229,7 @@ impl Executor {
         if strike.at.of_role().is_none() {
             // A hold ends by itself, but the history needs a repair that shows when the last hold has ended.
             // So one repair at the latest end replaces the pending ones.
-            let repair = Fault::Repair(Kind::built_in(HOLD));
+            let repair = Fault::Repair { kind: FaultKind::Hold };
             let others = self.series.extract_if(.., |(_, fault)| *fault == repair).map(|(end, _)| end);
             let end = others.fold(now + strike.at.held.unwrap_or_default(), Time::max);
             self.series.insert(self.series.partition_point(|(at, _)| *at <= end), (end, repair));
@@ -253,7 +254,7 @@ impl Executor {
         let is_alone =
             matches!(fault.intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
         let has_conflict =
-            self.in_force.iter().map(describe).any(|other| {
+            self.in_force.iter().copied().map(describe).any(|other| {
                 other.conflicts_with(fault.intent.description) && other.effect != Effect::Unknown
             });
         let lacks_others = view.nodes.iter().any(|other| *other != node && !view.serving.contains(other));
@@ -275,13 +276,13 @@ impl Executor {
         actions.push(Due::Noticed(Trigger::Place(at), node));
         self.inject(&action, Some(node), view, actions);
         self.postpone(if is_alone { 2 * lasting } else { Duration::ZERO });
-        self.series.push((view.now + lasting, Fault::Repair(action.kind())));
+        self.series.push((view.now + lasting, Fault::Repair { kind: action.kind() }));
         self.series.sort_by_key(|(at, _)| *at);
     }
 
     /// Lets a step wait for a place. Its fault ends with the next repair of its kind at the latest.
     fn await_place(&mut self, fault: Request, at: PlaceTrigger, now: Time) {
-        let repair = Action::Exact(Fault::Repair(fault.intent.kind.clone()));
+        let repair = Action::Exact(Fault::Repair { kind: fault.intent.kind });
         let end = self
             .steps
             .iter()
@@ -315,7 +316,7 @@ impl Executor {
                 self.inject_struck(strike, node, view, &mut actions);
             } else if is_series_next {
                 let (_, fault) = self.series.remove(0);
-                if let Fault::Repair(kind) = &fault {
+                if let Fault::Repair { kind } = &fault {
                     self.in_force.remove(kind);
                 }
                 actions.push(Due::Inject(fault));
@@ -329,9 +330,7 @@ impl Executor {
     /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted
     /// logs.
     pub fn record_skipped(&mut self, fault: &Fault) {
-        if let Fault::Basic(fault) = fault {
-            self.corrupted.record_skipped(fault);
-        }
+        self.corrupted.record_skipped(fault);
     }
 
     /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in
@@ -344,7 +343,7 @@ impl Executor {
         let repairs = self
             .series
             .drain(..)
-            .filter(|(_, fault)| matches!(fault, Fault::Repair(_)))
+            .filter(|(_, fault)| matches!(fault, Fault::Repair { .. }))
             .map(|(_, repair)| Due::Inject(repair));
         let waiting =
             self.waiting.drain(..).map(|(step, _)| step).chain(self.at_places.drain(..).map(step_of));
@@ -353,7 +352,7 @@ impl Executor {
 
     /// Carries out a step that is due, or lets it wait for its event.
     fn begin(&mut self, step: Step, view: &ClusterView, actions: &mut Vec<Due>) {
-        if let Action::Exact(repair @ Fault::Repair(kind)) = &step.action {
+        if let Action::Exact(repair @ Fault::Repair { kind }) = &step.action {
             // A repetition or a waiting step would bring the fault back after its repair.
             self.cancel_pending(kind, actions);
             actions.push(Due::Inject(repair.clone()));
@@ -376,7 +375,7 @@ impl Executor {
     }
 
     /// Cancels the repetitions and waiting steps of a kind.
-    fn cancel_pending(&mut self, kind: &Kind, actions: &mut Vec<Due>) {
+    fn cancel_pending(&mut self, kind: &FaultKind, actions: &mut Vec<Due>) {
         self.series.retain(|(_, fault)| fault.kind() != *kind);
         let over = self.waiting.extract_if(.., |(step, _)| step.action.kind() == *kind);
         let at_places =
@@ -435,7 +434,7 @@ impl Executor {
         let mut series = action.resolve(&context, &mut self.rng)?;
 
         // The later faults of a series affect the same nodes, so only the first needs to be examined.
-        if let Some((_, Fault::Basic(first))) = series.first_mut() {
+        if let Some((_, first)) = series.first_mut() {
             view.spare_last_copies(first)?;
             *first = self.corrupted.limit(first.clone(), &view.nodes)?;
         }
@@ -464,9 +463,7 @@ mod tests {
 
     #[test]
     fn a_branch_keeps_the_step_that_is_just_due() {
-        let plan = |times: [u64; 2]| {
-            Plan(times.map(|at| Step::repair(Time(at), &history::FaultKind::Kill.into())).into())
-        };
+        let plan = |times: [u64; 2]| Plan(times.map(|at| Step::repair(Time(at), FaultKind::Kill)).into());
         let mut executor = Executor::new(plan([5, 8]), Time::ZERO, Rng::new(1));
         executor.continue_with(plan([5, 9]), Time(5), Rng::new(2));
         assert_eq!(Vec::from_iter(executor.steps.iter().map(|step| step.at.0)), [5, 9]);
@@ -484,7 +481,7 @@ mod tests {
             received: Vec::new(),
         };
         let is_spared = |recovering: &[u16], victims: &[u16]| {
-            view(recovering).spare_last_copies(&history::Fault::Kill { nodes: nodes(victims) }).is_err()
+            view(recovering).spare_last_copies(&Fault::Kill { nodes: nodes(victims) }).is_err()
         };
         assert!(is_spared(&[1, 2], &[3]) && is_spared(&[1], &[2, 3]));
         assert!(!is_spared(&[1], &[2]) && !is_spared(&[1, 2], &[2]) && !is_spared(&[], &[1, 2]));

@@ -5,11 +5,12 @@
 //! such as `primaries`, is turned into nodes, and the result is a series of concrete faults.
 
 use crate::description::{Effect, FaultType, Series, Variant};
+use crate::faults::describe;
 use crate::parameters::{Parameter, Parameters, Setting};
 use crate::selector::check_node;
 use crate::{ResolveContext, Selector};
-use history::internal::{End, Fault, Kind};
-use history::{NodeId, Rng};
+use history::internal::End;
+use history::{Fault, FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 /// A fault as users write it, such as `kill:loop:primaries:times=3`. In a request, any part but the kind may
@@ -17,7 +18,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Intent {
     /// The kind of fault.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// The description of this kind.
     pub description: &'static FaultType,
     /// The variant of this kind.
@@ -29,19 +30,20 @@ pub struct Intent {
 }
 
 impl Intent {
-    /// Creates an intent of a built-in kind, with all other parts open.
-    pub fn new(description: &'static FaultType) -> Intent {
-        Intent::of_kind(Kind::built_in(description.name), description)
-    }
-
-    /// Creates an intent of a kind with this description, with all other parts open.
-    pub(crate) fn of_kind(kind: Kind, description: &'static FaultType) -> Intent {
-        Intent { kind, description, variant: None, of: None, parameters: Parameters::default() }
+    /// Creates an intent of a kind, with all other parts open.
+    pub fn new(kind: FaultKind) -> Intent {
+        Intent {
+            kind,
+            description: describe(kind),
+            variant: None,
+            of: None,
+            parameters: Parameters::default(),
+        }
     }
 
     /// Returns an intent of the same kind, with all other parts open.
     pub(crate) fn bare(&self) -> Intent {
-        Intent::of_kind(self.kind.clone(), self.description)
+        Intent::new(self.kind)
     }
 
     /// Sets the variant; none if the kind has none of this name.

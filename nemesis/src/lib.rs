@@ -1,9 +1,9 @@
 //! # Nemesis: which faults to inject, and when
 //!
 //! A [`Plan`] is a list of steps, each a time and an [`Intent`] such as "isolate a leader". Intents name no
-//! nodes, so a plan can be saved and followed on another cluster. When a step is due, [`resolve()`] chooses
-//! the nodes and returns the concrete [`Fault`](history::Fault). Plans are drawn at random from a
-//! [`NemesisSpec`], or written by hand.
+//! nodes, so a plan can be saved and followed on another cluster. When a step is due, [`Intent::resolve`]
+//! chooses the nodes and returns the concrete [`Fault`](history::Fault). Plans are drawn at random from a
+//! [`Schedule`], or written by hand.
 
 // What a fault is, and which there are.
 mod description;
@@ -22,27 +22,27 @@ mod plan;
 mod random;
 mod request;
 mod schedule;
+mod stored;
 
 // From a plan to faults.
 mod corrupted_logs;
 mod executor;
 
-mod compat;
-#[doc(hidden)]
-pub mod internal;
+#[cfg(test)]
+mod tests;
 
-pub use compat::executor::{NemesisAction, PlanExecutor};
-pub use compat::intent::{FLAP, Intent, Series, Shape, Turnover, resolve};
-pub use compat::own_names::OwnNames;
-pub use compat::plan::{Plan, PlanStep};
-pub use compat::random::{limited_plan, plan, styled_plan, swarm, swarm_races};
-pub use compat::roles;
-pub use compat::spec::{FaultParameters, FaultSpec, NemesisSpec};
-pub use compat::style::PlanStyle;
-pub use compat::variant::FaultVariant;
+pub use description::{Effect, FaultType, Need, Variant};
 pub use durations::{DurationRange, duration};
-pub use executor::ClusterView;
-pub use parameters::NumberRange;
+pub use executor::{ClusterView, Due, Executor};
+pub use faults::describe;
+pub use files::nemesis_file::NemesisFile;
+pub use intent::Intent;
+pub use notation::{AT_END, FaultError, FaultList, Registry, Selection};
+pub use parameters::{NumberRange, Parameter, Setting, Unit};
+pub use plan::{Action, Plan, Step};
 pub use random::planner::MAX_STEPS;
 pub use random::swarm::{swarm_interval, swarm_size};
+pub use request::Request;
+pub use schedule::{Order, Schedule, Timing};
 pub use selector::{ResolveContext, Selector};
+pub use strike::Strike;

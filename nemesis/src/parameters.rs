@@ -5,8 +5,7 @@
 //! narrows it to a single number.
 
 use history::internal::End;
-use history::{Link, MessageKind, Rng};
-use serde_json::{Value as Json, json};
+use history::{MessageKind, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The description of a parameter of a kind of fault.
@@ -119,33 +118,6 @@ impl From<i64> for Setting {
     }
 }
 
-impl Setting {
-    /// Returns a drawn value as a history has it. Numbers are in the unit of their parameter.
-    pub(crate) fn recorded(&self) -> Json {
-        match self {
-            Setting::Numbers(range) => json!(range.low),
-            Setting::Message(kind) => json!(kind),
-            Setting::Text(text) => json!(text),
-            Setting::Links(links) => {
-                links.iter().map(|(from, to)| json!(Link::between(*from, *to))).collect()
-            }
-        }
-    }
-
-    /// Reads what [`Setting::recorded`] has returned.
-    pub(crate) fn of_recorded(unit: Unit, value: &Json) -> Option<Setting> {
-        Some(match unit {
-            Unit::Message => Setting::Message(value.as_str()?.parse().ok()?),
-            Unit::File | Unit::Text => Setting::Text(value.as_str()?.to_owned()),
-            Unit::Links => {
-                let links: Vec<Link> = serde_json::from_value(value.clone()).ok()?;
-                Setting::Links(links.iter().map(|link| link.ends().into()).collect())
-            }
-            _ => value.as_i64()?.into(),
-        })
-    }
-}
-
 impl Parameters {
     /// Returns whether no parameter is set.
     pub fn is_empty(&self) -> bool {
@@ -175,7 +147,17 @@ impl Parameters {
     /// Returns a number that has been drawn; zero if the fault does not have it, or if it does not fit into
     /// `N`.
     pub fn number<N: TryFrom<i64> + Default>(&self, parameter: &Parameter) -> N {
-        self.range(parameter).and_then(|range| N::try_from(range.low).ok()).unwrap_or_default()
+        self.given(parameter).unwrap_or_default()
+    }
+
+    /// Returns a number that has been drawn, if the fault has it and it fits into `N`.
+    pub fn given<N: TryFrom<i64>>(&self, parameter: &Parameter) -> Option<N> {
+        N::try_from(self.range(parameter)?.low).ok()
+    }
+
+    /// Returns the value of a flag, if it is set.
+    pub fn flag(&self, parameter: &Parameter) -> Option<bool> {
+        self.range(parameter).map(|range| range.low > 0)
     }
 
     /// Returns the kind of messages to which the fault is limited, if any.

@@ -3,12 +3,13 @@
 use crate::description::Series;
 use crate::intent::Intent;
 use crate::{ResolveContext, Selector};
-use history::internal::{Fault, Kind, Trigger};
-use history::{Rng, Time};
+use history::internal::Trigger;
+use history::{Fault, FaultKind, Rng, Time};
+use serde::Serialize;
 use std::time::Duration;
 
 /// The faults to inject and to repair during a run: a list of steps, ascending by time.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Plan(pub Vec<Step>);
 
 /// One step of a plan.
@@ -66,16 +67,16 @@ impl Step {
     }
 
     /// Creates a step that repairs all faults of a kind.
-    pub fn repair(at: Time, kind: &Kind) -> Step {
-        Step::exact(at, Fault::Repair(kind.clone()))
+    pub fn repair(at: Time, kind: FaultKind) -> Step {
+        Step::exact(at, Fault::Repair { kind })
     }
 }
 
 impl Action {
     /// Returns the kind of fault that it injects or repairs.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> FaultKind {
         match self {
-            Action::Inject(intent) => intent.kind.clone(),
+            Action::Inject(intent) => intent.kind,
             Action::Exact(fault) => fault.kind(),
         }
     }

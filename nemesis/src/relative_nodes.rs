@@ -1,7 +1,7 @@
 //! Nodes that are named by their relation to the leader, as in `partition:leader/follower1`.
 //!
-//! The released selectors and links can hold only ids of nodes. So these names get ids that no cluster has,
-//! and only this file knows them.
+//! Selectors and links hold only ids of nodes. So these names get ids that no cluster has, and only this
+//! file knows them.
 
 use crate::intent::Intent;
 use crate::parameters::{Links, Setting, Unit};
@@ -138,8 +138,7 @@ impl Intent {
 mod tests {
     use super::*;
     use crate::notation::Registry;
-    use history::Rng;
-    use history::internal::Fault;
+    use history::{Fault, Rng};
 
     fn resolved(text: &str, primaries: &[u16]) -> Result<Fault, String> {
         let registry = Registry::default();

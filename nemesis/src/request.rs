@@ -1,10 +1,10 @@
 //! Requests: the faults that a user wants, before the seed has chosen their times and details.
 
-use crate::description::{Draw, FaultType};
+use crate::description::Draw;
 use crate::intent::Intent;
 use crate::{DurationRange, Selector};
 use history::internal::Trigger;
-use history::{MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng};
 use std::time::Duration;
 
 /// The time for which a series is drawn if nothing says when it is repaired.
@@ -31,9 +31,9 @@ impl From<Intent> for Request {
 }
 
 impl Request {
-    /// Requests any fault of one of Tribunal's kinds.
-    pub fn any(description: &'static FaultType) -> Request {
-        Intent::new(description).into()
+    /// Requests any fault of a kind.
+    pub fn any(kind: FaultKind) -> Request {
+        Intent::new(kind).into()
     }
 
     /// Returns the same request, which waits for a trigger.
@@ -80,20 +80,10 @@ impl Request {
     /// # Errors
     /// If they contradict one another.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let Intent { description, of, parameters, .. } = &self.intent;
-        let variant = self.intent.variant_name();
+        self.check_selector_and_weight()?;
 
-        if !self.intent.takes_nodes()
-            && let Some(of) = of
-        {
-            return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
-        }
-        if *of == Some(Selector::Subject) && self.when.is_none() {
-            return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
-        }
-        if self.weight == 0 {
-            return Err("a fault of weight 0 would never be injected; remove it".to_owned());
-        }
+        let Intent { description, parameters, .. } = &self.intent;
+        let variant = self.intent.variant_name();
 
         let mut given = description.parameters.iter().filter(|parameter| parameters.get(parameter).is_some());
         if let Some(parameter) = given.find(|parameter| !parameter.variants.contains(&variant)) {
@@ -107,6 +97,23 @@ impl Request {
         }
 
         (description.check)(&self.intent)
+    }
+
+    pub(crate) fn check_selector_and_weight(&self) -> Result<(), String> {
+        let of = &self.intent.of;
+        let variant = self.intent.variant_name();
+        if !self.intent.takes_nodes()
+            && let Some(of) = of
+        {
+            return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
+        }
+        if *of == Some(Selector::Subject) && self.when.is_none() {
+            return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
+        }
+        if self.weight == 0 {
+            return Err("a fault of weight 0 would never be injected; remove it".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the kind of this fault with a variant, as the notation writes them.

@@ -143,7 +143,7 @@ impl Schedule {
 /// Sorts requests by kind, and removes duplicates. A swarm and the list of faults that repeats its run must
 /// have the same requests in the same order.
 pub(crate) fn normalized(mut requests: Vec<Request>) -> Vec<Request> {
-    requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
+    requests.sort_by_key(|request| request.intent.kind);
 
     let mut distinct = Vec::new();
     for request in requests {

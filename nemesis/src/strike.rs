@@ -8,8 +8,8 @@
 use crate::notation::Registry;
 use crate::request::Request;
 use crate::{DurationRange, Selector};
-use history::internal::{ANY_PLACE, HOLD, PlaceTrigger, Trigger};
-use history::{NodeId, Rng};
+use history::internal::{ANY_PLACE, PlaceTrigger, Trigger};
+use history::{FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 /// The times for which a thread is held, in milliseconds: from one preemption to several periods of a timer.
@@ -32,7 +32,7 @@ impl Strike {
     /// Creates a strike. For a hold, and for a fault that waits for any place, `rng` draws the times that
     /// `at` does not specify.
     pub fn new(from: Duration, fault: Request, mut at: PlaceTrigger, rng: &mut Rng) -> Strike {
-        let is_hold = fault.intent.description.name == HOLD;
+        let is_hold = fault.intent.kind == FaultKind::Hold;
         if at.held.is_none() && (is_hold || at.place == ANY_PLACE) {
             let held = rng.pick(&HOLDS).copied().unwrap_or_default();
             // Some races need the fault while the thread is still held, and others after it has continued.
@@ -66,7 +66,7 @@ impl Strike {
 
     /// Returns whether the strike only holds a thread, and injects no other fault.
     pub fn is_hold(&self) -> bool {
-        self.fault.intent.description.name == HOLD
+        self.fault.intent.kind == FaultKind::Hold
     }
 
     /// Returns the nodes at which the strike waits. An empty list stands for all nodes.
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn a_thread_can_be_held_although_a_definition_has_a_fault_of_that_name() {
         let registry =
-            Registry::new([(HOLD.to_owned(), String::new())].into(), Vec::new(), Default::default());
+            Registry::new([("hold".to_owned(), String::new())].into(), Vec::new(), Default::default());
         let is_hold = |text| Strike::parse(text, &registry).unwrap().is_hold();
         assert!(is_hold("1s:hold:nth=2:for=20ms@sync:save") && !is_hold("1s:hold:held=20ms@sync:save"));
     }

@@ -9,8 +9,7 @@ use crate::Anomaly;
 use crate::explanation::phrase;
 use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
 use crate::faults::fault_requests;
-use history::internal::Kind;
-use history::{Call, EventNumber, History, Op, Outcome, ProcessId, Reply};
+use history::{Call, EventNumber, FaultKind, History, Op, Outcome, ProcessId, Reply};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -220,7 +219,7 @@ fn times(svg: &mut String, history: &History, axis: &Axis, named: &[&Op<'_>]) {
 fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let Some(&first) = drawn.iter().chain(named).min() else { return Vec::new() };
     let last = named.iter().max().or(drawn.iter().max()).copied().unwrap_or(first);
-    let mut in_force: BTreeMap<Kind, String> = BTreeMap::new();
+    let mut in_force: BTreeMap<FaultKind, String> = BTreeMap::new();
     let mut lines = Vec::new();
     // A fault is in force from its request on. Its evidence can come much later, even after the anomaly.
     for request in
@@ -233,9 +232,9 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
         if begin >= first || is_pending_repair {
             lines.push(line);
         } else if fault.is_repair() {
-            in_force.remove(&Kind::of(fault));
+            in_force.remove(&fault.kind());
         } else {
-            in_force.insert(Kind::of(fault), line);
+            in_force.insert(fault.kind(), line);
         }
     }
     let mut lines: Vec<String> = in_force.into_values().chain(lines).collect();

@@ -14,8 +14,7 @@ use super::fields::Difference;
 use super::noise::Noise;
 use super::space::{Look, are_alike};
 use super::{Answer, Interruption, Outline, Request, Role, Space, Wait, Write};
-use history::internal::{Fault, HOLD, Kind};
-use history::{Event, FaultKind, Injection, NodeId, Outcome, ProcessId};
+use history::{Event, Fault, FaultKind, Injection, NodeId, Outcome, ProcessId, RequestFault};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The status with which a service refuses a request for the moment.
@@ -35,7 +34,7 @@ pub struct Evidence {
     /// The faults that can affect data.
     pub(super) faults: Vec<DataFault>,
     /// The kinds of the faults that can affect data and are not repaired yet.
-    in_force: BTreeSet<Kind>,
+    in_force: BTreeSet<FaultKind>,
     /// Whether the fault of an [`Interruption`] lacks its result.
     awaits_fault_result: bool,
     /// Whether the repair of that fault lacks its result. The two results come in any order.
@@ -128,11 +127,11 @@ impl Evidence {
         self.awaits_fault_result || self.awaits_repair_result
     }
 
-    fn is_interruption(&self, fault: &history::Fault) -> bool {
-        self.is_interrupting() && Kind::of(fault).name() == "request"
+    fn is_interruption(&self, fault: &Fault) -> bool {
+        self.is_interrupting() && fault.kind() == FaultKind::Request
     }
 
-    fn follow_interruption(&mut self, fault: &history::Fault, result: &Injection) {
+    fn follow_interruption(&mut self, fault: &Fault, result: &Injection) {
         if fault.is_repair() {
             self.awaits_repair_result = false;
             return;
@@ -149,20 +148,19 @@ impl Evidence {
     /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils
     /// nothing.
     fn is_delay(fault: &Fault) -> bool {
-        let Fault::Open(open) = fault else { return false };
-        open.kind.name() == HOLD || open.variant.as_deref() == Some("delay-reply")
+        matches!(fault, Fault::Hold { .. } | Fault::Request { variant: RequestFault::DelayReply { .. }, .. })
     }
 
     /// Starts a new epoch for a fault that can affect data, or for its repair. A crash is repaired like a
     /// kill.
-    fn change_faults(&mut self, fault: &history::Fault) {
-        let requested = Kind::of(fault);
-        let kind = if requested == FaultKind::Crash { FaultKind::Kill.into() } else { requested.clone() };
+    fn change_faults(&mut self, fault: &Fault) {
+        let requested = fault.kind();
+        let kind = if requested == FaultKind::Crash { FaultKind::Kill } else { requested };
         if fault.is_repair() {
             if self.in_force.remove(&kind) {
                 self.epoch += 1;
             }
-        } else if !Evidence::is_delay(&fault.clone().into()) {
+        } else if !Evidence::is_delay(fault) {
             self.epoch += 1;
             self.in_force.insert(kind);
             self.faults.push(DataFault {

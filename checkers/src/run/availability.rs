@@ -6,8 +6,8 @@
 
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
-use history::internal::{CallName, Kind};
-use history::{Event, Fault, History, Injection, Op, Outcome, Phase, Time};
+use history::internal::CallName;
+use history::{Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -216,9 +216,9 @@ fn measure_outcomes(report: Report, run: &MeasuredRun<'_>) -> Report {
 }
 
 fn measure_recoveries(mut report: Report, run: &MeasuredRun<'_>) -> Report {
-    let mut recoveries: BTreeMap<(Kind, bool), Vec<Option<Duration>>> = BTreeMap::new();
+    let mut recoveries: BTreeMap<(FaultKind, bool), Vec<Option<Duration>>> = BTreeMap::new();
     for (change, recovery) in run.changes.iter().zip(run.recoveries()) {
-        recoveries.entry((Kind::of(change.fault), change.fault.is_repair())).or_default().push(recovery);
+        recoveries.entry((change.fault.kind(), change.fault.is_repair())).or_default().push(recovery);
     }
     for ((kind, repair), recoveries) in &recoveries {
         let name = format!("recovery after {}{kind}", if *repair { "repair of " } else { "" });

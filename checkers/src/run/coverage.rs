@@ -17,7 +17,7 @@
 use crate::faults::{FaultSpan, expected_exits, fault_spans};
 use crate::run::quiet_failures;
 use crate::{Budget, Checker, Report};
-use history::internal::{CallName, Kind};
+use history::internal::CallName;
 use history::{Call, CallKind, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,17 +95,17 @@ struct Summary {
     kinds: BTreeSet<CallKind>,
     /// For each key of the final phase, whether an operation on it succeeded there.
     final_keys: BTreeMap<history::Key, bool>,
-    faults: BTreeMap<Kind, FaultCounts>,
+    faults: BTreeMap<FaultKind, FaultCounts>,
     /// The last reason why a fault of the kind was skipped or doubtful.
-    reasons: BTreeMap<Kind, String>,
+    reasons: BTreeMap<FaultKind, String>,
     nodes: BTreeSet<NodeId>,
     /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be
     /// repaired to start them.
-    exited: BTreeMap<NodeId, Kind>,
+    exited: BTreeMap<NodeId, FaultKind>,
     /// The nodes that a fault stopped and that were not started again.
     stopped: BTreeSet<NodeId>,
     /// The nodes that may exit because of an injected fault, with its kind: its repair starts them again.
-    may_exit: BTreeMap<NodeId, Kind>,
+    may_exit: BTreeMap<NodeId, FaultKind>,
 }
 
 impl Summary {
@@ -121,7 +121,7 @@ impl Summary {
                 Event::Injected { fault, result } => summary.injected(fault, result),
                 Event::Died { node, .. } => {
                     summary.nodes.insert(*node);
-                    let by = summary.may_exit.get(node).cloned().unwrap_or(FaultKind::Kill.into());
+                    let by = summary.may_exit.get(node).copied().unwrap_or(FaultKind::Kill);
                     summary.exited.insert(*node, by);
                 }
                 Event::Inject(fault) => summary.expect_exits(fault),
@@ -163,7 +163,7 @@ impl Summary {
     /// Records the nodes that may exit because of this fault.
     fn expect_exits(&mut self, fault: &Fault) {
         if let Some((_, nodes)) = expected_exits(fault) {
-            self.may_exit.extend(nodes.iter().map(|node| (*node, Kind::of(fault))));
+            self.may_exit.extend(nodes.iter().map(|node| (*node, fault.kind())));
         }
     }
 
@@ -183,9 +183,9 @@ impl Summary {
         }
 
         // Custom faults are counted by `OwnFaultCoverage` instead.
-        let kind = Kind::of(fault);
-        if !fault.is_repair() && !kind.is_own() {
-            let counts = self.faults.entry(kind.clone()).or_default();
+        let kind = fault.kind();
+        if !fault.is_repair() && !kind.is_custom() {
+            let counts = self.faults.entry(kind).or_default();
             match result {
                 Injection::Installed(_) => counts.installed += 1,
                 Injection::Skipped(_) => counts.skipped += 1,
@@ -196,13 +196,11 @@ impl Summary {
             }
         }
 
-        match (fault, Kind::repaired_by(fault)) {
-            (Fault::Start { nodes }, _) if is_installed => {
-                self.exited.retain(|node, _| !nodes.contains(node))
-            }
+        match fault {
+            Fault::Start { nodes } if is_installed => self.exited.retain(|node, _| !nodes.contains(node)),
             // These repairs start every node that is down.
-            (_, Some(Kind::Basic(FaultKind::Kill | FaultKind::Crash))) if is_installed => self.exited.clear(),
-            (_, Some(kind)) if is_installed => self.exited.retain(|_, by| *by != kind),
+            Fault::Repair { kind: FaultKind::Kill | FaultKind::Crash } if is_installed => self.exited.clear(),
+            Fault::Repair { kind } if is_installed => self.exited.retain(|_, by| by != kind),
             _ => {}
         }
     }
@@ -261,7 +259,7 @@ impl Coverage {
     }
 
     fn check_faults(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
-        let planned = self.planned.iter().copied().map(Kind::Basic);
+        let planned = self.planned.iter().copied();
         for kind in planned.filter(|kind| summary.faults.get(kind).is_none_or(|counts| counts.installed == 0))
         {
             let never = "it was never attempted; a longer --time-limit leaves time for more faults";

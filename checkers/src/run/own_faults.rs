@@ -18,7 +18,7 @@ impl Checker for OwnFaultCoverage {
         let spans = fault_spans(history);
         let mut counts = Vec::new();
         for name in &self.0 {
-            let attempts = spans.iter().filter(|span| span.fault.label() == name);
+            let attempts = spans.iter().filter(|span| span.fault.kind().name() == name);
             let installed = attempts.clone().filter(|span| span.is_installed()).count();
             if installed == 0 {
                 let why = match attempts.rev().find_map(|span| span.result) {
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn each_fault_must_be_installed_and_a_skipped_one_does_not_end_an_equal_one() {
-        let fault = || Box::new(Fault::own("restore", vec![NodeId(1)]));
+        let fault = || Box::new(Fault::custom("restore", vec![NodeId(1)]));
         let result = |result| Event::Injected { fault: fault(), result: Box::new(result) };
         let mut history = History::new();
         let skipped = result(Injection::Skipped("busy".to_owned()));

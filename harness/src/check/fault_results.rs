@@ -5,7 +5,6 @@
 //! fault certainly took effect, *skipped* if it was not injected, and *doubtful* if that is unknown.
 
 use checkers::{FaultSpan, fault_spans};
-use history::internal::Kind;
 use history::{Event, FaultKind, History, Injection, NodeId, Time, TimedEvent};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -24,6 +23,7 @@ pub struct FaultAttempt {
     /// of the run; `None` if it lasted until the end. For a skipped fault, the same as `at`.
     pub until: Option<Time>,
     /// The kind of fault.
+    #[serde(serialize_with = "serialize_listed")]
     pub kind: FaultKind,
     /// The fault in words, such as `kill n2`.
     pub fault: String,
@@ -56,11 +56,21 @@ pub fn fault_attempts(history: &History) -> Vec<FaultAttempt> {
     fault_spans(history).iter().filter_map(|span| FaultAttempt::of(span, history.entries())).collect()
 }
 
-/// Returns the number of installed, skipped and doubtful faults of each kind.
+/// Returns the kind under which `verdict.json` lists a fault. The manual promises only the basic kinds there,
+/// and `damage` for all others.
+fn listed_as(kind: FaultKind) -> FaultKind {
+    if kind.is_basic() { kind } else { FaultKind::Damage }
+}
+
+fn serialize_listed<S: Serializer>(kind: &FaultKind, serializer: S) -> Result<S::Ok, S::Error> {
+    listed_as(*kind).serialize(serializer)
+}
+
+/// Returns the number of installed, skipped and doubtful faults of each kind that `verdict.json` lists.
 pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCounts> {
     let mut counts: BTreeMap<FaultKind, FaultCounts> = BTreeMap::new();
     for attempt in fault_attempts {
-        let counts = counts.entry(attempt.kind).or_default();
+        let counts = counts.entry(listed_as(attempt.kind)).or_default();
         match attempt.result {
             "installed" => counts.installed += 1,
             "skipped" => counts.skipped += 1,
@@ -74,7 +84,7 @@ pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCount
 pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCounts)> {
     let mut labelled: BTreeMap<(FaultKind, &str), Vec<FaultAttempt>> = BTreeMap::new();
     for attempt in attempts {
-        labelled.entry((attempt.kind, attempt.label())).or_default().push(attempt.clone());
+        labelled.entry((listed_as(attempt.kind), attempt.label())).or_default().push(attempt.clone());
     }
     labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
 }
@@ -94,14 +104,8 @@ pub(super) fn serialize_with_names<S: Serializer>(
 }
 
 impl FaultAttempt {
-    /// Returns [`history::Fault::label`]. A fault that [`FaultKind`] lacks has the kind `Damage`, and its
-    /// words begin with its name.
-    pub(crate) fn label(&self) -> &str {
-        if self.kind == FaultKind::Damage
-            && let Some(name) = self.fault.split([' ', ':']).next()
-        {
-            return name;
-        }
+    /// Returns the word for the fault in `--nemesis`.
+    pub(crate) fn label(&self) -> &'static str {
         self.kind.name()
     }
 
@@ -129,7 +133,7 @@ impl FaultAttempt {
             at,
             seen: entries[index].time,
             until: if span.is_skipped() { Some(at) } else { until },
-            kind: Kind::of(span.fault).listed_as(),
+            kind: span.fault.kind(),
             fault: span.fault.to_string(),
             victims: span.fault.victims(),
             moment,

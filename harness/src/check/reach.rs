@@ -165,7 +165,7 @@ impl Reach {
                         continue;
                     };
                     let requested = pending.remove(index);
-                    let label = fault.label();
+                    let label = fault.kind().name();
                     let counts = self
                         .faults
                         .entry(label.to_owned())

@@ -93,7 +93,7 @@ impl Signs {
         signs.undecided = undecided(reports, history);
         for span in fault_spans(history) {
             if !span.is_skipped() {
-                signs.faults.insert(span.fault.label().to_owned());
+                signs.faults.insert(span.fault.kind().name().to_owned());
             }
         }
         for strike in strikes::recorded(history) {

@@ -1,6 +1,5 @@
 //! Counts operations and faults.
 
-use history::internal::Kind;
 use history::{Event, Fault, FaultKind, Injection, Outcome, Phase};
 use std::collections::BTreeMap;
 
@@ -47,9 +46,10 @@ impl Tally {
     }
 
     fn fault(&mut self, fault: &Fault, result: &Injection) {
-        let kind = Kind::of(fault);
+        let kind = fault.kind();
         if fault.is_repair() {
-            return self.set_active(&kind, None);
+            self.active_faults.remove(&kind);
+            return;
         }
 
         let (index, words) = match result {
@@ -57,30 +57,9 @@ impl Tally {
             Injection::Skipped(_) => (1, None),
             Injection::Doubtful(_) => (2, Some(format!("{} (doubtful)", fault.brief()))),
         };
-        self.faults.entry(kind.listed_as()).or_default()[index] += 1;
-        if words.is_some() {
-            self.set_active(&kind, words);
-        }
-    }
-
-    /// Replaces the description of the active fault of a kind; `None` removes it. Several kinds, such as
-    /// custom faults, share the entry `FaultKind::Damage`. That entry joins their descriptions with `; `, and
-    /// each description begins with the name of its kind.
-    fn set_active(&mut self, kind: &Kind, words: Option<String>) {
-        let entry = kind.listed_as();
-        let previous = self.active_faults.remove(&entry).unwrap_or_default();
-        let mut all = Vec::new();
-        if entry == FaultKind::Damage && !previous.is_empty() {
-            all.extend(
-                previous.split("; ").filter(|part| part.split([' ', ':']).next() != Some(kind.name())),
-            );
-        }
-
-        if let Some(words) = &words {
-            all.push(words);
-        }
-        if !all.is_empty() {
-            self.active_faults.insert(entry, all.join("; "));
+        self.faults.entry(kind).or_default()[index] += 1;
+        if let Some(words) = words {
+            self.active_faults.insert(kind, words);
         }
     }
 }
@@ -92,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_repair_ends_only_the_faults_of_its_kind() {
-        let [backup, compact] = ["backup", "compact"].map(|name| Fault::own(name, vec![NodeId(1)]));
+        let [backup, compact] = ["backup", "compact"].map(|name| Fault::custom(name, vec![NodeId(1)]));
         let mut tally = Tally::default();
         let mut active_after = |fault: &Fault| {
             tally.fault(fault, &Injection::Installed(Evidence(String::new())));

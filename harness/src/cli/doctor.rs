@@ -89,7 +89,6 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
     };
 
     for Support { host, fault, result } in &rows {
-        let fault = fault.name();
         let why = result.as_ref().err();
         terminal::data(
             || json!({"target": name, "host": host, "fault": fault, "supported": why.is_none(), "why": why}),
@@ -102,7 +101,7 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
             add_row(name, "all", first, page);
         } else {
             for row in of_host {
-                add_row(name, row.fault.name(), row, page);
+                add_row(name, row.fault, row, page);
             }
         }
     }

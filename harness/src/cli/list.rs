@@ -7,7 +7,7 @@ use crate::spec::scenario::Scenario;
 use crate::spec::scenario::classics::{self, Classic};
 use clap::ValueEnum;
 use history::AwaitedEvent;
-use nemesis::internal::{AT_END, FAULT_TYPES, FaultType, Order};
+use nemesis::{AT_END, FaultType, Order, describe};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde_json::json;
@@ -56,7 +56,11 @@ fn rows(topic: Topic) -> Vec<Row> {
             .chain(systems::internal::shipped_definitions().map(defined))
             .collect(),
         Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
-        Topic::Nemeses => FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect(),
+        Topic::Nemeses => history::FaultKind::built_in()
+            .map(describe)
+            .flat_map(kind_rows)
+            .chain(trigger_and_order_rows())
+            .collect(),
         Topic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
         Topic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
         Topic::Bugs => Bug::ALL.iter().map(bug).collect(),
@@ -82,9 +86,9 @@ fn bug(bug: &Bug) -> Row {
 
 /// Returns the rows of a kind of fault and its variants.
 fn kind_rows(kind: &FaultType) -> Vec<Row> {
-    let mut rows = vec![Row::new(kind.name, with_parameters(kind.help, kind, ""))];
+    let mut rows = vec![Row::new(kind.kind.name(), with_parameters(kind.help, kind, ""))];
     for variant in kind.variants {
-        let name = format!("{}:{}", kind.name, variant.name);
+        let name = format!("{}:{}", kind.kind.name(), variant.name);
         rows.push(Row::new(name, with_parameters(variant.help, kind, variant.name)));
     }
     rows

@@ -363,7 +363,6 @@ fn try_custom_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(
             nemesis::ResolveContext { nodes: &nodes, spares: &[], primaries: &primaries, subject: None };
         let resolved = specs[0].draw_once(rng).resolve(&context, rng);
         for (_, fault) in resolved.map_err(|why| HarnessError::new(&injecting, why))? {
-            let fault = Fault::from(fault);
             let repair = fault.repair();
             try_fault(cluster, "fault", &injecting, fault, CUSTOM_FAULT_TIMEOUT)?;
             try_fault(cluster, "fault", &format!("repair {name}"), repair, CUSTOM_FAULT_TIMEOUT)?;

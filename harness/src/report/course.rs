@@ -15,8 +15,7 @@ use crate::store::needed_faults::NeededFaults;
 use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
-use history::internal::HOLD;
-use history::{Call, Event, History, Mop, NodeId, Op, Outcome, Reply, Time};
+use history::{Call, Event, FaultKind, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::{RangeBounds, RangeInclusive};
@@ -473,7 +472,7 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
         return None;
     }
 
-    let is_hold = fault.label() == HOLD;
+    let is_hold = fault.kind == FaultKind::Hold;
     let mut text = fault_words::of_fault(&fault.fault);
     if !is_hold && let Some(trigger) = &fault.moment {
         text += &format!(", at {}", trigger.trim_start_matches("received:"));
@@ -488,7 +487,7 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
     Some(Moment {
         evidence: Some(shortened(&fault.evidence)),
         result: Some(fault.index),
-        is_loss: fault.kind == history::FaultKind::Crash && has_lost_data,
+        is_loss: fault.kind == FaultKind::Crash && has_lost_data,
         until: if is_hold { fault.at + LENGTH_OF_HOLD } else { fault.until.unwrap_or(Time::NEVER) },
         node: if let [only] = fault.victims[..] { Some(only) } else { None },
         ..Moment::new(fault.at, &text)

@@ -5,7 +5,7 @@ use crate::check::claims;
 use crate::check::fault_results::counts_by_label;
 use crate::store::run_directory::TestFile;
 use checkers::Verdict;
-use history::internal::Kind;
+use history::FaultKind;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -48,7 +48,7 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
 /// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no
 /// effect.
 pub fn reasons(analysis: &Analysis, file: &TestFile) -> String {
-    let mut by_reason: BTreeMap<String, Vec<Kind>> = BTreeMap::new();
+    let mut by_reason: BTreeMap<String, Vec<FaultKind>> = BTreeMap::new();
     for (kind, why) in file.left_out_faults() {
         by_reason.entry(why).or_default().push(kind);
     }
@@ -82,6 +82,6 @@ fn without_effect<'f>(analysis: &Analysis, file: &'f TestFile) -> Vec<&'f str> {
     file.planned_faults().filter(|kind| !installed.contains(kind)).collect()
 }
 
-fn names<'k>(kinds: impl Iterator<Item = &'k Kind>) -> String {
-    kinds.map(Kind::name).collect::<Vec<_>>().join(", ")
+fn names<'k>(kinds: impl Iterator<Item = &'k FaultKind>) -> String {
+    kinds.map(|kind| kind.name()).collect::<Vec<_>>().join(", ")
 }

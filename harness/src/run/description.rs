@@ -7,7 +7,6 @@ use crate::spec::{Faults, TestSpec, command, passwords};
 use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, NamedFaults, TestFile};
 use crate::store::{portable, seal};
 use history::FaultKind;
-use history::internal::Kind;
 use linux::virtual_time::internal::REVISION;
 use std::path::Path;
 use std::time::Duration;
@@ -29,7 +28,7 @@ pub(super) fn test_file(context: &Context) -> TestFile {
     let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
     let on = spec.on.properties();
     let has_files = on.disks != Disks::Simulated || matches!(system, SystemSpec::Defined(_));
-    let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash.into());
+    let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash);
 
     let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
     let has_simulated_servers = on.disks == Disks::Traced;

@@ -19,7 +19,7 @@ use checkers::Report;
 use cluster::HarnessError;
 use history::History;
 use live::warden::Warden;
-use nemesis::internal::Need;
+use nemesis::Need;
 use std::fs;
 use std::path::Path;
 use systems::internal::SystemSpec;

@@ -5,7 +5,7 @@ use super::{Deployed, Reporter, RunResult, Silent, Simulated, Test};
 use crate::spec::TestSpec;
 use crate::spec::faults::FaultPlanner;
 use cluster::HarnessError;
-use nemesis::internal::Intent;
+use nemesis::Intent;
 use std::sync::atomic::AtomicBool;
 use tempfile::TempDir;
 
@@ -51,7 +51,7 @@ impl Test {
     }
 
     /// Returns the steps of the plan of a test that runs without files. It starts nothing.
-    pub(crate) fn planned(self) -> Result<Vec<nemesis::internal::Step>, HarnessError> {
+    pub(crate) fn planned(self) -> Result<Vec<nemesis::Step>, HarnessError> {
         let (_, faults) = Resolved::new(self)?.deploy(None)?;
         Ok(faults.plan.0)
     }

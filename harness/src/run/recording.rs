@@ -23,7 +23,7 @@ use checkers::{Report, Verdict};
 use cluster::{Cluster, HarnessError};
 use history::naming::with_nodes;
 use history::{Time, jsonl};
-use nemesis::internal::Plan;
+use nemesis::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

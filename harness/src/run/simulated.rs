@@ -9,8 +9,7 @@ use crate::check::{rules, scenario};
 use crate::store::observations::Observer;
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
-use history::History;
-use history::internal::Kind;
+use history::{FaultKind, History};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -89,7 +88,7 @@ impl Resolved {
             reports.push(limits);
         }
         reports.extend(self.check(&history, &faults)?);
-        let named_kinds = faults.required(|kind| matches!(kind, Kind::Named(_)));
+        let named_kinds = faults.required(|kind| FaultKind::OF_SERVICES.contains(kind));
         if let Some(named) = rules::of_named_faults(&named_kinds, &history) {
             reports.push(named);
         }

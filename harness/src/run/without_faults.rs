@@ -4,7 +4,7 @@ use super::engine::{Clients, EndReason, Engine, Journal, Part, RunConfig, State}
 use super::parts::early_end::EndWithWorkload;
 use cluster::{Cluster, HarnessError};
 use history::{History, Rng};
-use nemesis::internal::Plan;
+use nemesis::Plan;
 use std::sync::atomic::AtomicBool;
 use workloads::Workload;
 

@@ -9,7 +9,7 @@ use super::rules::{self, Rules};
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, TestSpec, setup};
 use checkers::own_model::{BLANK, BODY};
 use history::{Fault, NodeId, Rng, Time};
-use nemesis::internal::Step;
+use nemesis::Step;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -206,7 +206,7 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
         let survives =
             system.survives().split(',').any(|fault| ["kill", "kill:all", "all"].contains(&fault.trim()));
         let nodes = NodeId::all(*spec.nodes.get_or_insert(definition.nodes));
-        let kill = Step::exact(Time::ZERO + spec.time_limit.mul_f64(0.99), Fault::Kill { nodes }.into());
+        let kill = Step::exact(Time::ZERO + spec.time_limit.mul_f64(0.99), Fault::Kill { nodes });
         spec.faults = if survives { Faults::of_steps(vec![kill]) } else { Faults::List("none".to_owned()) };
         spec.nemesis_interval = None;
     }

@@ -47,7 +47,7 @@ pub fn choose(
     let mut draws = rng.split("kill at the first start");
     if is_of_search
         && spec.first_start.is_none()
-        && faults.named_kinds(system).contains(&history::FaultKind::Kill.into())
+        && faults.named_kinds(system).contains(&history::FaultKind::Kill)
         && spec.seed.is_some_and(|seed| seed % ONE_IN == 2)
     {
         // The upper limit is a power of two from 4 to 128, or to 32 for a single node: a small server makes

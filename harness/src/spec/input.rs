@@ -4,8 +4,7 @@ use super::faults::{NEMESIS_FILE, PLAN_FILE};
 use super::{TestSpec, environment, operations, scenario};
 use cluster::HarnessError;
 use history::formats::decode_text;
-use nemesis::Plan;
-use nemesis::internal::Step;
+use nemesis::{Plan, Step};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fs::File;
@@ -90,7 +89,7 @@ impl Faults {
 
     /// Returns a plan whose steps were taken from a history.
     pub(crate) fn of_steps(steps: Vec<Step>) -> Faults {
-        Faults::Plan(Input::Value(nemesis::internal::Plan(steps).into()))
+        Faults::Plan(Input::Value(Plan(steps)))
     }
 
     pub(crate) fn list(&self) -> Option<&str> {

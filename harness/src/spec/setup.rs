@@ -15,7 +15,7 @@ use cluster::internal::Retry;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use history::suggest;
-use nemesis::internal::Need;
+use nemesis::Need;
 use protocols::Bug;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,8 @@
 //! digest.
 
 use super::files;
-use history::internal::{Fact, Fault};
+use history::Fault;
+use history::internal::Fact;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Write};

@@ -10,9 +10,9 @@ use crate::spec::faults::PLAN_FILE;
 use crate::spec::{TestSpec, TxnLength, command};
 use crate::stored;
 use cluster::HarnessError;
-use history::internal::Kind;
+use history::FaultKind;
 use linux::disk::internal::DiskModel;
-use nemesis::internal::Plan;
+use nemesis::Plan;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -73,7 +73,7 @@ impl ApplicationFacts {
 }
 
 /// The counterparts of [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] for the kinds
-/// of faults that have no variant in `history::FaultKind`. These kinds are stored by name.
+/// of faults that are not basic. These kinds are stored by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct NamedFaults {
@@ -87,12 +87,13 @@ impl NamedFaults {
         *self == NamedFaults::default()
     }
 
-    /// Splits a map of reasons in two: the kinds that have a `FaultKind`, and the other kinds by name.
+    /// Splits a map of reasons in two: the basic kinds, and the other kinds by name.
     pub fn split(
-        reasons: &BTreeMap<Kind, String>,
+        reasons: &BTreeMap<FaultKind, String>,
     ) -> (BTreeMap<history::FaultKind, String>, BTreeMap<String, String>) {
-        let basic = reasons.iter().filter_map(|(kind, why)| Some((kind.basic()?, why.clone())));
-        let named = reasons.iter().filter(|(kind, _)| kind.basic().is_none());
+        let basic =
+            reasons.iter().filter(|(kind, _)| kind.is_basic()).map(|(kind, why)| (*kind, why.clone()));
+        let named = reasons.iter().filter(|(kind, _)| !kind.is_basic());
         (basic.collect(), named.map(|(kind, why)| (kind.to_string(), why.clone())).collect())
     }
 
@@ -100,9 +101,13 @@ impl NamedFaults {
     fn join(
         basic: &BTreeMap<history::FaultKind, String>,
         named: &BTreeMap<String, String>,
-    ) -> BTreeMap<Kind, String> {
-        let basic = basic.iter().map(|(kind, why)| (Kind::Basic(*kind), why.clone()));
-        basic.chain(named.iter().map(|(name, why)| (Kind::built_in(name), why.clone()))).collect()
+    ) -> BTreeMap<FaultKind, String> {
+        let basic = basic.iter().map(|(kind, why)| (*kind, why.clone()));
+        basic
+            .chain(named.iter().map(|(name, why)| {
+                (FaultKind::named(name).unwrap_or_else(|| FaultKind::custom(name)), why.clone())
+            }))
+            .collect()
     }
 }
 
@@ -243,12 +248,12 @@ impl TestFile {
     }
 
     /// Returns the requested kinds that the target did not support, each with the reason.
-    pub(crate) fn missing_faults(&self) -> BTreeMap<Kind, String> {
+    pub(crate) fn missing_faults(&self) -> BTreeMap<FaultKind, String> {
         NamedFaults::join(&self.missing, &self.named_faults.missing)
     }
 
     /// Returns the kinds that could not be chosen for the user, each with the reason.
-    pub(crate) fn left_out_faults(&self) -> BTreeMap<Kind, String> {
+    pub(crate) fn left_out_faults(&self) -> BTreeMap<FaultKind, String> {
         NamedFaults::join(&self.left_out, &self.named_faults.left_out)
     }
 
@@ -361,11 +366,6 @@ impl RunDirectory {
     ///
     /// # Errors
     /// If one of them cannot be written.
-    pub fn create_files(&self, test: &TestFile, plan: &nemesis::Plan) -> Result<File, HarnessError> {
-        self.begin(test, &plan.clone().into())
-    }
-
-    /// Like [`RunDirectory::create_files`], for a plan with faults of any kind.
     pub(crate) fn begin(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
         self.write_json("test.json", test)?;
         self.write_plan(plan)?;
@@ -384,7 +384,7 @@ impl RunDirectory {
     }
 
     /// Adds steps to `plan.json`.
-    pub(crate) fn extend_plan(&self, steps: &[nemesis::internal::Step]) -> Result<(), HarnessError> {
+    pub(crate) fn extend_plan(&self, steps: &[nemesis::Step]) -> Result<(), HarnessError> {
         let path = self.path.join(PLAN_FILE);
         let read = files::read_text(&self.path, PLAN_FILE).map_err(|error| error.to_string());
         let mut plan = read

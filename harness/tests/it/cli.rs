@@ -125,7 +125,7 @@ fn the_doctor_finds_every_kind_of_fault_in_the_simulator() {
     let store = TempDir::new().unwrap();
     let doctor = run(&["doctor", "--on", "sim"], store.path());
     assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
-    for kind in FaultKind::ALL {
+    for kind in FaultKind::BASIC {
         let row = doctor.out.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let mut row = row.filter(|cells| cells.first() == Some(&"sim") && cells.get(1) == Some(&kind.name()));
         let supported = row.next().and_then(|cells| cells.get(2).copied());

@@ -90,7 +90,7 @@ fn clock_faults_change_the_clocks_of_nodes_but_not_of_the_machine() {
     let began = Instant::now();
     let our_wall = wall_clock();
     let mut cluster = TestCluster::new();
-    assert_eq!(cluster.local.abilities().check(&FaultKind::Clock.into()), Ok(()));
+    assert_eq!(cluster.local.abilities().check(&FaultKind::Clock), Ok(()));
     assert_eq!(cluster.repair(FaultKind::Clock), "no clock was changed");
 
     let text = cluster.skew(&[1, 2], JUMP_MS, 1_000_000);

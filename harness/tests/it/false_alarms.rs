@@ -75,7 +75,7 @@ fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
     let file = store.path().join("latest/test.json");
     let mut test = json_file(&file);
     assert_eq!(test["nemesis_optional"], true);
-    test["nemesis"] = serde_json::to_value(history::FaultKind::ALL).unwrap();
+    test["nemesis"] = serde_json::to_value(history::FaultKind::BASIC).unwrap();
     for (is_optional, code) in [(true, 0), (false, 2)] {
         test["nemesis_optional"] = is_optional.into();
         fs::write(&file, test.to_string()).unwrap();

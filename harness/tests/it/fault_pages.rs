@@ -1,6 +1,7 @@
 //! The manual has what the registry of faults describes.
 
-use nemesis::internal::{FAULT_TYPES, FaultType, Parameter, Unit};
+use history::FaultKind;
+use nemesis::{FaultType, Parameter, Unit, describe};
 use std::fmt::Write;
 
 const HEAD: &str = "# Variants and parameters of faults
@@ -27,7 +28,7 @@ fn value(parameter: &Parameter) -> &'static str {
 }
 
 fn section(kind: &FaultType) -> String {
-    let mut text = format!("\n## {}\n\nWhat happens: {}.\n", kind.name, kind.help);
+    let mut text = format!("\n## {}\n\nWhat happens: {}.\n", kind.kind, kind.help);
 
     if !kind.variants.is_empty() {
         text.push_str("\n| Variant | What happens |\n|---|---|\n");
@@ -59,7 +60,7 @@ fn section(kind: &FaultType) -> String {
 
 #[test]
 fn the_golden_page_has_every_variant_and_parameter() {
-    let sections: String = FAULT_TYPES.iter().map(section).collect();
+    let sections: String = FaultKind::built_in().map(describe).map(section).collect();
     crate::golden::compare("../../docs/reference/fault-variants.md", &format!("{HEAD}{sections}"));
 }
 
@@ -70,7 +71,11 @@ fn each_table_of_targets_has_a_column_for_every_kind_that_needs_one() {
     assert_eq!(headers.len(), 2);
 
     // The page says that every target has these.
-    for kind in FAULT_TYPES.iter().filter(|kind| !["kill", "pause"].contains(&kind.name)) {
-        assert!(headers.iter().all(|header| header.contains(&format!("`{}`", kind.name))), "{}", kind.name);
+    for kind in FaultKind::built_in().filter(|kind| !["kill", "pause"].contains(&kind.name())) {
+        assert!(
+            headers.iter().all(|header| header.contains(&format!("`{}`", kind.name()))),
+            "{}",
+            kind.name()
+        );
     }
 }

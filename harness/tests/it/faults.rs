@@ -7,9 +7,8 @@ use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::test_program::{latest_digest, run};
 use checkers::Verdict;
 use cluster::Cluster;
-use history::internal::Kind;
-use history::{AwaitedEvent, Event, Fault, Injection, Phase, ProcessId, Rng, Time};
-use nemesis::internal::FAULT_TYPES;
+use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, Phase, ProcessId, Rng, Time};
+use nemesis::describe;
 use protocols::catalog::PROTOCOLS;
 use serde_json::Value;
 use sim::internal::{Setup, built_in};
@@ -49,11 +48,11 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
     // The shape `grudge` needs a definition, and the simulator has no memory limit.
     let cluster = five_nodes("raft");
     let mut ways = Vec::new();
-    for kind in FAULT_TYPES.iter().filter(|kind| kind.is_in_all) {
-        if cluster.abilities().check(&Kind::built_in(kind.name)).is_ok() {
+    for kind in FaultKind::built_in().map(describe).filter(|kind| kind.is_in_all) {
+        if cluster.abilities().check(&kind.kind).is_ok() {
             let variants =
                 kind.variants.iter().filter(|variant| !["grudge", "memory"].contains(&variant.name));
-            ways.extend(variants.map(|variant| format!("{}:{}", kind.name, variant.name)));
+            ways.extend(variants.map(|variant| format!("{}:{}", kind.kind.name(), variant.name)));
         }
     }
     let lists: Vec<String> = ways

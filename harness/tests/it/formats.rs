@@ -5,7 +5,7 @@ use history::{
     TimedEvent, UnknownReason,
 };
 use history::{Reply, Stamp, Time};
-use nemesis::{Intent, Plan, Selector, Shape, Turnover};
+use nemesis::{Plan, Registry, Selector};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -124,36 +124,7 @@ fn fault_name(fault: &Fault) -> &'static str {
         Fault::Damage { .. } => "damage",
         Fault::Members { .. } => "members",
         Fault::Repair { .. } => "repair",
-    }
-}
-
-fn intent_names(intent: &Intent) -> Vec<&'static str> {
-    match intent {
-        Intent::Partition(shape) => match shape {
-            Shape::Halves | Shape::Bridge | Shape::MajoritiesRing | Shape::Grudge(_) => {
-                vec!["partition", shape.name()]
-            }
-            Shape::Isolate(of) | Shape::Apart(of) | Shape::Mute(of) | Shape::Deaf(of) => {
-                vec!["partition", shape.name(), selector_name(of)]
-            }
-        },
-        Intent::Kill(of) => vec!["kill", selector_name(of)],
-        Intent::Restart { of, .. } => vec!["restart", selector_name(of)],
-        Intent::Strobe { of, .. } => vec!["strobe", selector_name(of)],
-        Intent::Terminate(of) => vec!["terminate", selector_name(of)],
-        Intent::Crash(of) => vec!["crash", selector_name(of)],
-        Intent::PowerCut { of, .. } => vec!["power cut", selector_name(of)],
-        Intent::Pause(of) => vec!["pause", selector_name(of)],
-        Intent::Packets { of, .. } => vec!["packets", selector_name(of)],
-        Intent::Clock { of, .. } => vec!["clock", selector_name(of)],
-        Intent::Disk { of, .. } => vec!["disk", selector_name(of)],
-        Intent::Pressure { of, .. } => vec!["pressure", selector_name(of)],
-        Intent::Damage { of, .. } => vec!["damage", selector_name(of)],
-        Intent::Members(Turnover::Grow) => vec!["members", "grow"],
-        Intent::Members(Turnover::Shrink(of)) => vec!["members", "shrink", selector_name(of)],
-        Intent::Members(Turnover::Replace(of)) => vec!["members", "replace", selector_name(of)],
-        Intent::Fault(_) => vec!["fault"],
-        Intent::Repair(_) => vec!["repair"],
+        other => panic!("the page shows {other} apart from these events"),
     }
 }
 
@@ -213,13 +184,16 @@ fn every_record_of_a_transaction_is_as_documented() {
 #[test]
 fn a_plan_is_as_documented() {
     let [text] = blocks("json", "plan")[..] else { panic!("there is one plan") };
-    let plan = Plan::read(text, 5).unwrap();
+    let plan = Plan::read(text, &Registry::default(), 5, history::Rng::new(0)).unwrap();
     assert!(plan.0.is_sorted_by_key(|step| step.at));
     let again: Plan = serde_json::from_str(&serde_json::to_string(&plan).unwrap()).unwrap();
     assert_eq!(again, plan);
-    let shown: BTreeSet<_> = plan.0.iter().flat_map(|step| intent_names(&step.intent)).collect();
-    assert_eq!(shown.len(), 16 + 8 + 8 + 3, "{shown:?}");
-    let awaited: BTreeSet<_> = plan.0.iter().filter_map(|step| step.when).collect();
+    let kinds: BTreeSet<_> = plan.0.iter().map(|step| step.action.kind()).collect();
+    assert!(history::FaultKind::BASIC.iter().all(|kind| kinds.contains(kind)), "{kinds:?}");
+    let intents = plan.0.iter().filter_map(|step| step.action.intent());
+    let selectors: BTreeSet<_> = intents.filter_map(|intent| intent.of.as_ref()).map(selector_name).collect();
+    assert_eq!(selectors.len(), 8, "{selectors:?}");
+    let awaited: BTreeSet<_> = plan.0.iter().filter_map(|step| step.when.map(AwaitedEvent::from)).collect();
     assert_eq!(awaited.len(), AwaitedEvent::ALL.len() + 1, "{awaited:?}");
 }
 

@@ -11,8 +11,8 @@
 //! Jepsen's histories, so the `.jsonl` files there follow its writer, and its program has given their verdicts.
 
 use crate::test_program::{data_of_page, page_of_sweep, run};
-use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
-use nemesis::{NemesisSpec, Plan};
+use history::{Event, FaultKind, NodeId, TimedEvent};
+use nemesis::{NemesisFile, Plan, Registry};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -90,7 +90,9 @@ fn events_keep_their_own_operations_and_faults() {
     for entry in &entries {
         match &entry.event {
             Event::Invoke { call, .. } => operations.extend(call.as_own().map(|custom| custom.name.as_str())),
-            Event::Inject(fault) => faults.extend(fault.as_own().map(|own| (own.name, own.repair))),
+            Event::Inject(fault) if fault.kind().is_custom() => {
+                faults.push((fault.kind().name(), fault.is_repair()))
+            }
             _ => {}
         }
     }
@@ -100,21 +102,22 @@ fn events_keep_their_own_operations_and_faults() {
 
 #[test]
 fn plans_keep_their_own_faults_triggers_and_flaps() {
-    assert_eq!(Plan::read(&text("5cec74d6/plan.json"), 5).unwrap().0.len(), 28);
+    assert_eq!(Plan::read_stored(&text("5cec74d6/plan.json")).unwrap().0.len(), 28);
 
-    let plan = Plan::read(&text("4db06a49/plan.json"), 3).unwrap();
+    let plan = Plan::read_stored(&text("4db06a49/plan.json")).unwrap();
     let [upgrade, repair, crash, flap, _] = &plan.0[..] else { panic!("{plan:?}") };
-    assert_eq!((upgrade.intent.own_name(), upgrade.intent.is_repair()), (Some("upgrade"), false));
-    assert_eq!((repair.intent.own_name(), repair.intent.is_repair()), (Some("upgrade"), true));
-    assert_eq!(crash.when, Some(AwaitedEvent::Received("snapshotting".parse().unwrap())));
-    assert_eq!(flap.intent.kind(), FaultKind::Partition);
-    assert!(!flap.intent.span().is_zero(), "a flap is a series of cuts");
+    assert_eq!((upgrade.action.kind(), upgrade.action.is_repair()), (FaultKind::Custom("upgrade"), false));
+    assert_eq!((repair.action.kind(), repair.action.is_repair()), (FaultKind::Custom("upgrade"), true));
+    assert_eq!(crash.when.unwrap().to_string(), "received:snapshotting");
+    assert_eq!(flap.action.kind(), FaultKind::Partition);
+    assert!(!flap.action.intent().unwrap().span().is_zero(), "a flap is a series of cuts");
 }
 
 #[test]
 fn a_nemesis_file_keeps_its_flap() {
-    let spec = NemesisSpec::read(&text("4db06a49/nemesis.toml"), Duration::from_secs(1)).unwrap();
-    assert!(matches!(&spec.fault_specs[..], [only] if only.flaps()), "{spec:?}");
+    let file = NemesisFile::read(&text("4db06a49/nemesis.toml"), &Registry::default()).unwrap();
+    let faults = file.schedule(&[], Duration::from_secs(1)).faults;
+    assert!(matches!(&faults[..], [only] if only.intent.variant_name() == "flap"), "{faults:?}");
 }
 
 #[test]
@@ -259,8 +262,8 @@ fn a_run_of_an_older_simulator_is_repeated_with_one_processor_and_says_why_it_di
 
 #[test]
 fn the_notation_of_faults_is_read_in_plans_and_nemesis_files() {
-    let plan = Plan::read(&text("969d79cd/kv/plan.json"), 1).unwrap();
-    assert_eq!(Vec::from_iter(plan.0.iter().map(|step| step.intent.is_repair())), [false, true, false, true]);
+    let plan = Plan::read_stored(&text("969d79cd/kv/plan.json")).unwrap();
+    assert_eq!(Vec::from_iter(plan.0.iter().map(|step| step.action.is_repair())), [false, true, false, true]);
 
     let store = TempDir::new().unwrap();
     let file = sample("969d79cd/nemesis.toml").display().to_string();

@@ -46,11 +46,10 @@ pub enum Event {
     },
     /// A fault is about to be injected or repaired; the [`Fault`] says which. Recorded before anything is
     /// changed.
-    Inject(#[serde(serialize_with = "super::compat::own_fault::write_fault")] Box<Fault>),
+    Inject(Box<Fault>),
     /// An attempt to inject or repair a fault has ended.
     Injected {
         /// The fault or repair, equal to that in the event recorded before the attempt.
-        #[serde(serialize_with = "super::compat::own_fault::write_fault")]
         fault: Box<Fault>,
         /// Whether the fault took effect, with the evidence or the reason.
         result: Box<Injection>,

@@ -1,7 +1,11 @@
 //! Faults, and the evidence that they took effect.
 
-use crate::internal::{End, Kind};
-use crate::{FaultKind, MessageKind, NodeId};
+use super::interned;
+use crate::internal::End;
+use crate::{
+    ConnectionFault, Connections, DnsFault, FaultKind, MessageKind, NodeId, PodFault, RequestFault, Requests,
+    StrikeHit,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -42,7 +46,7 @@ pub struct LinkFault {
     pub only: Option<MessageKind>,
 }
 
-/// Lets Serde omit a rate of zero, so that the output equals that of versions without the field.
+/// Lets Serde omit a rate of zero.
 fn is_zero(number: &u16) -> bool {
     *number == 0
 }
@@ -131,11 +135,9 @@ pub enum FileCorruption {
 }
 
 /// A fault or a repair. It names the affected nodes, so that the history is exact.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
     /// Cuts these links between nodes (a network partition), in addition to those that are cut already.
-    #[serde(alias = "partition")]
     Cut {
         /// The name of the partition's shape, for display: `halves`, `bridge`, ….
         shape: String,
@@ -157,7 +159,6 @@ pub enum Fault {
         /// The affected nodes.
         nodes: Vec<NodeId>,
         /// What happens to data that was not synced; chosen at random if not set.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
         unsynced: Option<Unsynced>,
     },
     /// Starts these nodes again; running ones are left alone.
@@ -176,16 +177,13 @@ pub enum Fault {
         nodes: Vec<NodeId>,
     },
     /// Delays, drops or changes the messages on these links; replaces earlier impairments of them.
-    #[serde(alias = "packets")]
     Impair {
         /// The links to impair.
         links: Vec<Link>,
         /// What happens to the messages on these links.
-        #[serde(alias = "packets")]
         trouble: LinkFault,
     },
     /// Changes the clocks of these nodes.
-    #[serde(alias = "clock")]
     Skew {
         /// The affected nodes.
         nodes: Vec<NodeId>,
@@ -195,16 +193,13 @@ pub enum Fault {
         rate_ppm: u32,
     },
     /// Injects a disk fault on these nodes; replaces their earlier disk faults.
-    #[serde(alias = "disk")]
     Sicken {
         /// The affected nodes.
         nodes: Vec<NodeId>,
         /// Which disk operations fail or are slow.
-        #[serde(alias = "disk")]
         illness: DiskFault,
     },
     /// Limits a resource of these nodes; replaces their earlier limits.
-    #[serde(alias = "pressure")]
     Press {
         /// The affected nodes.
         nodes: Vec<NodeId>,
@@ -212,10 +207,6 @@ pub enum Fault {
         pressure: Pressure,
     },
     /// Corrupts the data of these nodes: each is killed, its files are changed, and it is started again.
-    ///
-    /// This variant also carries the faults that a user defines, and newer faults of Tribunal
-    /// ([`Fault::as_own`]).
-    #[serde(alias = "own", alias = "named", deserialize_with = "super::compat::own_fault::read")]
     Damage {
         /// The affected nodes.
         nodes: Vec<NodeId>,
@@ -228,6 +219,64 @@ pub enum Fault {
         join: Vec<NodeId>,
         /// The nodes that leave; they are stopped afterwards.
         leave: Vec<NodeId>,
+    },
+    /// Resets, refuses or stalls TCP connections.
+    Connection {
+        /// The servers.
+        nodes: Vec<NodeId>,
+        /// What happens to the connections.
+        variant: ConnectionFault,
+        /// The affected connections.
+        connections: Connections,
+    },
+    /// Loses, delays, answers or repeats single requests.
+    Request {
+        /// The servers.
+        nodes: Vec<NodeId>,
+        /// What happens to a request.
+        variant: RequestFault,
+        /// The connections that carry the requests.
+        connections: Connections,
+        /// The affected requests.
+        requests: Box<Requests>,
+    },
+    /// Disturbs the lookups of names.
+    Dns {
+        /// The nodes that look names up.
+        nodes: Vec<NodeId>,
+        /// What happens to a lookup.
+        variant: DnsFault,
+    },
+    /// Pauses one thread of each of these nodes before a system call.
+    Thread {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Holds a thread at a place in its program. A history has one for each strike that hits a server.
+    Hold {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// The strike and its place; `None` if no thread has reached the place.
+        hit: Option<StrikeHit>,
+    },
+    /// Lets Kubernetes end the pods of these nodes, and replace them.
+    Pod {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// How the pods are ended.
+        variant: PodFault,
+    },
+    /// A fault that the user has defined.
+    Custom {
+        /// Its name in the definition, such as `compact`.
+        name: &'static str,
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Repairs one fault of connections or requests. The others of its kind stay in force.
+    RepairOne {
+        /// The fault to repair.
+        fault: Box<Fault>,
     },
     /// Repairs every fault of this kind.
     Repair {
@@ -254,6 +303,11 @@ pub enum Injection {
 pub struct Evidence(pub String);
 
 impl Fault {
+    /// Creates a fault that the user has defined.
+    pub fn custom(name: &str, nodes: Vec<NodeId>) -> Fault {
+        Fault::Custom { name: interned(name), nodes }
+    }
+
     /// Returns the kind of this fault; a repair belongs to the kind that it undoes.
     pub fn kind(&self) -> FaultKind {
         match self {
@@ -267,6 +321,14 @@ impl Fault {
             Fault::Press { .. } => FaultKind::Pressure,
             Fault::Damage { .. } => FaultKind::Damage,
             Fault::Members { .. } => FaultKind::Members,
+            Fault::Connection { .. } => FaultKind::Connection,
+            Fault::Request { .. } => FaultKind::Request,
+            Fault::Dns { .. } => FaultKind::Dns,
+            Fault::Thread { .. } => FaultKind::Thread,
+            Fault::Hold { .. } => FaultKind::Hold,
+            Fault::Pod { .. } => FaultKind::Pod,
+            Fault::Custom { name, .. } => FaultKind::Custom(name),
+            Fault::RepairOne { fault } => fault.kind(),
             Fault::Repair { kind } => *kind,
         }
     }
@@ -287,6 +349,17 @@ impl Fault {
             Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
                 links.iter().flat_map(Link::ends).filter_map(End::node).collect()
             }
+            Fault::Members { join, leave } => [join.as_slice(), leave].concat(),
+            other => other.nodes().to_vec(),
+        };
+        victims.sort_unstable();
+        victims.dedup();
+        victims
+    }
+
+    /// Returns the one list of nodes that this fault has. Faults of links and of members have none.
+    pub(crate) fn nodes(&self) -> &[NodeId] {
+        match self {
             Fault::Kill { nodes }
             | Fault::Terminate { nodes }
             | Fault::Crash { nodes, .. }
@@ -296,20 +369,31 @@ impl Fault {
             | Fault::Skew { nodes, .. }
             | Fault::Sicken { nodes, .. }
             | Fault::Press { nodes, .. }
-            | Fault::Damage { nodes, .. } => nodes.clone(),
-            Fault::Members { join, leave } => [join.as_slice(), leave].concat(),
-            Fault::Repair { .. } => Vec::new(),
-        };
-        victims.sort_unstable();
-        victims.dedup();
-        victims
+            | Fault::Damage { nodes, .. }
+            | Fault::Connection { nodes, .. }
+            | Fault::Request { nodes, .. }
+            | Fault::Dns { nodes, .. }
+            | Fault::Thread { nodes }
+            | Fault::Hold { nodes, .. }
+            | Fault::Pod { nodes, .. }
+            | Fault::Custom { nodes, .. } => nodes,
+            Fault::RepairOne { fault } => fault.nodes(),
+            Fault::Cut { .. } | Fault::Impair { .. } | Fault::Members { .. } | Fault::Repair { .. } => &[],
+        }
     }
 
     /// Whether this undoes faults instead of injecting one.
     pub fn is_repair(&self) -> bool {
-        matches!(self, Fault::Start { .. } | Fault::Resume { .. })
-            || Kind::repaired_by(self).is_some()
-            || self.repaired_alone().is_some()
+        matches!(
+            self,
+            Fault::Start { .. } | Fault::Resume { .. } | Fault::Repair { .. } | Fault::RepairOne { .. }
+        )
+    }
+
+    /// Returns the repair of all faults like this one.
+    #[must_use]
+    pub fn repair(&self) -> Fault {
+        Fault::Repair { kind: self.kind() }
     }
 }
 
@@ -458,10 +542,7 @@ impl fmt::Display for Fault {
             }
             Fault::Sicken { nodes, illness } => write!(f, "disk fault on {}: {illness}", names(nodes)),
             Fault::Press { nodes, pressure } => write!(f, "pressure on {}: {pressure}", names(nodes)),
-            Fault::Damage { nodes, damage } => match self.unpacked() {
-                Some(other) => other.fmt(f),
-                None => write!(f, "damage {}: {damage}", names(nodes)),
-            },
+            Fault::Damage { nodes, damage } => write!(f, "damage {}: {damage}", names(nodes)),
             Fault::Members { join, leave } => {
                 let mut changes = Vec::new();
                 for (verb, nodes) in [("join", join), ("leave", leave)] {
@@ -471,6 +552,14 @@ impl fmt::Display for Fault {
                 }
                 write!(f, "members: {}", changes.join(", "))
             }
+            Fault::Connection { .. }
+            | Fault::Request { .. }
+            | Fault::Dns { .. }
+            | Fault::Thread { .. }
+            | Fault::Hold { .. }
+            | Fault::Pod { .. }
+            | Fault::Custom { .. } => self.write_settings(f),
+            Fault::RepairOne { fault } => write!(f, "repair {fault}"),
             Fault::Repair { kind } => write!(f, "repair {kind}"),
         }
     }

@@ -1,11 +1,14 @@
-//! The kinds of faults: one table row for each, with its name, description and properties.
+//! The kinds of faults, and their names.
 
-use serde::{Deserialize, Serialize};
+use super::interned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::fmt;
 
 /// A kind of fault, as `--nemesis` selects it. A repair undoes all faults of one kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+///
+/// Requested faults are sorted by kind before a plan is drawn, so the order of the variants decides which
+/// plan a seed gives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
     /// Links between nodes are cut.
     Partition,
@@ -28,113 +31,115 @@ pub enum FaultKind {
     Damage,
     /// Nodes join and leave the cluster while it runs.
     Members,
-}
-
-/// The name, description and properties of one kind of fault.
-struct Row {
-    kind: FaultKind,
-    name: &'static str,
-    about: &'static str,
-    /// See [`FaultKind::is_survivable`].
-    survivable: bool,
-    /// Whether the fault kills or freezes processes. Two such kinds are never active at the same time.
-    disables_processes: bool,
-}
-
-/// All kinds, in the order of their declaration, which is also the display order.
-const TABLE: [Row; 10] = [
-    row(
-        FaultKind::Partition,
-        "partition",
-        "links between nodes are cut: halves, isolate, ring, bridge, one-way",
-    ),
-    Row {
-        disables_processes: true,
-        ..row(
-            FaultKind::Kill,
-            "kill",
-            "processes are killed with SIGKILL, or terminated with SIGTERM, and started again later",
-        )
-    },
-    Row {
-        disables_processes: true,
-        ..row(FaultKind::Crash, "crash", "nodes lose power: unsynced data is lost, torn or reordered")
-    },
-    Row {
-        disables_processes: true,
-        ..row(FaultKind::Pause, "pause", "processes are frozen with SIGSTOP and resumed later")
-    },
-    row(FaultKind::Packets, "packets", "links delay, lose, duplicate, reorder, corrupt or hold messages"),
-    row(FaultKind::Clock, "clock", "clocks jump, or run fast or slow"),
-    row(FaultKind::Disk, "disk", "disks fail to read, write or sync, are full, or sync slowly"),
-    row(
-        FaultKind::Pressure,
-        "pressure",
-        "nodes get little CPU time or memory, or are frozen, by their cgroups",
-    ),
-    Row {
-        survivable: false,
-        disables_processes: true,
-        ..row(
-            FaultKind::Damage,
-            "damage",
-            "files of stopped nodes are corrupted: a bit flipped, an end cut off, old data restored; not in `all`, \
-             because no protocol survives all of it (some survive damage:rot)",
-        )
-    },
-    row(FaultKind::Members, "members", "nodes join, leave and are replaced while the cluster runs"),
-];
-
-const fn row(kind: FaultKind, name: &'static str, about: &'static str) -> Row {
-    Row { kind, name, about, survivable: true, disables_processes: false }
+    /// TCP connections are reset, refused or stalled.
+    Connection,
+    /// Names fail to resolve, or resolve late.
+    Dns,
+    /// One thread of a node is held at a place in its program.
+    Hold,
+    /// Kubernetes terminates pods, and replaces them.
+    Pod,
+    /// Single requests or their replies are lost, late or repeated.
+    Request,
+    /// One thread of a node is paused before a system call.
+    Thread,
+    /// A fault that the user has defined, with its name. Each is a kind of its own.
+    Custom(&'static str),
 }
 
 impl FaultKind {
-    /// Every kind, in display order.
-    pub const ALL: [FaultKind; TABLE.len()] = {
-        let mut all = [FaultKind::Partition; TABLE.len()];
-        let mut index = 0;
-        while index < TABLE.len() {
-            all[index] = TABLE[index].kind;
-            index += 1;
-        }
-        all
-    };
+    /// The kinds that act on whole machines and their links, whatever programs run there.
+    pub const BASIC: [FaultKind; 10] = [
+        FaultKind::Partition,
+        FaultKind::Kill,
+        FaultKind::Crash,
+        FaultKind::Pause,
+        FaultKind::Packets,
+        FaultKind::Clock,
+        FaultKind::Disk,
+        FaultKind::Pressure,
+        FaultKind::Damage,
+        FaultKind::Members,
+    ];
 
-    const fn row(self) -> &'static Row {
-        &TABLE[self as usize]
+    /// The other built-in kinds. They act on parts of a service: its connections, threads or pods.
+    pub const OF_SERVICES: [FaultKind; 6] = [
+        FaultKind::Connection,
+        FaultKind::Request,
+        FaultKind::Dns,
+        FaultKind::Thread,
+        FaultKind::Pod,
+        FaultKind::Hold,
+    ];
+
+    /// Returns every kind but the custom ones, in display order.
+    pub fn built_in() -> impl Iterator<Item = FaultKind> {
+        FaultKind::BASIC.into_iter().chain(FaultKind::OF_SERVICES)
     }
 
-    /// Whether a correct system survives faults of this kind, so that a violation is a bug of the system.
-    /// Other kinds are injected only if the user names them.
-    pub fn is_survivable(self) -> bool {
-        self.row().survivable
+    /// Returns the built-in kind with this name.
+    pub fn named(name: &str) -> Option<FaultKind> {
+        FaultKind::built_in().find(|kind| kind.name() == name)
     }
 
-    /// Returns every kind that a correct system survives. `--nemesis all` selects no others.
-    pub fn survivable() -> impl Iterator<Item = FaultKind> {
-        FaultKind::ALL.into_iter().filter(|kind| kind.is_survivable())
+    /// Returns the kind of the custom fault with this name. It differs from a built-in kind of the same name.
+    pub fn custom(name: &str) -> FaultKind {
+        FaultKind::Custom(interned(name))
     }
 
-    /// Whether faults of both kinds must not be active at the same time: a killed process cannot be paused,
-    /// and restarting killed nodes also restarts crashed ones.
-    pub fn conflicts_with(self, other: FaultKind) -> bool {
-        self == other || self.row().disables_processes && other.row().disables_processes
+    /// Returns whether this kind is among [`FaultKind::BASIC`].
+    pub fn is_basic(self) -> bool {
+        FaultKind::BASIC.contains(&self)
+    }
+
+    /// Returns whether the user has defined this kind.
+    pub fn is_custom(self) -> bool {
+        matches!(self, FaultKind::Custom(_))
     }
 
     /// Returns the name of this kind on the command line.
     pub const fn name(self) -> &'static str {
-        self.row().name
-    }
-
-    /// Returns the description of this kind in `tribunal list nemeses`.
-    pub const fn about(self) -> &'static str {
-        self.row().about
+        match self {
+            FaultKind::Partition => "partition",
+            FaultKind::Kill => "kill",
+            FaultKind::Crash => "crash",
+            FaultKind::Pause => "pause",
+            FaultKind::Packets => "packets",
+            FaultKind::Clock => "clock",
+            FaultKind::Disk => "disk",
+            FaultKind::Pressure => "pressure",
+            FaultKind::Damage => "damage",
+            FaultKind::Members => "members",
+            FaultKind::Connection => "connection",
+            FaultKind::Dns => "dns",
+            FaultKind::Hold => "hold",
+            FaultKind::Pod => "pod",
+            FaultKind::Request => "request",
+            FaultKind::Thread => "thread",
+            FaultKind::Custom(name) => name,
+        }
     }
 }
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        f.pad(self.name())
+    }
+}
+
+impl Serialize for FaultKind {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        output.serialize_str(self.name())
+    }
+}
+
+/// Reads only built-in kinds, because a name alone does not show that a kind is custom.
+impl<'de> Deserialize<'de> for FaultKind {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<FaultKind, D::Error> {
+        let name = String::deserialize(input)?;
+        FaultKind::named(&name).ok_or_else(|| {
+            let known: Vec<&str> = FaultKind::built_in().map(FaultKind::name).collect();
+            D::Error::custom(format!("unknown kind of fault {name:?}; known: {}", known.join(", ")))
+        })
     }
 }

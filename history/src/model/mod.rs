@@ -12,9 +12,13 @@ pub(crate) mod history;
 pub(crate) mod id_info;
 pub(crate) mod ids;
 pub mod internal;
+mod interned;
 pub(crate) mod logs;
 pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;
 pub(crate) mod sequence;
+pub(crate) mod service_faults;
 pub(crate) mod time;
+
+use interned::interned;

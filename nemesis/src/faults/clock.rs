@@ -8,8 +8,7 @@ use crate::ResolveContext;
 use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve_once};
 use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter, Unit};
-use history::internal::Fault;
-use history::{FaultKind, NodeId, Rng};
+use history::{Fault, FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 pub const CLOCK: FaultType = FaultType {
@@ -25,10 +24,15 @@ pub const CLOCK: FaultType = FaultType {
     parameters: &[BY, RATE, EVERY, TIMES],
     check,
     draw,
-    record: |intent, nodes| skew(intent, nodes, intent.parameters.number(&BY)),
     resolve,
     span: |intent| every(intent) * 2 * intent.parameters.number(&TIMES),
-    ..FaultType::basic(FaultKind::Clock, Effect::Clocks)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Clock,
+        Effect::Clocks,
+        |intent, nodes| skew(intent, nodes, intent.parameters.number(&BY)),
+        "clocks jump, or run fast or slow",
+    )
 };
 
 pub const BY: Parameter =
@@ -102,11 +106,7 @@ fn every(intent: &Intent) -> Duration {
 
 fn skew(intent: &Intent, nodes: Vec<NodeId>, jump_ms: i64) -> Fault {
     let rate_ppm = intent.parameters.range(&RATE).map_or(CORRECT_RATE, |range| range.low);
-    Fault::Basic(history::Fault::Skew {
-        nodes,
-        jump_ms,
-        rate_ppm: u32::try_from(rate_ppm).unwrap_or(u32::MAX),
-    })
+    Fault::Skew { nodes, jump_ms, rate_ppm: u32::try_from(rate_ppm).unwrap_or(u32::MAX) }
 }
 
 /// Chooses the nodes, and expands a strobe into its jumps ahead and back.

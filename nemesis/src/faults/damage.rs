@@ -4,8 +4,7 @@ use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Need, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
-use history::internal::Fault;
-use history::{FaultKind, FileCorruption, NodeId, Rng};
+use history::{Fault, FaultKind, FileCorruption, NodeId, Rng};
 
 pub const DAMAGE: FaultType = FaultType {
     needs: &[Need::Majority],
@@ -16,13 +15,17 @@ pub const DAMAGE: FaultType = FaultType {
         Variant::new("rollback", "the data is replaced by an older copy").with(&AFTER),
     ],
     parameters: &[SHARE, AFTER, FILE],
-    is_in_all: false,
     // A swarm (a random subset of the faults) rarely keeps damage, because damage excludes most other faults
     // from a run.
     swarm_share: 0.1,
     draw,
-    record,
-    ..FaultType::basic(FaultKind::Damage, Effect::Data)
+    ..FaultType::new(
+        FaultKind::Damage,
+        Effect::Data,
+        record,
+        "files of stopped nodes are corrupted: a bit flipped, an end cut off, old data restored; not in `all`, \
+         because no protocol survives all of it (some survive damage:rot)",
+    )
 };
 
 pub const SHARE: Parameter = Parameter::new("share", Unit::Permille, "how much of the file is cut off")
@@ -60,5 +63,5 @@ fn record(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
         "rollback" => FileCorruption::Rollback { after_ms: intent.parameters.number(&AFTER) },
         _ => FileCorruption::FlipBit { file },
     };
-    Fault::Basic(history::Fault::Damage { nodes, damage })
+    Fault::Damage { nodes, damage }
 }

@@ -3,8 +3,7 @@
 use crate::ResolveContext;
 use crate::description::{Effect, FaultType, Need, Series, Variant};
 use crate::intent::Intent;
-use history::internal::Fault;
-use history::{FaultKind, NodeId, Rng};
+use history::{Fault, FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 pub const MEMBERS: FaultType = FaultType {
@@ -15,16 +14,21 @@ pub const MEMBERS: FaultType = FaultType {
         Variant::new("shrink", "a member leaves and is stopped").not_in_swarms(),
         Variant::new("replace", "a spare node joins and a member leaves"),
     ],
-    record: |_, _| change(Vec::new(), Vec::new()),
     resolve,
-    ..FaultType::basic(FaultKind::Members, Effect::Members)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Members,
+        Effect::Members,
+        |_, _| change(Vec::new(), Vec::new()),
+        "nodes join, leave and are replaced while the cluster runs",
+    )
 };
 
 /// A cluster of fewer than three nodes survives no failure, so no node is removed from one of three.
 const MIN_MEMBERS: usize = 3;
 
 fn change(join: Vec<NodeId>, leave: Vec<NodeId>) -> Fault {
-    Fault::Basic(history::Fault::Members { join, leave })
+    Fault::Members { join, leave }
 }
 
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {

@@ -4,7 +4,7 @@ use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
-use history::Rng;
+use history::{DnsFault, Fault, FaultKind, NodeId, Rng};
 
 pub const NAMES: FaultType = FaultType {
     variants: &[
@@ -14,7 +14,12 @@ pub const NAMES: FaultType = FaultType {
     ],
     parameters: &[DELAY],
     draw,
-    ..FaultType::new("dns", Effect::Network, "names fail to resolve, or resolve late; not in `all`")
+    ..FaultType::new(
+        FaultKind::Dns,
+        Effect::Network,
+        record,
+        "names fail to resolve, or resolve late; not in `all`",
+    )
 };
 
 const DELAY: Parameter =
@@ -27,4 +32,13 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     // A random node might be one that looks nothing up.
     let of = if draw.is_open { Selector::All } else { draw.of.clone() };
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant).of(of) }
+}
+
+fn record(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
+    let variant = match intent.variant_name() {
+        "unknown" => DnsFault::Unknown,
+        "late" => DnsFault::Late { delay_ms: intent.parameters.given(&DELAY) },
+        _ => DnsFault::Fail,
+    };
+    Fault::Dns { nodes, variant }
 }

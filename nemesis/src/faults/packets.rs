@@ -5,8 +5,7 @@ use crate::description::{Draw, Effect, FaultType, Need, Series, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Parameters, Setting, Unit};
 use crate::{ResolveContext, Selector};
-use history::internal::Fault;
-use history::{FaultKind, Link, LinkFault, MessageKind, Rng};
+use history::{Fault, FaultKind, Link, LinkFault, MessageKind, Rng};
 use std::time::Duration;
 
 pub const PACKETS: FaultType = FaultType {
@@ -23,9 +22,14 @@ pub const PACKETS: FaultType = FaultType {
     parameters: &[DELAY, JITTER, LOSS, DUPLICATE, REORDER, CORRUPT, BANDWIDTH, HOLD, ONLY],
     check,
     draw,
-    record: |intent, _| impair(intent, Vec::new()),
     resolve,
-    ..FaultType::basic(FaultKind::Packets, Effect::Network)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Packets,
+        Effect::Network,
+        |intent, _| impair(intent, Vec::new()),
+        "links delay, lose, duplicate, reorder, corrupt or hold messages",
+    )
 };
 
 const DELAY: Parameter = exact("delay", Unit::Milliseconds, "the extra delay of every message");
@@ -58,7 +62,7 @@ const fn share(name: &'static str, help: &'static str) -> Parameter {
 }
 
 /// Returns whether the parameters say what happens to messages.
-pub fn is_exact(parameters: &Parameters) -> bool {
+fn is_exact(parameters: &Parameters) -> bool {
     parameters.iter().any(|(name, _)| name != ONLY.name)
 }
 
@@ -137,7 +141,7 @@ pub fn parameters_of(fault: LinkFault) -> Parameters {
 }
 
 /// Returns the link fault that drawn parameters describe.
-pub fn link_fault(parameters: &Parameters) -> LinkFault {
+fn link_fault(parameters: &Parameters) -> LinkFault {
     LinkFault {
         delay_ms: parameters.number(&DELAY),
         jitter_ms: parameters.number(&JITTER),
@@ -152,7 +156,7 @@ pub fn link_fault(parameters: &Parameters) -> LinkFault {
 }
 
 fn impair(intent: &Intent, links: Vec<Link>) -> Fault {
-    Fault::Basic(history::Fault::Impair { links, trouble: link_fault(&intent.parameters) })
+    Fault::Impair { links, trouble: link_fault(&intent.parameters) }
 }
 
 /// Impairs every link from or to the chosen nodes.

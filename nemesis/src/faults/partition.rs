@@ -5,8 +5,8 @@ use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter, Unit};
 use crate::selector::majority;
 use crate::{ResolveContext, Selector};
-use history::internal::{End, Fault, Trigger};
-use history::{FaultKind, Link, NodeId, Rng};
+use history::internal::{End, Trigger};
+use history::{Fault, FaultKind, Link, NodeId, Rng};
 use std::time::Duration;
 
 pub const PARTITION: FaultType = FaultType {
@@ -32,7 +32,6 @@ pub const PARTITION: FaultType = FaultType {
     swarm_triggers: &[Trigger::NewLeader],
     check,
     draw,
-    record: |intent, _| cut(intent, Vec::new()),
     resolve,
     span: |intent| every(intent) * intent.parameters.number(&TIMES),
     provoke: |intent, trigger| {
@@ -42,7 +41,13 @@ pub const PARTITION: FaultType = FaultType {
             None
         }
     },
-    ..FaultType::basic(FaultKind::Partition, Effect::Partition)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Partition,
+        Effect::Partition,
+        |intent, _| cut(intent, Vec::new()),
+        "links between nodes are cut: halves, isolate, ring, bridge, one-way",
+    )
 };
 
 pub const DROP: Parameter =
@@ -54,7 +59,7 @@ pub const TIMES: Parameter = super::TIMES.of(&["flap"]);
 
 /// The time between two changes of flapping links in milliseconds, unless the user sets it: around a usual
 /// election timeout.
-pub const USUAL_EVERY_MS: NumberRange = NumberRange::new(100, 1000);
+const USUAL_EVERY_MS: NumberRange = NumberRange::new(100, 1000);
 /// The smallest number of partitions in a series of flapping links.
 const FEWEST_FLAPS: i64 = 6;
 /// The shares of flapping links that are cut at a time, in thousandths.
@@ -107,7 +112,7 @@ fn every(intent: &Intent) -> Duration {
 }
 
 /// Returns what histories and reports call the shape. They keep Jepsen's name for a ring.
-pub fn shape(intent: &Intent) -> &'static str {
+fn shape(intent: &Intent) -> &'static str {
     match intent.variant_name() {
         "ring" => "majorities-ring",
         name => name,
@@ -115,7 +120,7 @@ pub fn shape(intent: &Intent) -> &'static str {
 }
 
 fn cut(intent: &Intent, links: Vec<Link>) -> Fault {
-    Fault::Basic(history::Fault::Cut { shape: shape(intent).to_owned(), links })
+    Fault::Cut { shape: shape(intent).to_owned(), links }
 }
 
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
@@ -150,7 +155,7 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
         if number > 0 {
             at += rng.span(Duration::ZERO, every);
             at -= every / 2;
-            series.push((at, Fault::Repair(intent.kind.clone())));
+            series.push((at, Fault::Repair { kind: intent.kind }));
         }
         series.push((at, cut(intent, down)));
 

@@ -2,7 +2,7 @@
 
 use crate::description::{Draw, Effect, FaultType, Need, Variant};
 use crate::intent::Intent;
-use history::Rng;
+use history::{Fault, FaultKind, NodeId, PodFault, Rng};
 
 pub const PODS: FaultType = FaultType {
     needs: &[Need::Majority],
@@ -22,11 +22,27 @@ pub const PODS: FaultType = FaultType {
         .not_in_swarms(),
     ],
     draw,
-    ..FaultType::new("pod", Effect::Processes, "Kubernetes terminates pods, and replaces them")
+    ..FaultType::new(
+        FaultKind::Pod,
+        Effect::Processes,
+        record,
+        "Kubernetes terminates pods, and replaces them",
+    )
 };
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     // Two variants are drawn only if they are named. A forced deletion breaks the promise of a StatefulSet
     // that each of its pods runs only once, and Kubernetes does not restore a replica by itself.
     draw.intent(draw.usual_variant(rng))
+}
+
+fn record(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
+    let variant = match intent.variant_name() {
+        "evict" => PodFault::Evict,
+        "rollout" => PodFault::Rollout,
+        "scale" => PodFault::Scale,
+        "force" => PodFault::Force,
+        _ => PodFault::Delete,
+    };
+    Fault::Pod { nodes, variant }
 }

@@ -7,8 +7,8 @@ use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
 use crate::{ResolveContext, Selector};
-use history::internal::{Fault, Trigger};
-use history::{FaultKind, NodeId, Rng, Unsynced};
+use history::internal::Trigger;
+use history::{Fault, FaultKind, NodeId, Rng, Unsynced};
 use std::time::Duration;
 
 pub const KILL: FaultType = FaultType {
@@ -21,11 +21,16 @@ pub const KILL: FaultType = FaultType {
     parameters: &[TIMES, DOWN, UP],
     swarm_triggers: &[Trigger::NewLeader, Trigger::Started],
     draw: draw_kill,
-    record: kill,
     resolve: resolve_kill,
     span: |intent| round(intent) * intent.parameters.number(&TIMES),
     provoke: provoke_by_kill,
-    ..FaultType::basic(FaultKind::Kill, Effect::Processes)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Kill,
+        Effect::Processes,
+        kill,
+        "processes are killed with SIGKILL, or terminated with SIGTERM, and started again later",
+    )
 };
 
 pub const CRASH: FaultType = FaultType {
@@ -37,16 +42,26 @@ pub const CRASH: FaultType = FaultType {
     swarm_triggers: &[Trigger::NewLeader],
     // Without a variant, the target chooses one for each node.
     draw: |draw, _| draw.intent(draw.given.variant_name()),
-    record: crash,
     provoke: hit_leaders,
-    ..FaultType::basic(FaultKind::Crash, Effect::Processes)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Crash,
+        Effect::Processes,
+        crash,
+        "nodes lose power: unsynced data is lost, torn or reordered",
+    )
 };
 
 pub const PAUSE: FaultType = FaultType {
     swarm_triggers: &[Trigger::NewLeader],
-    record: |_, nodes| Fault::Basic(history::Fault::Pause { nodes }),
     provoke: hit_leaders,
-    ..FaultType::basic(FaultKind::Pause, Effect::Processes)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Pause,
+        Effect::Processes,
+        |_, nodes| Fault::Pause { nodes },
+        "processes are frozen with SIGSTOP and resumed later",
+    )
 };
 
 /// The variants of `kill` that start the node again by themselves.
@@ -77,10 +92,10 @@ fn draw_kill(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
 }
 
 fn kill(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
-    Fault::Basic(match intent.variant_name() {
-        "terminate" => history::Fault::Terminate { nodes },
-        _ => history::Fault::Kill { nodes },
-    })
+    match intent.variant_name() {
+        "terminate" => Fault::Terminate { nodes },
+        _ => Fault::Kill { nodes },
+    }
 }
 
 /// Returns the time from one kill of a crash loop to the next.
@@ -100,7 +115,7 @@ fn resolve_kill(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) ->
     for number in 0..intent.parameters.number::<u32>(&TIMES) {
         let at = round(intent) * number;
         series.push((at, kill(intent, nodes.clone())));
-        series.push((at + down, Fault::Basic(history::Fault::Start { nodes: nodes.clone() })));
+        series.push((at + down, Fault::Start { nodes: nodes.clone() }));
     }
     Ok(series)
 }
@@ -134,5 +149,5 @@ fn crash(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
         "torn" => Some(Unsynced::Torn),
         _ => None,
     };
-    Fault::Basic(history::Fault::Crash { nodes, unsynced })
+    Fault::Crash { nodes, unsynced }
 }

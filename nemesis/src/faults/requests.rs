@@ -10,8 +10,10 @@ use crate::description::{Draw, Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
 use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
-use history::Rng;
 use history::internal::End;
+use history::{
+    ConnectionFault, Connections, Fault, FaultKind, Link, NodeId, RequestFault, Requests, Rng, StatusReply,
+};
 use std::collections::BTreeSet;
 
 pub const CONNECTION: FaultType = FaultType {
@@ -26,8 +28,9 @@ pub const CONNECTION: FaultType = FaultType {
     check: check_links,
     draw: draw_connection,
     ..FaultType::new(
-        "connection",
+        FaultKind::Connection,
         Effect::Network,
+        record_connection,
         "TCP connections are reset, refused or stalled; not in `all`",
     )
 };
@@ -52,8 +55,9 @@ pub const REQUEST: FaultType = FaultType {
     check,
     draw,
     ..FaultType::new(
-        "request",
+        FaultKind::Request,
         Effect::Network,
+        record,
         "single requests or their replies are lost, late or repeated; not in `all`",
     )
 };
@@ -197,4 +201,54 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
         intent = intent.with(&SEED, rng.below(10_000) as i64);
     }
     intent
+}
+
+fn connections(intent: &Intent) -> Connections {
+    let links = intent.parameters.links();
+    Connections {
+        links: links.map(|links| links.iter().map(|(from, to)| Link::between(*from, *to)).collect()),
+        port: intent.parameters.given(&PORT),
+    }
+}
+
+fn record_connection(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
+    let variant = match intent.variant_name() {
+        "reset-clients" => ConnectionFault::ResetClients,
+        "refuse" => ConnectionFault::Refuse,
+        "stall" => ConnectionFault::Stall,
+        "half-open" => ConnectionFault::HalfOpen,
+        _ => ConnectionFault::Reset,
+    };
+    Fault::Connection { nodes, variant, connections: connections(intent) }
+}
+
+fn record(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
+    let parameters = &intent.parameters;
+    let variant = match intent.variant_name() {
+        "delay-reply" => RequestFault::DelayReply { delay_ms: parameters.given(&DELAY) },
+        "cut-reply" => RequestFault::CutReply,
+        "lose" => RequestFault::Lose,
+        "status" => RequestFault::Status(Box::new(StatusReply {
+            code: parameters.given(&CODE),
+            grpc: parameters.text(&GRPC).map(str::to_owned),
+            headers: parameters.text(&HEADERS).map(str::to_owned),
+            body: parameters.text(&BODY).map(str::to_owned),
+            executed: parameters.flag(&EXECUTED),
+        })),
+        "twice" => RequestFault::Twice,
+        "list" => RequestFault::List,
+        _ => RequestFault::LoseReply,
+    };
+    let requests = Box::new(Requests {
+        method: parameters.text(&METHOD).map(str::to_owned),
+        path: parameters.text(&PATH).map(str::to_owned),
+        command: parameters.text(&COMMAND).map(str::to_owned),
+        writes: parameters.flag(&WRITES),
+        bytes: parameters.given(&BYTES),
+        nth: parameters.given(&NTH),
+        times: parameters.given(&TIMES),
+        share: parameters.given(&SHARE),
+        seed: parameters.given(&SEED),
+    });
+    Fault::Request { nodes, variant, connections: connections(intent), requests }
 }

@@ -6,8 +6,7 @@
 use crate::description::{Draw, Effect, FaultType, Need, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
-use history::internal::Fault;
-use history::{DiskFault, FaultKind, NodeId, Pressure, Rng};
+use history::{DiskFault, Fault, FaultKind, NodeId, Pressure, Rng};
 
 pub const DISK: FaultType = FaultType {
     needs: &[Need::LossyDisks],
@@ -21,8 +20,13 @@ pub const DISK: FaultType = FaultType {
     ],
     parameters: &[DELAY],
     draw: draw_disk_fault,
-    record: disk_fault,
-    ..FaultType::basic(FaultKind::Disk, Effect::Resources)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Disk,
+        Effect::Resources,
+        disk_fault,
+        "disks fail to read, write or sync, are full, or sync slowly",
+    )
 };
 
 pub const PRESSURE: FaultType = FaultType {
@@ -35,8 +39,13 @@ pub const PRESSURE: FaultType = FaultType {
     ],
     parameters: &[LIMIT, SPARE],
     draw: draw_pressure,
-    record: pressure,
-    ..FaultType::basic(FaultKind::Pressure, Effect::Resources)
+    is_in_all: true,
+    ..FaultType::new(
+        FaultKind::Pressure,
+        Effect::Resources,
+        pressure,
+        "nodes get little CPU time or memory, or are frozen, by their cgroups",
+    )
 };
 
 pub const DELAY: Parameter =
@@ -71,7 +80,7 @@ fn disk_fault(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
         "full" => DiskFault::Full,
         _ => DiskFault::SlowSyncs { delay_ms: intent.parameters.number(&DELAY) },
     };
-    Fault::Basic(history::Fault::Sicken { nodes, illness })
+    Fault::Sicken { nodes, illness }
 }
 
 /// Draws resource pressure, most often a CPU limit, as on an overcommitted machine. A sure one is the
@@ -102,5 +111,5 @@ fn pressure(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
         "memory" => Pressure::Memory { spare_kib: intent.parameters.number(&SPARE) },
         _ => Pressure::Freeze,
     };
-    Fault::Basic(history::Fault::Press { nodes, pressure })
+    Fault::Press { nodes, pressure }
 }

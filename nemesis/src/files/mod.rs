@@ -3,3 +3,4 @@
 
 pub(crate) mod nemesis_file;
 mod plan_file;
+pub(crate) mod toml_values;

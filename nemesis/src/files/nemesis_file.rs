@@ -1,14 +1,14 @@
 //! Reads `nemesis.toml`: a list of faults with their timing.
 //!
-//! The key `faults` has the same notation as `--nemesis`, as in `faults = ["kill", "partition:ring"]`. Files
-//! of older releases have one `[[fault]]` table for each fault instead. Both forms are read, but one file
-//! cannot mix them.
+//! The key `faults` has the same notation as `--nemesis`, as in `faults = ["kill", "partition:ring"]`. A file
+//! with `[[fault]]` tables in its place is upgraded by `stored`.
 
-use crate::compat::old_tables::Notation;
+use super::toml_values::Notation;
+use crate::DurationRange;
 use crate::notation::{FaultList, Registry, Selection};
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, Timing};
-use crate::{DurationRange, FaultSpec, NemesisSpec, compat};
+use crate::stored::tables::Table;
 use serde::Deserialize;
 use std::time::Duration;
 use toml::{Spanned, Value};
@@ -36,11 +36,11 @@ struct Written {
     start: Option<Notation<Duration>>,
     stop: Option<Notation<Duration>>,
 
-    // The keys of older releases.
+    // The keys of a file with tables.
     #[serde(default)]
     together: bool,
     #[serde(default)]
-    fault: Vec<Notation<FaultSpec>>,
+    fault: Vec<Table>,
 }
 
 impl From<FaultList> for NemesisFile {
@@ -130,12 +130,12 @@ fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> 
     registry.parse_list(&items.join(",")).map_err(|error| error.to_string())
 }
 
-/// Converts the `[[fault]]` tables of an older file. Their order and duplicates are kept, so that a seed
+/// Converts the `[[fault]]` tables of a file. Their order and duplicates are kept, so that a seed
 /// still gives the same plan.
-fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
-    let requests = tables.iter().map(|Notation(spec)| {
-        let request = Request::from(spec);
-        Request { when: request.when.map(|written| registry.trigger(written)), ..request }
+fn of_tables(tables: &[Table], registry: &Registry) -> FaultList {
+    let requests = tables.iter().map(|Table(request)| Request {
+        when: request.when.map(|written| registry.trigger(written)),
+        ..request.clone()
     });
     let faults = Selection::These(requests.collect());
     FaultList { faults, last: Selection::These(Vec::new()), order: Order::default() }
@@ -152,32 +152,6 @@ fn explained(error: &toml::de::Error) -> String {
         ""
     };
     format!("{}{remedy}", error.to_string().trim_end())
-}
-
-impl NemesisSpec {
-    /// Parses the text of a `nemesis.toml`. `interval` is the time between faults and their duration if the
-    /// file sets none.
-    ///
-    /// # Errors
-    /// If the text is invalid, with the line and the reason, or has something that this type cannot hold.
-    pub fn read(text: &str, interval: Duration) -> Result<NemesisSpec, String> {
-        let file = NemesisFile::read(text, &Registry::default())?;
-        let schedule = file.schedule(&[], interval);
-        for request in &schedule.faults {
-            FaultSpec::exactly(request)?;
-        }
-
-        let plain = Order { together: schedule.order.together, ..Order::default() };
-        if schedule.order != plain
-            || file.list.faults == Selection::All
-            || file.list.last != Selection::These(Vec::new())
-        {
-            return Err("a NemesisSpec cannot have `all`, @end or an order of faults; use Faults::read_file"
-                .to_owned());
-        }
-        let (spec, _style) = compat::random::split(&schedule);
-        Ok(spec)
-    }
 }
 
 #[cfg(test)]
@@ -200,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tables_of_older_releases_mean_the_same_as_the_notation() {
+    fn tables_mean_the_same_as_the_notation() {
         for (table, fault) in [
             (
                 "kind = 'partition'\ngrudge = { n1 = ['n2', 'n3'], n4 = ['n1'] }",

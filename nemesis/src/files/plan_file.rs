@@ -1,22 +1,19 @@
 //! Reads and writes `plan.json`: a list of steps such as `["3s", "partition:isolate@new-leader"]`.
 //!
 //! A step is a time and a fault or a repair (`repair:kill`). The fault is written either as text in the
-//! notation of `--nemesis`, or as a JSON object. Objects are the format of older releases, and of exact
-//! faults from a history. An object may be preceded by the event for which it waits: `[time, event, fault]`.
-//!
-//! There are two sets of types. `Plan` and `Step` are the internal ones. `crate::Plan` and `PlanStep` are the
-//! *released* ones: they belong to the public API, and cannot hold every step.
+//! notation of `--nemesis`, or as a JSON object. Exact faults from a history are objects, and `stored`
+//! upgrades all other objects. An object may be preceded by the event for which it waits: `[time, event,
+//! fault]`.
 
-use crate::compat::old_steps;
-use crate::compat::typed_json::without_comments;
+use crate::Selector;
 use crate::notation::Registry;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
-use crate::{Intent, PlanStep};
-use history::internal::{Fault, Kind, Trigger};
-use history::{Rng, Time, typed};
-use serde::de::{Deserializer, Error as _};
-use serde::{Deserialize, Serialize, Serializer};
+use crate::selector::check_node;
+use crate::stored::steps::{Object, awaited_event};
+use history::internal::Trigger;
+use history::{Fault, FaultKind, Rng, Time, typed};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::time::Duration;
@@ -26,23 +23,6 @@ const REPAIR: &str = "repair";
 
 /// Numbers below this are seconds, as people write them; others are nanoseconds, as in saved plans.
 const SECONDS_BELOW: f64 = 1e6;
-
-/// A step as it was written.
-enum Written {
-    /// As text in the notation. The variant and parameters that the text left open have been drawn.
-    Step(Step),
-    /// As an object: a fault as a history has it, or any intent of an older release.
-    Object(PlanStep),
-}
-
-impl Written {
-    fn at(&self) -> Time {
-        match self {
-            Written::Step(step) => step.at,
-            Written::Object(step) => step.at,
-        }
-    }
-}
 
 /// Parses and checks the steps of a plan.
 struct Reader<'r> {
@@ -60,7 +40,7 @@ impl Plan {
     /// # Errors
     /// If the plan is invalid: with the number of the step, its line, and the reason.
     pub fn read(text: &str, registry: &Registry, nodes: u16, rng: Rng) -> Result<Plan, String> {
-        Plan::read_by(Reader { registry, nodes: Some(nodes), rng }, text)
+        Reader { registry, nodes: Some(nodes), rng }.read(text)
     }
 
     /// Parses the plan that a run has saved. The system's definition is not needed: unknown names are taken
@@ -69,21 +49,7 @@ impl Plan {
     /// # Errors
     /// Those of [`Plan::read`].
     pub fn read_stored(text: &str) -> Result<Plan, String> {
-        Plan::read_by(
-            Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) },
-            text,
-        )
-    }
-
-    fn read_by(reader: Reader<'_>, text: &str) -> Result<Plan, String> {
-        let registry = reader.registry;
-        let steps = reader.read(text)?.into_iter().map(|written| match written {
-            Written::Step(step) => step,
-            Written::Object(old) => {
-                Step { when: old.when.map(|event| registry.trigger(event.into())), ..(&old).into() }
-            }
-        });
-        Ok(Plan(steps.collect()))
+        Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) }.read(text)
     }
 
     /// Returns the text of the plan, with a line for each step.
@@ -95,7 +61,7 @@ impl Plan {
 }
 
 impl Reader<'_> {
-    fn read(mut self, text: &str) -> Result<Vec<Written>, String> {
+    fn read(mut self, text: &str) -> Result<Plan, String> {
         let text = &without_comments(text)?;
         let list: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
 
@@ -105,18 +71,18 @@ impl Reader<'_> {
             let step = self
                 .next_step(raw, last)
                 .map_err(|why| format!("step {} (line {}): {why}", index + 1, line_of(text, raw.get())))?;
-            last = step.at();
+            last = step.at;
             steps.push(step);
         }
-        Ok(steps)
+        Ok(Plan(steps))
     }
 
     /// Reads a step that follows one at the time `last`.
-    fn next_step(&mut self, raw: &RawValue, last: Time) -> Result<Written, String> {
+    fn next_step(&mut self, raw: &RawValue, last: Time) -> Result<Step, String> {
         let parts =
             Vec::<Value>::deserialize(raw).map_err(|_| "a step must be a list: [time, fault]".to_owned())?;
         let step = self.step(parts)?;
-        let at = step.at();
+        let at = step.at;
         if at < last {
             return Err(format!(
                 "it is due at {at}, earlier than the step before it, at {last}: sort the steps by time"
@@ -125,9 +91,9 @@ impl Reader<'_> {
         Ok(step)
     }
 
-    fn step(&mut self, parts: Vec<Value>) -> Result<Written, String> {
+    fn step(&mut self, parts: Vec<Value>) -> Result<Step, String> {
         let (at, event, fault) = match &parts[..] {
-            [at, Value::String(text)] => return self.in_notation(time(at)?, text).map(Written::Step),
+            [at, Value::String(text)] => return self.in_notation(time(at)?, text),
             [_, Value::String(event), Value::String(text)] => {
                 return Err(format!(
                     "the event is part of the fault: write \"{text}@{}\"",
@@ -139,15 +105,16 @@ impl Reader<'_> {
             _ => return Err(format!("a step has the 2 parts [time, fault], not {}", parts.len())),
         };
 
-        let step = PlanStep {
-            at: time(at)?,
-            when: event.cloned().map(old_steps::awaited_event).transpose()?,
-            intent: old_steps::read_intent(fault.clone()).map_err(|error| error.to_string())?,
-        };
-        if let Some(nodes) = self.nodes {
-            old_steps::check(&step, nodes)?;
-        }
-        Ok(Written::Object(step))
+        let at = time(at)?;
+        let when = event.cloned().map(awaited_event).transpose()?;
+        let when = when.map(|event| self.registry.trigger(event.into()));
+        let object = Object::read(fault.clone())?;
+        let Some(nodes) = self.nodes else { return Ok(Step { at, when, action: object.into_action() }) };
+
+        object.check()?;
+        let step = Step { at, when, action: object.into_action() };
+        check(&step, nodes)?;
+        Ok(step)
     }
 
     /// Parses a step that is written as text: `repair:KIND`, or a fault in the notation.
@@ -178,6 +145,40 @@ impl Reader<'_> {
         let request = self.rng.pick(&choices).ok_or("it selects no node")?;
         Ok(Step { at, when: request.when, action: Action::Inject(request.draw_once(&mut self.rng)) })
     }
+}
+
+/// Checks a step that was written as an object, for a cluster of `nodes` nodes.
+fn check(step: &Step, nodes: u16) -> Result<(), String> {
+    match (&step.action, step.when) {
+        (Action::Exact(Fault::Repair { .. }), Some(_)) => Err("a repair cannot wait for an event".to_owned()),
+        // A shrunk run has exact faults at its crash points, but at no other events.
+        (Action::Exact(_), Some(when)) if !matches!(when, Trigger::Call(_)) => {
+            Err("the intent `fault` cannot wait for an event: remove the event".to_owned())
+        }
+        // Nodes may join before the step is due, so its nodes cannot be validated here.
+        (action, _) if action.kind() == FaultKind::Members => Ok(()),
+        (Action::Exact(fault), _) => fault.victims().into_iter().try_for_each(|node| check_node(node, nodes)),
+        (Action::Inject(intent), when) => match &intent.of {
+            Some(Selector::Subject) if when.is_none() => {
+                Err("the selector subject needs an event to wait for: [time, \"new_leader\", …]".to_owned())
+            }
+            Some(Selector::These(these)) if these.is_empty() => Err("the list of nodes is empty".to_owned()),
+            _ => intent.check_nodes(nodes),
+        },
+    }
+}
+
+/// Replaces comments and trailing commas by blanks, so that all else keeps its line and column.
+///
+/// # Errors
+/// If a comment is malformed.
+fn without_comments(text: &str) -> Result<String, String> {
+    let mut blanked = text.to_owned();
+    json_strip_comments::strip(&mut blanked)
+        .map_err(|_| "a comment must begin with //, /* or #".to_owned())?;
+    // The library also blanks the line ends within comments.
+    let bytes = blanked.bytes().zip(text.bytes()).map(|(new, old)| if old == b'\n' { old } else { new });
+    String::from_utf8(bytes.collect()).map_err(|error| error.to_string())
 }
 
 /// Reads a number of seconds or nanoseconds, or a duration such as "2.5s".
@@ -221,9 +222,8 @@ fn written_time(at: Time) -> Value {
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
-        struct Recorded {
-            #[serde(serialize_with = "history::own_fault::write_fault")]
-            fault: history::Fault,
+        struct Recorded<'f> {
+            fault: &'f Fault,
         }
 
         let at = written_time(self.at);
@@ -232,9 +232,9 @@ impl Serialize for Step {
                 (at, Registry::default().print(&Request { when: self.when, ..intent.clone().into() }))
                     .serialize(output)
             }
-            Action::Exact(Fault::Repair(kind)) => (at, format!("{REPAIR}:{kind}")).serialize(output),
+            Action::Exact(Fault::Repair { kind }) => (at, format!("{REPAIR}:{kind}")).serialize(output),
             Action::Exact(fault) => {
-                let fault = Recorded { fault: fault.clone().into() };
+                let fault = Recorded { fault };
                 match self.when.map(history::AwaitedEvent::from) {
                     Some(event) => (at, event, fault).serialize(output),
                     None => (at, fault).serialize(output),
@@ -244,66 +244,16 @@ impl Serialize for Step {
     }
 }
 
-// The released types read both the notation and objects. They write objects, as they did when they were
-// released.
-
-impl TryFrom<Written> for PlanStep {
-    type Error = String;
-
-    fn try_from(written: Written) -> Result<PlanStep, String> {
-        match written {
-            Written::Step(Step { when: Some(Trigger::Place(at)), .. }) => Err(format!(
-                "this type cannot hold a step that waits for the place {}; pass the file by `Faults::read_plan`",
-                at.place
-            )),
-            Written::Step(step) => Ok((&step).into()),
-            Written::Object(step) => Ok(step),
-        }
-    }
-}
-
-impl crate::Plan {
-    /// Parses the text of a `plan.json` and checks it for a cluster of `nodes` nodes.
-    ///
-    /// # Errors
-    /// If the plan is invalid: with the number of the step, its line, and the reason.
-    pub fn read(text: &str, nodes: u16) -> Result<crate::Plan, String> {
-        let reader =
-            Reader { registry: &Registry::of_any_definition(), nodes: Some(nodes), rng: Rng::new(0) };
-        Ok(crate::Plan(reader.read(text)?.into_iter().map(PlanStep::try_from).collect::<Result<_, _>>()?))
-    }
-}
-
-impl<'de> Deserialize<'de> for PlanStep {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<PlanStep, D::Error> {
-        let mut reader = Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) };
-        reader.step(Vec::deserialize(input)?).and_then(PlanStep::try_from).map_err(D::Error::custom)
-    }
-}
-
-impl Serialize for PlanStep {
-    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
-        // The released types store newer kinds of faults inside `Damage`. Such a step is written like an
-        // internal one.
-        let may_be_newer =
-            matches!(self.intent, Intent::Damage { .. } | Intent::Fault(history::Fault::Damage { .. }));
-        if may_be_newer && matches!(Step::from(self).action.kind(), Kind::Named(_)) {
-            return Step::from(self).serialize(output);
-        }
-
-        let at = written_time(self.at);
-        let intent = old_steps::Written(&self.intent);
-        match self.when {
-            Some(event) => (at, event, intent).serialize(output),
-            None => (at, intent).serialize(output),
-        }
+/// Reads a plan as [`Plan::read_stored`] does.
+impl<'de> Deserialize<'de> for Plan {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Plan, D::Error> {
+        Plan::read_stored(&Value::deserialize(input)?.to_string()).map_err(serde::de::Error::custom)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::FAULT_TYPES;
     use crate::schedule::Schedule;
     use cluster::Roles;
 
@@ -317,9 +267,9 @@ mod tests {
     }
 
     #[test]
-    fn a_drawn_plan_is_read_back_unchanged_also_through_the_released_type() {
+    fn a_drawn_plan_is_read_back_unchanged() {
         let mut faults: Vec<Request> =
-            FAULT_TYPES.iter().filter(|it| it.name != "hold").map(Request::any).collect();
+            FaultKind::built_in().filter(|kind| *kind != FaultKind::Hold).map(Request::any).collect();
         for fault in
             ["upgrade", "kill@saved", "partition:flap", "partition:clients/app", "pause@received:vote"]
         {
@@ -330,21 +280,17 @@ mod tests {
             let schedule = Schedule::new(faults.clone(), Duration::from_secs(2));
             let plan = schedule.plan(Duration::from_secs(120), Rng::new(seed)).unwrap();
             assert_eq!(read(&plan.to_json()).as_ref(), Ok(&plan));
-
-            let released = crate::Plan::read(&plan.to_json(), 5).unwrap();
-            assert_eq!(read(&serde_json::to_string(&released).unwrap()), Ok(plan));
         }
     }
 
     #[test]
-    fn a_stored_plan_keeps_its_places_and_the_released_type_refuses_them() {
+    fn a_stored_plan_keeps_its_places() {
         let plan = read(r#"[["1s", "hold"], ["2s", "upgrade:held=5ms@function:db::save"]]"#).unwrap();
         assert_eq!(Plan::read_stored(&plan.to_json()).as_ref(), Ok(&plan));
-        assert!(crate::Plan::read(&plan.to_json(), 5).unwrap_err().contains("waits for the place"));
     }
 
     #[test]
-    fn the_steps_of_older_releases_mean_the_same_as_the_notation() {
+    fn objects_mean_the_same_as_the_notation() {
         for (old, new) in [
             (r#"{"partition": "majorities_ring"}"#, "partition:ring"),
             (r#""new_leader", {"partition": {"isolate": "subject"}}"#, "partition@new-leader"),

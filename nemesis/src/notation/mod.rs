@@ -2,7 +2,7 @@
 //! `kill:loop:primaries:times=3@new-leader`.
 //!
 //! A fault is a kind, then any words, each after a colon, and then `@` and a trigger. A word is a variant, a
-//! selector of nodes, or a parameter with its value. The descriptions in [`FAULT_TYPES`] say which variants
+//! selector of nodes, or a parameter with its value. The descriptions in `faults/` say which variants
 //! and parameters there are.
 //!
 //! The *definition* is the user's description of the system under test. It can add custom faults, triggers,
@@ -15,17 +15,14 @@ mod values;
 mod words;
 
 pub use list::{AT_END, FaultList, Selection};
-pub(crate) use nodes::sides;
 
 use crate::Selector;
-use crate::faults::{self, FAULT_TYPES};
+
 use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
-use history::internal::{
-    ANY_PLACE, Access, CallTrigger, End, HOLD, Kind, PLACES_IN_CODE, PlaceTrigger, Trigger,
-};
-use history::{AwaitedEvent, typed};
+use history::internal::{ANY_PLACE, Access, CallTrigger, End, PLACES_IN_CODE, PlaceTrigger, Trigger};
+use history::{AwaitedEvent, FaultKind, typed};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use words::Words;
@@ -70,21 +67,20 @@ impl Registry {
     }
 
     /// Returns all kinds of faults: Tribunal's, and then those of the definition.
-    pub fn kinds(&self) -> impl Iterator<Item = Kind> {
-        let built_in = FAULT_TYPES.iter().map(|description| Kind::built_in(description.name));
-        built_in.chain(self.custom.keys().cloned().map(Kind::Own))
+    pub fn kinds(&self) -> impl Iterator<Item = FaultKind> {
+        FaultKind::built_in().chain(self.custom.keys().map(|name| FaultKind::custom(name)))
     }
 
     /// Returns the kind with this name.
     ///
     /// # Errors
     /// If there is none.
-    pub fn kind(&self, name: &str) -> Result<Kind, FaultError> {
+    pub fn kind(&self, name: &str) -> Result<FaultKind, FaultError> {
         let name = typed::name(name);
         // The definition comes last, and wins: it may be older than a kind of the same name.
         match self.kinds().filter(|kind| kind.name() == name).last() {
             Some(kind) => Ok(kind),
-            None if self.accepts_any_name && !name.is_empty() => Ok(Kind::Own(name)),
+            None if self.accepts_any_name && !name.is_empty() => Ok(FaultKind::custom(&name)),
             None => Err(FaultError::UnknownKind {
                 name,
                 known: self.kinds().map(|kind| kind.to_string()).collect(),
@@ -103,12 +99,12 @@ impl Registry {
         let (name, words) = split_off(fault, ':');
         // A custom fault named `hold` hides the built-in kind, which a search still needs. A custom fault
         // cannot have the word `for=`, so that word identifies the built-in kind.
-        let is_hold = name == HOLD && trigger.is_some() && fault.contains(":for=");
-        let kind = if is_hold { Kind::built_in(HOLD) } else { self.kind(name)? };
+        let is_hold = name == FaultKind::Hold.name() && trigger.is_some() && fault.contains(":for=");
+        let kind = if is_hold { FaultKind::Hold } else { self.kind(name)? };
 
         let when = match trigger {
             Some(trigger) => self.parse_trigger_of(fault, trigger).map(Some),
-            None if kind == Kind::built_in(HOLD) => Ok(PlaceTrigger::named(ANY_PLACE).map(Trigger::Place)),
+            None if kind == FaultKind::Hold => Ok(PlaceTrigger::named(ANY_PLACE).map(Trigger::Place)),
             None => Ok(None),
         };
         let requests = when.and_then(|when| self.parse_words(kind, words, when));
@@ -118,12 +114,12 @@ impl Registry {
     /// Reads the words between the kind of a fault and its trigger.
     fn parse_words(
         &self,
-        kind: Kind,
+        kind: FaultKind,
         text: Option<&str>,
         when: Option<Trigger>,
     ) -> Result<Vec<Request>, String> {
         let usual_nodes = self.custom.get(kind.name()).filter(|words| !words.is_empty());
-        let mut words = Words::new(Request { when, ..faults::any(kind).into() }, &self.roles);
+        let mut words = Words::new(Request { when, ..Request::any(kind) }, &self.roles);
         if let Some(text) = text {
             for word in text.split(':') {
                 words.add(word)?;
@@ -191,7 +187,7 @@ impl Registry {
         }
     }
 
-    /// Corrects a trigger that was read from an older file. Such files store custom triggers and system calls
+    /// Corrects a trigger that was read from an object or a table. These have custom triggers and system calls
     /// as messages of the same name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };

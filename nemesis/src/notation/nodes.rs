@@ -90,7 +90,7 @@ pub fn both_ways(links: &Links) -> Links {
 
 /// Returns two disjoint groups of ends, if `links` are exactly all links between the groups, in both
 /// directions.
-pub fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
+fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
     // If there are two such groups, the senders to any one end are the whole opposite group. Guess the groups
     // in this way, and then verify the guess.
     let right: Vec<End> = senders(links, links.iter().map(|(_, to)| *to).min()?).collect();

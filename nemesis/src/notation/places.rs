@@ -7,15 +7,15 @@
 use super::values;
 use crate::DurationRange;
 use crate::request::Request;
-use history::internal::{ANY_PLACE, HOLD, Trigger};
-use history::typed;
+use history::internal::{ANY_PLACE, Trigger};
+use history::{FaultKind, typed};
 use std::time::Duration;
 
 pub const WORDS: [&str; 4] = ["nth", "for", "held", "after"];
 const LONGEST: Duration = Duration::from_secs(600);
 
 fn is_hold(request: &Request) -> bool {
-    request.intent.description.name == HOLD
+    request.intent.kind == FaultKind::Hold
 }
 
 /// Returns the place for which a request waits.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::description::FaultType;
+use crate::faults::describe;
 use crate::intent::Intent;
 use history::Rng;
 use std::time::Duration;
@@ -18,11 +18,11 @@ fn printed(registry: &Registry, text: &str) -> String {
 
 /// Returns a request for each kind, and for each variant that needs no parameter.
 fn every_request() -> Vec<Request> {
-    let of_kind = |description: &'static FaultType| {
-        let names = description.variants.iter().map(|variant| variant.name).chain([""]);
-        names.map(move |name| Request::from(Intent::new(description).variant(name)))
+    let of_kind = |kind| {
+        let names = describe(kind).variants.iter().map(|variant| variant.name).chain([""]);
+        names.map(move |name| Request::from(Intent::new(kind).variant(name)))
     };
-    FAULT_TYPES.iter().flat_map(of_kind).filter(|request| request.check().is_ok()).collect()
+    FaultKind::built_in().flat_map(of_kind).filter(|request| request.check().is_ok()).collect()
 }
 
 #[test]
@@ -78,10 +78,10 @@ fn a_definition_adds_faults_triggers_and_roles() {
 
 #[test]
 fn a_fault_of_the_definition_hides_a_kind_of_the_same_name() {
-    let newest = FAULT_TYPES[FAULT_TYPES.len() - 1].name;
+    let newest = FaultKind::Hold.name();
     let registry =
         Registry::new([(newest.to_owned(), "one".to_owned())].into(), Vec::new(), Roles::default());
-    assert_eq!(registry.parse(newest).unwrap()[0].intent.kind, Kind::Own(newest.to_owned()));
+    assert_eq!(registry.parse(newest).unwrap()[0].intent.kind, FaultKind::custom(newest));
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn any_mix_of_words_is_refused_or_printed_as_an_equal_list() {
 
 #[test]
 fn the_words_of_each_description_are_unambiguous() {
-    for description in FAULT_TYPES {
+    for description in FaultKind::built_in().map(describe) {
         let mut names: Vec<&str> = description.variants.iter().map(|variant| variant.name).collect();
         assert!(names.iter().all(|name| name.parse::<Selector>().is_err()), "{names:?}");
 

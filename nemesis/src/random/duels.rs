@@ -11,17 +11,16 @@
 
 use crate::Selector;
 use crate::description::Effect;
-use crate::faults::clock::{CLOCK, RATE};
-use crate::faults::packets::{LOSS, PACKETS};
-use crate::faults::partition::PARTITION;
-use crate::faults::processes::{CRASH, DOWN, KILL, UP};
-use crate::faults::resources::{DELAY, DISK};
+use crate::faults::clock::RATE;
+use crate::faults::packets::LOSS;
+use crate::faults::processes::{DOWN, UP};
+use crate::faults::resources::DELAY;
 use crate::intent::Intent;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
 use history::internal::Trigger;
-use history::{MessageKind, Rng, Time};
+use history::{FaultKind, MessageKind, Rng, Time};
 use std::time::Duration;
 
 /// The rates of the clock of a leader that is to miss its timeouts, in parts per million.
@@ -77,7 +76,7 @@ impl Duel {
         // The first change comes when the old leader is cut off.
         for at in [Time(self.start.0 + 1), self.elected] {
             steps.push(Step::inject(at, request.draw(is_first, Duration::ZERO, rng)));
-            steps.push(Step::repair(at, &request.intent.kind));
+            steps.push(Step::repair(at, request.intent.kind));
         }
         steps
     }
@@ -115,13 +114,13 @@ pub(super) fn draw_duels(
         for request in choose(&schedule.faults, *event, is_first, &mut rng) {
             if request.intent.effect() == Effect::Members && request.when.is_none() {
                 steps.extend(duel.rival_changes(request, is_first, &mut rng));
-                steps.push(Step::repair(duel.over, &request.intent.kind));
+                steps.push(Step::repair(duel.over, request.intent.kind));
                 continue;
             }
 
             let (at, until) = duel.times(request);
             let intent = request.draw(is_first, until.since(at), &mut rng);
-            let repair = Step::repair(until.max(at + intent.span()), &intent.kind);
+            let repair = Step::repair(until.max(at + intent.span()), intent.kind);
 
             steps.push(Step { at, when: request.when, action: Action::Inject(intent) });
             if !steps.contains(&repair) {
@@ -170,23 +169,28 @@ impl Schedule {
     /// Draws a schedule of duels for `--swarm`. It has only kinds of faults that the user has requested.
     /// Returns `None` unless both packet faults and partitions are requested without restrictions.
     pub(super) fn swarm_of_duels(&self, messages: &[MessageKind], rng: &mut Rng) -> Option<Schedule> {
-        let isolation = Request::from(Intent::new(&PARTITION).variant("isolate"));
-        let slow_clock = Intent::new(&CLOCK).variant("drift").with(&RATE, *rng.pick(&SLOW_RATES)?);
+        let isolation = Request::from(Intent::new(FaultKind::Partition).variant("isolate"));
+        let slow_clock = Intent::new(FaultKind::Clock).variant("drift").with(&RATE, *rng.pick(&SLOW_RATES)?);
         let slow_sync_ms = (self.interval.as_millis() as i64 / 8).max(1);
 
         let mut faults: Vec<Request> = vec![
-            Intent::new(&PACKETS).of(Selector::Primaries).with(&LOSS, 1000).into(),
+            Intent::new(FaultKind::Packets).of(Selector::Primaries).with(&LOSS, 1000).into(),
             isolation.clone().at(Trigger::NewLeader),
             slow_clock.clone().of(Selector::Primaries).into(),
             Request::from(slow_clock).at(Trigger::NewLeader),
-            Intent::new(&KILL).variant("restart").of(Selector::One).with(&DOWN, 1).with(&UP, 1).into(),
-            Intent::new(&DISK).variant("slow").of(Selector::All).with(&DELAY, slow_sync_ms).into(),
+            Intent::new(FaultKind::Kill)
+                .variant("restart")
+                .of(Selector::One)
+                .with(&DOWN, 1)
+                .with(&UP, 1)
+                .into(),
+            Intent::new(FaultKind::Disk).variant("slow").of(Selector::All).with(&DELAY, slow_sync_ms).into(),
         ];
 
         // The sender of a message loses what it has not synced, and its only receiver is cut off.
         let mut messages = messages.to_vec();
         rng.shuffle(&mut messages);
-        let crash = Request::from(Intent::new(&CRASH).of(Selector::Primaries).variant("lost"));
+        let crash = Request::from(Intent::new(FaultKind::Crash).of(Selector::Primaries).variant("lost"));
         for event in messages.into_iter().take(MESSAGES_IN_SWARMS).map(Trigger::Message) {
             faults.push(isolation.clone().at(event));
             faults.push(crash.clone().at(event));
@@ -194,12 +198,16 @@ impl Schedule {
 
         // A system that tolerates the kill of only one node tolerates its restart, too.
         faults.retain(|Request { intent, .. }| {
-            let of_one_node = Request::from(Intent::new(intent.description).of(Selector::One));
-            self.has_any(intent.description)
+            let of_one_node = Request::from(Intent::new(intent.kind).of(Selector::One));
+            self.has_any(intent.kind)
                 || intent.of == Some(Selector::One) && self.faults.contains(&of_one_node)
         });
         let order = Order { duels: true, ..Order::default() };
         let duels = Schedule { faults: normalized(faults), order, ..self.clone() };
-        if self.has_any(&PACKETS) && self.has_any(&PARTITION) { Some(duels) } else { None }
+        if self.has_any(FaultKind::Packets) && self.has_any(FaultKind::Partition) {
+            Some(duels)
+        } else {
+            None
+        }
     }
 }

@@ -17,13 +17,13 @@ use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::schedule::Schedule;
 use crate::{DurationRange, Selector};
-use history::internal::{Kind, Trigger};
-use history::{Rng, Time};
+use history::internal::Trigger;
+use history::{FaultKind, Rng, Time};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// The largest number of steps in a plan that [`limited_plan`](crate::limited_plan) draws.
+/// The largest number of steps in a plan that [`Schedule::plan`] draws.
 pub const MAX_STEPS: usize = 200_000;
 
 /// The shortest interval: faults in quicker succession would end before they take effect.
@@ -46,8 +46,24 @@ impl fmt::Display for TooManySteps {
 }
 
 impl Schedule {
-    /// Draws a plan for a main phase of length `time_limit`, by the rules that [`plan`](crate::plan())
-    /// describes.
+    /// Draws a plan for the requested faults at random, for a main phase of length `time_limit`.
+    ///
+    /// Unless the timing sets other times, the first fault begins after about half an interval
+    /// ([`Schedule::interval`]); later ones follow about an interval apart, and each lasts about an interval,
+    /// so that faults of different kinds often overlap and there are periods without faults too. A third of the
+    /// faults come in quick succession instead, to find bugs that need several leader changes in a short time. No
+    /// fault begins in the last half interval. A repair that would be due after the end is left to the heal
+    /// phase, which repairs all faults.
+    ///
+    /// Faults of conflicting kinds never overlap. Each requested fault is injected once before any is repeated,
+    /// then in proportion to its [`Request::weight`]; if the main phase is too short for all of them, the
+    /// interval is shortened.
+    ///
+    /// With the order `together`, some faults of different kinds begin at the same instant and hit the
+    /// leader: a leader that is isolated and paused at once behaves differently from one that is isolated and
+    /// later paused.
+    ///
+    /// A step that waits for an event is followed by a step that is likely to trigger that event.
     ///
     /// # Errors
     /// If it would have too many steps.
@@ -64,7 +80,7 @@ impl Schedule {
 
         // Repair all repeated faults, and then add the tour and the last faults.
         if repeated < time_limit {
-            let mut kinds: Vec<&Kind> = self.faults.iter().map(|request| &request.intent.kind).collect();
+            let mut kinds: Vec<FaultKind> = self.faults.iter().map(|request| request.intent.kind).collect();
             kinds.dedup();
             plan.0.retain(|step| step.at <= Time::ZERO + repeated);
             plan.0.extend(kinds.into_iter().map(|kind| Step::repair(Time::ZERO + repeated, kind)));
@@ -80,7 +96,7 @@ impl Schedule {
 
     /// Draws the faults that come again and again, but no further one once the plan has more than `most`
     /// steps.
-    pub fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
+    fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
         let stop = self.timing.stop.unwrap_or(time_limit).min(time_limit);
 
         // Shorten the interval until every fault fits into the time once. At most 1.5 intervals pass from one
@@ -155,7 +171,7 @@ struct Planner<'s> {
     /// How often the bag was refilled.
     rounds: u32,
     /// When the last fault of each kind and origin is repaired.
-    until: BTreeMap<(&'s Kind, Origin), (&'static FaultType, Time)>,
+    until: BTreeMap<(FaultKind, Origin), (&'static FaultType, Time)>,
     /// Whether the next fault begins together with the last one.
     is_joined: bool,
     /// The intent that is repeated, and how many more times.
@@ -197,7 +213,7 @@ impl<'s> Planner<'s> {
         let mut free = now;
         for ((kind, other_origin), (description, until)) in &self.until {
             let origins = (origin.min(*other_origin), origin.max(*other_origin));
-            let is_cause = origins == (Origin::Custom, Origin::Triggered) && **kind != request.intent.kind;
+            let is_cause = origins == (Origin::Custom, Origin::Triggered) && *kind != request.intent.kind;
             if (is_alone || description.conflicts_with(request.intent.description)) && !is_cause {
                 // Not at the instant of the repair: two steps at one instant have no defined order.
                 free = free.max(Time(until.0 + 1));
@@ -231,7 +247,7 @@ impl<'s> Planner<'s> {
         let intent = if order.streaks && !is_first { self.in_streak(request, intent) } else { intent };
         let lasting = lasting.max(intent.span());
 
-        let kind = &request.intent.kind;
+        let kind = request.intent.kind;
         let origin = Origin::of(request);
         self.until.insert((kind, origin), (intent.description, start + lasting));
         steps.push(Step { at: start, when: request.when, action: Action::Inject(intent) });

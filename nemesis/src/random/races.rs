@@ -15,18 +15,16 @@
 
 use super::swarm::damages_data;
 use crate::Selector;
-use crate::description::{Effect, FaultType};
-use crate::faults::clock::{CLOCK, RATE};
-use crate::faults::members::MEMBERS;
-use crate::faults::packets::{LOSS, ONLY, PACKETS};
-use crate::faults::partition::{EVERY, PARTITION};
-use crate::faults::processes::{CRASH, KILL, PAUSE};
+use crate::description::Effect;
+use crate::faults::clock::RATE;
+use crate::faults::packets::{LOSS, ONLY};
+use crate::faults::partition::EVERY;
 use crate::intent::Intent;
 use crate::parameters::Setting;
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
 use history::internal::Trigger;
-use history::{MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng};
 use std::time::Duration;
 
 /// A run with partitions is a storm if its fault interval is shorter than this. The faults of a storm serve
@@ -49,8 +47,11 @@ const ROUND_PARTITIONS: [(&str, Selector); 3] =
 
 /// The faults with which a run may end. The final reads then see state that was recovered after a restart, or
 /// the state of another node than the last leader.
-const ENDINGS: [(&FaultType, Selector); 3] =
-    [(&KILL, Selector::All), (&CRASH, Selector::All), (&PAUSE, Selector::Primaries)];
+const ENDINGS: [(FaultKind, Selector); 3] = [
+    (FaultKind::Kill, Selector::All),
+    (FaultKind::Crash, Selector::All),
+    (FaultKind::Pause, Selector::Primaries),
+];
 
 /// The faults of a swarm while they are made harsher.
 struct Races<'s> {
@@ -66,13 +67,16 @@ struct Races<'s> {
 }
 
 impl Schedule {
-    /// Draws the faults of one run by the rules that [`swarm_races`](crate::swarm_races) describes.
+    /// Draws the faults of one run like [`Schedule::swarm`], and then makes some runs harsher: faults come in
+    /// rounds or streaks, new leaders are isolated, links flap, clocks run far too fast or slow, or all nodes
+    /// restart at the end. Only kinds that are requested without limits are added. `is_real` is whether the
+    /// nodes are real processes, which take seconds to recover.
     #[must_use]
     pub fn swarm_with_races(&self, messages: &[MessageKind], is_real: bool, rng: &Rng) -> Schedule {
         let swarm = self.clone().swarm(messages, rng);
         let mut rng = rng.split("swarm races");
         let has_damage = swarm.faults.iter().any(damages_data);
-        let is_storm = self.interval < STORM_INTERVAL && self.has_any(&PARTITION);
+        let is_storm = self.interval < STORM_INTERVAL && self.has_any(FaultKind::Partition);
 
         // If the user has chosen an order or a timing of faults, no rounds or duels are added.
         let Order { together, streaks, sparse, duels, .. } = self.order;
@@ -92,7 +96,7 @@ impl Schedule {
 
         // Rounds are used if the user has requested them, and otherwise in most storms and a quarter of the
         // other runs that allow them.
-        let may_have_rounds = self.has_any(&PARTITION) && !has_given_order && !has_damage;
+        let may_have_rounds = self.has_any(FaultKind::Partition) && !has_given_order && !has_damage;
         let has_rounds = self.order.rounds || rng.coin(if is_storm { 0.8 } else { 0.25 }) && may_have_rounds;
 
         let mut races = Races { requested: self, faults: swarm.faults, is_real, is_storm, has_rounds, rng };
@@ -118,7 +122,7 @@ impl Schedule {
 
         // Perhaps end the run with one of `ENDINGS`.
         let mut last = swarm.last;
-        let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && self.has_any(kind));
+        let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && self.has_any(*kind));
         // Paced faults are postponed beyond the end, and a node with damaged data would not start again.
         if last.is_empty()
             && !order.paced
@@ -132,7 +136,7 @@ impl Schedule {
 
     /// Returns whether the user has requested this kind of fault without a variant, nodes, parameters,
     /// trigger or timing. Any fault of the kind may then be added.
-    pub(super) fn has_any(&self, kind: &'static FaultType) -> bool {
+    pub(super) fn has_any(&self, kind: FaultKind) -> bool {
         self.faults.contains(&Request::any(kind))
     }
 }
@@ -141,7 +145,7 @@ impl Races<'_> {
     /// Adds partitions and membership changes that depose leaders, and drops some other faults to make room.
     fn depose_leaders(&mut self) {
         let has_rounds = self.has_rounds;
-        let may_partition = self.requested.has_any(&PARTITION);
+        let may_partition = self.requested.has_any(FaultKind::Partition);
         let rng = &mut self.rng;
         if (self.is_storm || has_rounds) && may_partition {
             // Keep only a share of the faults. With all of them, there would hardly ever be a leader.
@@ -153,23 +157,28 @@ impl Races<'_> {
 
         // Partition each leader as soon as it is elected.
         if self.is_storm && (!has_rounds || rng.coin(0.3)) {
-            self.faults.push(Request::any(&PARTITION).at(Trigger::NewLeader));
+            self.faults.push(Request::any(FaultKind::Partition).at(Trigger::NewLeader));
         }
         if has_rounds && may_partition {
             self.faults.extend(
-                ROUND_PARTITIONS.map(|(variant, of)| Intent::new(&PARTITION).variant(variant).of(of).into()),
+                ROUND_PARTITIONS
+                    .map(|(variant, of)| Intent::new(FaultKind::Partition).variant(variant).of(of).into()),
             );
         }
-        if has_rounds && self.requested.has_any(&MEMBERS) && rng.coin(0.6) {
-            replace_kind(&mut self.faults, [Intent::new(&MEMBERS)]);
+        if has_rounds && self.requested.has_any(FaultKind::Members) && rng.coin(0.6) {
+            replace_kind(&mut self.faults, [Intent::new(FaultKind::Members)]);
         }
 
         // Add a flapping partition. Its period is `shortest` milliseconds, or twice that.
         if rng.coin(if has_rounds { 0.1 } else { 0.3 }) && may_partition {
             let shortest =
                 if self.is_real { 500 } else { self.requested.interval.as_millis().clamp(10, 150) as i64 };
-            self.faults
-                .push(Intent::new(&PARTITION).variant("flap").with(&EVERY, shortest << rng.below(2)).into());
+            self.faults.push(
+                Intent::new(FaultKind::Partition)
+                    .variant("flap")
+                    .with(&EVERY, shortest << rng.below(2))
+                    .into(),
+            );
         }
     }
 
@@ -182,13 +191,13 @@ impl Races<'_> {
             return;
         }
 
-        if requested.has_any(&KILL) && rng.coin(0.35) {
-            replace_kind(&mut self.faults, [Intent::new(&KILL).variant("restart")]);
+        if requested.has_any(FaultKind::Kill) && rng.coin(0.35) {
+            replace_kind(&mut self.faults, [Intent::new(FaultKind::Kill).variant("restart")]);
         }
 
-        if requested.has_any(&PACKETS) && rng.coin(0.35) {
+        if requested.has_any(FaultKind::Packets) && rng.coin(0.35) {
             // The loss is in thousandths, so every message of a chosen kind is lost.
-            let loss = Intent::new(&PACKETS).of(Selector::All).with(&LOSS, 1000);
+            let loss = Intent::new(FaultKind::Packets).of(Selector::All).with(&LOSS, 1000);
             for kind in messages {
                 if rng.coin(0.5) {
                     self.faults.push(loss.clone().with(&ONLY, Setting::Message(*kind)).into());
@@ -200,7 +209,7 @@ impl Races<'_> {
     /// Perhaps replaces the clock faults by extreme drift. In rounds, the leader's clock becomes slow.
     /// Otherwise any node's clock becomes far too slow or too fast.
     fn distort_clock_rates(&mut self) {
-        let may_change = self.requested.has_any(&CLOCK);
+        let may_change = self.requested.has_any(FaultKind::Clock);
         let rng = &mut self.rng;
         let has_clocks = self.faults.iter().any(|request| request.intent.effect() == Effect::Clocks);
 
@@ -215,7 +224,7 @@ impl Races<'_> {
 
 /// Returns the fault that lets a clock run at this rate, where 1,000,000 is real time.
 fn drift(rate_ppm: i64) -> Intent {
-    Intent::new(&CLOCK).variant("drift").with(&RATE, rate_ppm)
+    Intent::new(FaultKind::Clock).variant("drift").with(&RATE, rate_ppm)
 }
 
 /// Removes all faults of one kind, and adds the intents in `by`, which all have that kind.

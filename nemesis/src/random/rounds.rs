@@ -107,7 +107,7 @@ impl<'s> Rounds<'s> {
                 continue;
             }
             let at = if request.intent.effect() == Effect::Clocks { end + pause } else { end };
-            let repair = Step::repair(at, &request.intent.kind);
+            let repair = Step::repair(at, request.intent.kind);
             if !steps.contains(&repair) {
                 steps.push(repair);
             }

@@ -5,12 +5,12 @@
 //! (Groce, Zhang, Eide, Chen, Regehr: *Swarm Testing*, ISSTA 2012, section 2).
 
 use crate::description::{Effect, Variant};
-use crate::faults::packets::{ONLY, PACKETS};
+use crate::faults::packets::ONLY;
 use crate::parameters::Setting;
 use crate::request::Request;
 use crate::schedule::{Schedule, normalized};
 use history::internal::Trigger;
-use history::{MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng};
 use std::time::Duration;
 
 /// Cluster sizes to draw from: mostly odd, as in practice. In the smallest, one node's mistake decides a
@@ -34,14 +34,19 @@ pub fn swarm_interval(usual: Duration, rng: &Rng) -> Duration {
 }
 
 impl Schedule {
-    /// Draws the faults of one run by the rules that [`swarm`](crate::swarm()) describes.
+    /// Draws the faults for a run with `--swarm`, which gives each seed other faults: about half of the requested
+    /// ones, at least one, and half of these limited to one variant. In half of the runs, one of them also hits
+    /// nodes at critical moments, such as an election, and in half, some faults begin at the same instant
+    /// (the order `together`). `messages` are the kinds of messages that the cluster distinguishes, if any:
+    /// their arrival is such a moment, too, and half of the link faults are accompanied by one that affects only
+    /// one kind.
     #[must_use]
     pub fn swarm(mut self, messages: &[MessageKind], rng: &Rng) -> Schedule {
         let mut rng = rng.split("swarm faults");
         let mut faults = some_of(self.faults, &mut rng);
 
         let critical = at_critical_moments(&faults, messages, &mut rng);
-        let has_any_link_fault = faults.contains(&Request::any(&PACKETS));
+        let has_any_link_fault = faults.contains(&Request::any(FaultKind::Packets));
         for request in &mut faults {
             limit_to_variant(request, &mut rng);
         }
@@ -82,7 +87,7 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
     {
         requests.push(first);
     }
-    requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
+    requests.sort_by_key(|request| request.intent.kind);
 
     // A node with damaged data stays down. So no other can be spared, and a fault of that node would have no
     // effect.
@@ -136,5 +141,5 @@ fn limit_to_variant(request: &mut Request, rng: &mut Rng) {
 fn of_one_kind_of_message(messages: &[MessageKind], rng: &mut Rng) -> Option<Request> {
     let only = Setting::Message(*rng.pick(messages)?);
     let variant = rng.pick(&["loss", "delay", "duplicate", "reorder", "hold"])?;
-    Some(Request::any(&PACKETS).intent.variant(variant).with(&ONLY, only).into())
+    Some(Request::any(FaultKind::Packets).intent.variant(variant).with(&ONLY, only).into())
 }

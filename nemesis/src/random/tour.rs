@@ -4,11 +4,11 @@
 //! later.
 
 use crate::Selector;
-use crate::faults::partition::{DROP, PARTITION, one_way};
+use crate::faults::partition::{DROP, one_way};
 use crate::intent::Intent;
 use crate::parameters::Setting;
 use crate::plan::{Plan, Step};
-use history::{NodeId, Time};
+use history::{FaultKind, NodeId, Time};
 use std::time::Duration;
 
 /// Adds a turn for each node, the hub. In its turn, the previous leader is isolated, and all links between
@@ -16,17 +16,18 @@ use std::time::Duration;
 pub(super) fn add_tour(plan: &mut Plan, nodes: u16, start: Time, duration: Duration) {
     let all = NodeId::all(nodes);
     let turn = duration / u32::from(nodes.max(1));
-    let isolation = Intent::new(&PARTITION).variant("isolate").of(Selector::Primaries);
+    let isolation = Intent::new(FaultKind::Partition).variant("isolate").of(Selector::Primaries);
 
     for (number, hub) in (0..).zip(&all) {
         let others: Vec<_> = all.iter().copied().filter(|node| node != hub).collect();
         let links = one_way(&others, &others).into_iter().map(|link| (link.from.into(), link.to.into()));
-        let star = Intent::new(&PARTITION).variant("grudge").with(&DROP, Setting::Links(links.collect()));
+        let star =
+            Intent::new(FaultKind::Partition).variant("grudge").with(&DROP, Setting::Links(links.collect()));
 
         // The first fifth of a turn has no faults, so that the hub can catch up.
         let at = start + turn * number;
         plan.push_after_others(Step::inject(at + turn / 5, isolation.clone()));
         plan.push_after_others(Step::inject(at + turn / 5, star));
-        plan.push_after_others(Step::repair(at + turn, &isolation.kind));
+        plan.push_after_others(Step::repair(at + turn, isolation.kind));
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 /// Checks for each kind of fault whether it works on this machine, mostly by trying it. `home` is the node's
 /// directory.
 pub fn abilities(home: &Path) -> Vec<Ability> {
-    FaultKind::ALL.into_iter().map(|fault| Ability { fault, able: able(fault, home) }).collect()
+    FaultKind::BASIC.into_iter().map(|fault| Ability { fault, able: able(fault, home) }).collect()
 }
 
 fn able(fault: FaultKind, home: &Path) -> Result<(), String> {
@@ -20,6 +20,7 @@ fn able(fault: FaultKind, home: &Path) -> Result<(), String> {
         FaultKind::Clock => linux::clock::check_support(),
         FaultKind::Crash | FaultKind::Disk => linux::disk::check_support_at(home),
         FaultKind::Pressure => resource_limit::check_support(),
+        other => Err(format!("an agent does not inject {other}")),
     }
 }
 
@@ -30,7 +31,7 @@ mod tests {
     #[test]
     fn every_fault_kind_is_checked_and_every_refusal_has_a_reason() {
         let rows = abilities(&std::env::temp_dir());
-        assert_eq!(rows.iter().map(|row| row.fault).collect::<Vec<_>>(), FaultKind::ALL);
+        assert_eq!(rows.iter().map(|row| row.fault).collect::<Vec<_>>(), FaultKind::BASIC);
         for fault in [FaultKind::Kill, FaultKind::Pause, FaultKind::Damage, FaultKind::Members] {
             assert_eq!(able(fault, Path::new("/nowhere")), Ok(()), "{fault:?} needs no privileges");
         }

@@ -1,7 +1,6 @@
 //! The operations and faults that a cluster supports.
 
-use history::internal::Kind;
-use history::{CallKind, MessageKind};
+use history::{CallKind, FaultKind, MessageKind};
 use std::collections::BTreeMap;
 
 /// The operations and faults that a cluster supports. A test is refused if it needs others.
@@ -11,7 +10,7 @@ pub struct Abilities {
     pub calls: Vec<CallKind>,
     /// For each kind of fault that the cluster knows, `Ok` if it can be injected; otherwise the reason and
     /// what to do instead.
-    pub faults: BTreeMap<Kind, Result<(), String>>,
+    pub faults: BTreeMap<FaultKind, Result<(), String>>,
     /// The kinds of messages between nodes, if the cluster can distinguish them: faults can wait for a
     /// message or be limited to one kind.
     pub messages: Vec<MessageKind>,
@@ -22,10 +21,10 @@ impl Abilities {
     ///
     /// # Errors
     /// If they cannot: why, and what to do about it.
-    pub fn check(&self, kind: &Kind) -> Result<(), String> {
+    pub fn check(&self, kind: &FaultKind) -> Result<(), String> {
         match self.faults.get(kind) {
             Some(result) => result.clone(),
-            None if kind.is_own() => Ok(()),
+            None if kind.is_custom() => Ok(()),
             None => Err("this target does not support it".to_owned()),
         }
     }

@@ -286,11 +286,11 @@ pub enum ClusterEvent {
 
 impl ClusterEvent {
     /// Reports the result of a fault or a repair.
-    pub fn injected(fault: impl Into<Fault>, mut result: FaultResult) -> ClusterEvent {
+    pub fn injected(fault: Fault, mut result: FaultResult) -> ClusterEvent {
         let facts = match &mut result {
             FaultResult::Installed(evidence) => std::mem::take(&mut evidence.facts),
             FaultResult::Skipped(_) | FaultResult::Doubtful(_) => Vec::new(),
         };
-        ClusterEvent::Injected { fault: fault.into(), result: result.into(), facts }
+        ClusterEvent::Injected { fault, result: result.into(), facts }
     }
 }

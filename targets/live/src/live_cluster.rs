@@ -26,7 +26,7 @@ use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, Orchestration, Records, ResourceUsage,
     SentMessage, System,
 };
-use history::internal::{self, End};
+use history::internal::End;
 use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::internal::DiskModel;
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ struct Running {
     injector: Arc<Injector>,
     lost_hosts: Arc<LostHosts>,
     events: mpsc::Receiver<ClusterEvent>,
-    faults: UnboundedSender<internal::Fault>,
+    faults: UnboundedSender<Fault>,
     /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
     tasks: [JoinHandle<()>; 3],
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
@@ -249,15 +249,13 @@ impl<G> LiveCluster<G> {
     }
 
     /// Returns why a fault is refused, if it has a node or a link that this cluster does not have.
-    fn refusal(&self, fault: &internal::Fault) -> Option<String> {
-        if let internal::Fault::Basic(basic @ (Fault::Cut { links, .. } | Fault::Impair { links, .. })) =
-            fault
-        {
+    fn refusal(&self, fault: &Fault) -> Option<String> {
+        if let Fault::Cut { links, .. } | Fault::Impair { links, .. } = fault {
             if let Some(link) = links.iter().find(|link| link.from == link.to) {
                 return Some(format!("it names a link from {} to itself", link.from));
             }
             let has_clients = links.iter().any(|link| link.ends().contains(&End::Clients));
-            if has_clients && matches!(basic, Fault::Impair { .. }) {
+            if has_clients && matches!(fault, Fault::Impair { .. }) {
                 return Some("the links of clients can only be cut".to_owned());
             }
         }
@@ -271,7 +269,7 @@ impl<G> LiveCluster<G> {
 impl<G: Platform> LiveCluster<G> {
     /// Checks that the platform and the system can have a kind of fault. The error says why not.
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
-        let of_platform = self.platform.check_fault(kind);
+        let of_platform = faults::check(kind, &self.platform);
         let needs_start =
             matches!(kind, FaultKind::Crash | FaultKind::Disk | FaultKind::Damage | FaultKind::Pressure);
         if needs_start && self.system.uses_systemd() {
@@ -311,11 +309,7 @@ impl<G: Platform> LiveCluster<G> {
                 Ok(_) if self.system.uses_systemd() => Err(NO_UNITS.to_owned()),
                 interface => interface.map(drop),
             },
-            FaultKind::Partition
-            | FaultKind::Kill
-            | FaultKind::Pause
-            | FaultKind::Packets
-            | FaultKind::Damage => Ok(()),
+            _ => Ok(()),
         }
     }
 
@@ -489,13 +483,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn abilities(&self) -> Abilities {
-        let mut faults = BTreeMap::new();
-        for kind in FaultKind::ALL {
-            faults.insert(kind.into(), self.check_fault(kind));
-        }
-        for mechanism in faults::MECHANISMS {
-            faults.insert(internal::Kind::built_in(mechanism.kind), (mechanism.check)(&self.platform));
-        }
+        let faults = FaultKind::built_in().map(|kind| (kind, self.check_fault(kind))).collect();
         Abilities { calls: self.system.serves(), faults, messages: Vec::new() }
     }
 
@@ -640,7 +628,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
-        let fault = internal::Fault::from(fault);
         if let Some(why) = self.refusal(&fault) {
             return Err(HarnessError::new(format!("inject {fault}"), why));
         }

@@ -12,7 +12,7 @@ use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, ClockTimes, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
 use history::internal::{CrashPoint, End, Evidence, FaultResult, ServiceTraffic};
-use history::{FaultKind, NodeId, Rng, Time};
+use history::{FaultKind, NodeId, PodFault, Rng, Time};
 use linux::net::internal::{Hit, Rule};
 use linux::virtual_time::internal::{PausedThread, Reached};
 use nix::unistd::Pid;
@@ -380,22 +380,11 @@ pub trait Orchestrator {
     fn for_commands(&self) -> cluster::Orchestration;
 
     /// Disrupts these nodes, and waits until that shows.
-    fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult;
+    fn disrupt(&self, kind: PodFault, nodes: &[NodeId]) -> FaultResult;
 
     /// Ends all disruptions, and waits until the nodes are replaced. Returns the replacements, or why one is
     /// missing.
     fn settle(&self) -> Result<Vec<Evidence>, String>;
-}
-
-/// A fault that an orchestrator offers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Disruption {
-    Delete,
-    /// Deletes without waiting for the process.
-    Force,
-    Evict,
-    Rollout,
-    Scale,
 }
 
 /// What a node's host determines of the node's configuration: addresses, ports and the parent process.

@@ -133,7 +133,7 @@ fn round_trip(bench: &Bench<DockerCluster>, from: u16, to: u16) -> Duration {
 fn packets_between_containers_are_delayed_lost_duplicated_and_held_even_after_a_restart() {
     let (_alone, options) = use_engine();
     let mut bench = bench(&options, 3);
-    assert_eq!(bench.cluster.abilities().check(&FaultKind::Packets.into()), Ok(()));
+    assert_eq!(bench.cluster.abilities().check(&FaultKind::Packets), Ok(()));
     let impair = |links, trouble| Fault::Impair { links, trouble };
     let trouble = LinkFault { delay_ms: 40, ..LinkFault::default() };
     let slow = installed(bench.inject(impair(vec![link(1, 2), link(2, 1)], trouble)));

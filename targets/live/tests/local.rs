@@ -286,7 +286,7 @@ fn unavailable_and_invalid_faults_are_refused() {
 #[test]
 fn a_clock_fault_is_doubtful_if_the_node_does_not_report_its_clocks() {
     let mut bench = Bench::<LocalCluster>::start(3);
-    let able = bench.cluster.abilities().check(&FaultKind::Clock.into());
+    let able = bench.cluster.abilities().check(&FaultKind::Clock);
     let skew = Fault::Skew { nodes: nodes([1]), jump_ms: 5_000, rate_ppm: 1_000_000 };
     match (able, bench.inject(skew)) {
         (Ok(()), Injection::Doubtful(why)) => assert_eq!(why, "n1 does not report its clocks"),

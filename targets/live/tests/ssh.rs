@@ -324,7 +324,7 @@ fn other_logins(machines: &Path) {
 
 fn doctor(machines: &Path) {
     let rows = probe(&hosts(machines), &options(machines)).unwrap();
-    assert_eq!(rows.len(), 5 * FaultKind::ALL.len());
+    assert_eq!(rows.len(), 5 * FaultKind::BASIC.len());
     assert!(rows.iter().all(|row| row.able.is_ok()), "{rows:?}");
     assert_eq!(rows[0].host, "m1");
     assert_eq!(count_processes(), 0);

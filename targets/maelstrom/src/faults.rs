@@ -75,7 +75,28 @@ impl Programs {
                 }
                 FaultResult::Installed(fact!("repaired", "all clocks are correct"))
             }
-            _ => FaultResult::Skipped("these nodes do not support it".to_owned()),
+            Fault::Press { .. }
+            | Fault::Members { .. }
+            | Fault::Connection { .. }
+            | Fault::Request { .. }
+            | Fault::Dns { .. }
+            | Fault::Thread { .. }
+            | Fault::Hold { .. }
+            | Fault::Pod { .. }
+            | Fault::Custom { .. }
+            | Fault::RepairOne { .. }
+            | Fault::Repair {
+                kind:
+                    FaultKind::Pressure
+                    | FaultKind::Members
+                    | FaultKind::Connection
+                    | FaultKind::Request
+                    | FaultKind::Dns
+                    | FaultKind::Thread
+                    | FaultKind::Hold
+                    | FaultKind::Pod
+                    | FaultKind::Custom(_),
+            } => FaultResult::Skipped("these nodes do not support it".to_owned()),
         };
         self.reported.push_back(ClusterEvent::injected(fault, result));
         Ok(())

@@ -205,12 +205,12 @@ impl Cluster for Programs {
     fn abilities(&self) -> Abilities {
         use CallKind::{Add, Assign, Cas, Count, Elements, Increment, Read, Txn, Write};
         let mut faults = BTreeMap::new();
-        for kind in FaultKind::ALL {
+        for kind in FaultKind::BASIC {
             let support = match self.why_not(kind) {
                 Some(why) => Err(why.to_owned()),
                 None => Ok(()),
             };
-            faults.insert(kind.into(), support);
+            faults.insert(kind, support);
         }
         Abilities {
             calls: vec![Read, Write, Cas, Txn, Add, Elements, Increment, Count, Assign],

@@ -76,6 +76,14 @@ impl<P: Protocol> Simulation<P> {
             Fault::Members { .. } => {
                 FaultResult::Skipped("membership changes are handled separately".to_owned())
             }
+            Fault::Connection { .. }
+            | Fault::Request { .. }
+            | Fault::Dns { .. }
+            | Fault::Thread { .. }
+            | Fault::Hold { .. }
+            | Fault::Pod { .. }
+            | Fault::Custom { .. }
+            | Fault::RepairOne { .. } => unsupported(fault.kind()),
             Fault::Repair { kind } => self.repair(*kind),
         }
     }
@@ -180,6 +188,13 @@ impl<P: Protocol> Simulation<P> {
                 self.restore_drift();
                 return result;
             }
+            FaultKind::Connection
+            | FaultKind::Request
+            | FaultKind::Dns
+            | FaultKind::Thread
+            | FaultKind::Hold
+            | FaultKind::Pod
+            | FaultKind::Custom(_) => return unsupported(kind),
         }
         FaultResult::Installed(fact!("repaired", "all links are restored"))
     }
@@ -206,6 +221,10 @@ impl<P: Protocol> Simulation<P> {
         self.machine(node).wake = None;
         self.schedule_wake(node);
     }
+}
+
+fn unsupported(kind: FaultKind) -> FaultResult {
+    FaultResult::Skipped(format!("simulated protocols have no fault {kind}"))
 }
 
 /// The part of [`Simulation::inject_into_each`] that is the same for all protocols and faults, so that it is

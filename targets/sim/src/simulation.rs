@@ -579,7 +579,7 @@ impl<P: Protocol> Cluster for Simulation<P> {
     fn abilities(&self) -> Abilities {
         Abilities {
             calls: P::INFO.serves.to_vec(),
-            faults: FaultKind::ALL.into_iter().map(|kind| (kind.into(), self.supports(kind))).collect(),
+            faults: FaultKind::BASIC.into_iter().map(|kind| (kind, self.supports(kind))).collect(),
             messages: P::message_names()
                 .iter()
                 .map(|name| MessageKind::of(&format_args!("{name}")))

@@ -181,7 +181,7 @@ impl OwnFaults {
 
     pub(crate) fn check(&self, definition: &Definition) -> Result<(), String> {
         let mut taken =
-            [&FaultKind::ALL.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
+            [&FaultKind::BASIC.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
         for fault in &self.faults {
             let name = fault.name.get_ref();
             let line = definition.line_of(&fault.name);

@@ -33,7 +33,7 @@ use std::path::Path;
 /// features.
 pub fn abilities(mut here: Abilities) -> Abilities {
     for kind in [FaultKind::Crash, FaultKind::Disk, FaultKind::Clock, FaultKind::Pressure] {
-        here.faults.insert(kind.into(), Ok(()));
+        here.faults.insert(kind, Ok(()));
     }
     here
 }

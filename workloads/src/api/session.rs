@@ -17,8 +17,7 @@ use checkers::own_model::{
     Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, Write, pairs,
     recovery, rest,
 };
-use history::internal::{Fault, STRIKE};
-use history::{Event, NodeId, Rng, Time};
+use history::{Event, Fault, NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,18 +128,16 @@ impl CalmClock {
     fn observe(&mut self, now: Time, fault: &Fault) {
         if let Some(length) = strike_length(fault) {
             self.counted_until = self.counted_until.max(now + length);
-        } else if fault.kind().name() == "request" {
+        } else if fault.kind() == history::FaultKind::Request {
             self.is_delayed = !fault.is_repair();
         }
     }
 }
 
-/// Returns how long a fault lasts, if its parameter `strike`, the text that reproduces the fault, has an
-/// option such as `for=300ms`.
+/// Returns how long a fault lasts, if it is the hit of a strike with an option such as `for=300ms`.
 fn strike_length(fault: &Fault) -> Option<Duration> {
-    let Fault::Open(open) = fault else { return None };
-    let strike = open.parameters.get(STRIKE)?.as_str()?;
-    let length = strike.split([':', '@']).find_map(|option| option.strip_prefix("for="))?;
+    let Fault::Hold { hit: Some(hit), .. } = fault else { return None };
+    let length = hit.strike.split([':', '@']).find_map(|option| option.strip_prefix("for="))?;
 
     let number = length.trim_end_matches(char::is_alphabetic).parse().unwrap_or(0.0);
     let seconds = match length.trim_start_matches(|letter: char| !letter.is_alphabetic()) {
@@ -247,7 +244,7 @@ impl Session {
                         self.clients.hold(time);
                     }
                 }
-                Event::Inject(fault) => self.clock.observe(now, &(*fault).into()),
+                Event::Inject(fault) => self.clock.observe(now, &fault),
                 _ => {}
             }
         }

@@ -14,7 +14,6 @@
 
 use super::losses::Losses;
 use crate::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
-use history::internal::Kind;
 use history::{Event, Fault, FaultKind, History, NodeId, Pressure, Time};
 use std::time::Duration;
 
@@ -274,12 +273,12 @@ impl<'h> Injections<'h> {
     fn repair_of(&self, fault: &FaultSpan<'h>, exit: &Exit<'_>) -> Option<&FaultSpan<'h>> {
         let before = self.before(exit);
         let later = &before[before.partition_point(|request| request.requested_at <= fault.requested_at)..];
-        let kind = Kind::of(fault.fault);
-        later.iter().filter(|request| Kind::of(request.fault) == kind).find(|request| match request.fault {
+        let kind = fault.fault.kind();
+        later.iter().filter(|request| request.fault.kind() == kind).find(|request| match request.fault {
             Fault::Resume { nodes } | Fault::Sicken { nodes, .. } | Fault::Press { nodes, .. } => {
                 nodes.contains(&exit.node)
             }
-            other => Kind::repaired_by(other).is_some(),
+            other => matches!(other, Fault::Repair { .. }),
         })
     }
 
@@ -297,7 +296,7 @@ fn is_reported_before(request: &FaultSpan<'_>, index: usize) -> bool {
 fn restarts(fault: &Fault, node: NodeId) -> bool {
     match fault {
         Fault::Start { nodes } => nodes.contains(&node),
-        _ => matches!(Kind::repaired_by(fault), Some(Kind::Basic(FaultKind::Crash | FaultKind::Kill))),
+        _ => matches!(fault, Fault::Repair { kind: FaultKind::Crash | FaultKind::Kill }),
     }
 }
 
@@ -322,16 +321,22 @@ fn stops(fault: &Fault, node: NodeId) -> bool {
 
 /// Returns whether a fault damages the files of a node, for which it kills the node and starts it again.
 fn damages(fault: &Fault, node: NodeId) -> bool {
-    fault.as_damage().is_some_and(|(nodes, _)| nodes.contains(&node))
+    matches!(fault, Fault::Damage { nodes, .. } if nodes.contains(&node))
 }
 
 /// Returns whether a fault or a repair may start a node that is down.
 fn may_start(fault: &Fault, node: NodeId) -> bool {
-    match (fault, Kind::repaired_by(fault)) {
-        (Fault::Start { nodes } | Fault::Members { join: nodes, .. }, _) => nodes.contains(&node),
-        (_, Some(Kind::Basic(kind))) => {
-            !matches!(kind, FaultKind::Partition | FaultKind::Packets | FaultKind::Pause | FaultKind::Clock)
-        }
+    match fault {
+        Fault::Start { nodes } | Fault::Members { join: nodes, .. } => nodes.contains(&node),
+        Fault::Repair { kind } => matches!(
+            kind,
+            FaultKind::Kill
+                | FaultKind::Crash
+                | FaultKind::Disk
+                | FaultKind::Pressure
+                | FaultKind::Damage
+                | FaultKind::Members
+        ),
         _ => damages(fault, node),
     }
 }
@@ -490,7 +495,7 @@ mod tests {
         assert_eq!(skipped(&memory).after(0, KILLED), Unknown);
 
         for fault in [
-            Fault::own("compact", n1()),
+            Fault::custom("compact", n1()),
             Fault::Members { join: n1(), leave: Vec::new() },
             Fault::Kill { nodes: n1() },
             Fault::Damage { nodes: vec![NodeId(2)], damage: FileCorruption::Rot { file: None } },
@@ -501,21 +506,19 @@ mod tests {
     }
 
     #[test]
-    fn faults_that_are_stored_like_damage_change_no_verdict() {
-        let named = |name| {
-            let kind = Kind::built_in(name);
-            let parameters = Default::default();
-            let open = history::internal::OpenFault { kind, variant: None, nodes: n1(), parameters };
-            Fault::from(history::internal::Fault::Open(open))
-        };
+    fn faults_of_services_and_of_the_user_change_no_verdict() {
+        let lookups = Fault::Dns { nodes: n1(), variant: history::DnsFault::Fail };
         let kill = Fault::Kill { nodes: n1() };
         let damaged = Run::new().inject(&flip()).inject(&flip().repair()).wait(60);
         let restarted = Run::new().inject(&errors()).exit(GIVES_UP).inject(&errors().repair()).wait(60);
         let killed = Run::new().inject(&errors()).inject(&kill);
 
-        for fault in
-            [named("connection"), named("request"), Fault::own("backup", n1()), Fault::own("damage", n1())]
-        {
+        for fault in [
+            lookups,
+            Fault::Thread { nodes: n1() },
+            Fault::custom("backup", n1()),
+            Fault::custom("damage", n1()),
+        ] {
             for (run, verdict) in [(&damaged, Unknown), (&restarted, Invalid)] {
                 let begun = run.clone().request(&fault);
                 let done = run.clone().inject(&fault);

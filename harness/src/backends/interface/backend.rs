@@ -7,8 +7,7 @@
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
 use cluster::{Abilities, Cluster, HarnessError};
-use history::internal::Kind;
-use nemesis::internal::Registry;
+use nemesis::Registry;
 use systems::internal::SystemSpec;
 
 /// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare
@@ -200,7 +199,8 @@ impl Created {
 pub struct Support {
     /// The host, if hosts can differ.
     pub host: Option<String>,
-    pub fault: Kind,
+    /// The name of a kind of fault, or of another ability.
+    pub fault: &'static str,
     /// `Ok` if the fault can be injected; otherwise why not, and what to do.
     pub result: Result<(), String>,
 }
@@ -215,7 +215,7 @@ impl Support {
         let support = deployed.abilities();
         Ok(Registry::default()
             .kinds()
-            .map(|fault| Support { host: None, result: support.check(&fault), fault })
+            .map(|kind| Support { host: None, fault: kind.name(), result: support.check(&kind) })
             .collect())
     }
 }

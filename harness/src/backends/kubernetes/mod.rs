@@ -14,7 +14,6 @@ use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
 use super::{Backend, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
-use history::internal::Kind;
 use live::LiveCluster;
 use live::kubernetes::{PodOptions, PodPlatform, Pods, Preview, clean_context};
 use std::path::PathBuf;
@@ -122,7 +121,7 @@ impl Backend for KubernetesOptions {
 
         let mut missing = Vec::new();
         for (what, why) in platform.missing().iter() {
-            missing.push(Support { host: None, fault: Kind::built_in(what), result: Err(why.clone()) });
+            missing.push(Support { host: None, fault: what, result: Err(why.clone()) });
         }
         let mut rows = Support::of(cluster(platform, request))?;
         rows.append(&mut missing);

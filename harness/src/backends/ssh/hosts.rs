@@ -108,7 +108,7 @@ pub fn probe(options: &HostOptions, nodes: Option<u16>) -> Result<Vec<Support>, 
     let rows = live::ssh::probe(&lines, &options.for_connection())?.into_iter().map(|row| {
         let lacks_spares = row.fault == FaultKind::Members && spares == 0 && row.able.is_ok();
         let result = if lacks_spares { Err(NEEDS_SPARES.to_owned()) } else { row.able };
-        Support { host: Some(row.host), fault: row.fault.into(), result }
+        Support { host: Some(row.host), fault: row.fault.name(), result }
     });
     Ok(rows.collect())
 }

@@ -125,7 +125,9 @@ impl DataAcross {
     fn follow_result(&mut self, fault: &Fault, result: &Injection, confirmed: Time) {
         let Some(index) = self.requested.iter().position(|(other, _)| other == fault) else { return };
         let (_, requested) = self.requested.remove(index);
-        if let (Some(faults), Injection::Installed(evidence)) = (self.wanted.get_mut(fault.label()), result) {
+        if let (Some(faults), Injection::Installed(evidence)) =
+            (self.wanted.get_mut(fault.kind().name()), result)
+        {
             let victims: BTreeSet<NodeId> = fault.victims().into_iter().collect();
             let spares_replicas = victims.is_subset(&self.client_nodes) && victims != self.client_nodes;
             let has_discarded = evidence.0.contains("data lost in ");

@@ -82,7 +82,7 @@ impl CustomSuccesses {
         }
 
         // After these faults, a node may rightly stay away.
-        if faults.iter().any(|span| ["damage", "disk", "members"].contains(&span.fault.label())) {
+        if faults.iter().any(|span| ["damage", "disk", "members"].contains(&span.fault.kind().name())) {
             successes.nodes.clear();
         }
         successes

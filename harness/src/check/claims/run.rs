@@ -62,7 +62,8 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
     let spans = fault_spans(history);
     let mut kinds: BTreeMap<&str, Installed<'_, '_>> = BTreeMap::new();
     for span in spans.iter().filter(|span| span.is_installed()) {
-        let installed = kinds.entry(span.fault.label()).or_insert(Installed { history, spans: Vec::new() });
+        let installed =
+            kinds.entry(span.fault.kind().name()).or_insert(Installed { history, spans: Vec::new() });
         installed.spans.push(span);
     }
     if kinds.is_empty() {

@@ -104,7 +104,7 @@ impl ReplicaCheck {
         // A node may refuse to work with damaged files.
         let mut damaged = BTreeSet::new();
         for span in fault_spans(history) {
-            if !span.is_skipped() && span.fault.as_damage().is_some() {
+            if !span.is_skipped() && span.fault.kind() == history::FaultKind::Damage {
                 damaged.extend(span.fault.victims());
             }
         }

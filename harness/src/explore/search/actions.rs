@@ -7,10 +7,9 @@
 
 use super::place_kind::PlaceKind;
 use cluster::Roles;
-use history::internal::{HOLD, Kind, PlaceTrigger};
-use history::{NodeId, Rng};
-use nemesis::Selector;
-use nemesis::internal::{Intent, Strike, describe};
+use history::internal::PlaceTrigger;
+use history::{FaultKind, NodeId, Rng};
+use nemesis::{Intent, Selector, Strike};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -108,7 +107,7 @@ impl Promise {
         let stop = self.faults.iter().find(|fault| {
             // A kill without a variant stands for all variants.
             let is_any_kill =
-                fault.description.name == "kill" && fault.variant.is_none() && fault.parameters.is_empty();
+                fault.kind == FaultKind::Kill && fault.variant.is_none() && fault.parameters.is_empty();
             fault.variant_name() == "terminate" || is_any_kill
         })?;
         Some(stop.clone().variant("terminate"))
@@ -117,19 +116,19 @@ impl Promise {
     pub fn tolerates_any_pause(&self) -> bool {
         self.faults
             .iter()
-            .any(|fault| fault.description.name == "pause" && matches!(fault.of, None | Some(Selector::All)))
+            .any(|fault| fault.kind == FaultKind::Pause && matches!(fault.of, None | Some(Selector::All)))
     }
 
     /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would
     /// end each run before any other shows.
     pub fn keep_custom_faults(&mut self, share: f64, rng: &mut Rng) {
-        self.faults.retain(|fault| fault.description.name != "own" || rng.coin(share));
+        self.faults.retain(|fault| !fault.kind.is_custom() || rng.coin(share));
     }
 
     /// Returns the faults that an action may inject.
     fn faults_of(&self, action: Action) -> Vec<&Intent> {
         let kinds: &[&str] = match action {
-            Action::Hold | Action::Pause => &["pause", HOLD],
+            Action::Hold | Action::Pause => &["pause", "hold"],
             Action::StopDuringHold | Action::StopAfterHold => &["kill", "crash"],
             Action::Kill => &["kill"],
             Action::PowerCut => &["crash"],
@@ -140,7 +139,7 @@ impl Promise {
         // A node that is stopped gracefully leaves the place first.
         self.faults
             .iter()
-            .filter(|fault| kinds.contains(&fault.description.name))
+            .filter(|fault| kinds.contains(&fault.description.kind.name()))
             .filter(|fault| fault.variant_name() != "terminate")
             .collect()
     }
@@ -172,7 +171,7 @@ impl Promise {
     /// main phase. Returns `None` if no promised fault fits the action, or the place is not valid.
     pub fn strike(&self, place: &str, action: Action, from: u64, rng: &mut Rng) -> Option<Strike> {
         let mut intent = match action {
-            Action::Hold => Intent::new(describe(&Kind::built_in(HOLD))),
+            Action::Hold => Intent::new(FaultKind::Hold),
             // What a call has not stored yet shows only in a power cut.
             Action::StopDuringHold
                 if PlaceKind::of(place) == PlaceKind::Sync && self.allows(Action::PowerCut) =>
@@ -181,7 +180,7 @@ impl Promise {
             }
             _ => (*rng.pick(&self.faults_of(action))?).clone(),
         };
-        let kind = intent.description.name;
+        let kind = intent.description.kind.name();
         if intent.variant.is_none() && intent.parameters.is_empty() {
             intent = intent.variant(match action {
                 Action::Isolate if kind == "partition" => "isolate",

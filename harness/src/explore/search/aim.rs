@@ -13,7 +13,7 @@ use super::tuning::Tuning;
 use crate::spec::faults::strikes::is_blind;
 use history::{NodeId, Rng};
 use linux::virtual_time::internal::Depth;
-use nemesis::internal::Strike;
+use nemesis::Strike;
 
 /// The largest total size of the strikes of a run. They are passed as one command-line argument, which Linux
 /// limits to 128 KiB (`MAX_ARG_STRLEN`).

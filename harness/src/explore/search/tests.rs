@@ -3,7 +3,7 @@ use super::coverage::{self, Coverage};
 use super::*;
 use cluster::Roles;
 use linux::virtual_time::internal::{Catalogued, Survey, Visit};
-use nemesis::internal::{Registry, Strike};
+use nemesis::{Registry, Strike};
 
 /// The first run that reaches the place `rename:rare`. Every fifth one does.
 const RARE_SEED: u64 = 1;

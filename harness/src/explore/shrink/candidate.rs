@@ -11,9 +11,8 @@ use crate::spec::environment;
 use crate::spec::operations::Operations;
 use crate::spec::{Faults, Input, TestSpec, faults};
 use crate::store::run_directory::TestFile;
-use history::internal::{Fault, Kind, OpenFault};
-use history::{Call, FaultKind, History, NodeId, Time};
-use nemesis::internal::{Action, Need, Step, Strike, describe};
+use history::{Call, Fault, FaultKind, History, NodeId, Time};
+use nemesis::{Action, Need, Step, Strike, describe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
@@ -142,7 +141,7 @@ impl Candidate {
     pub fn without_idle_repairs(mut self) -> Candidate {
         let mut in_force = BTreeSet::new();
         self.faults.retain(|step| match &step.action {
-            Action::Exact(Fault::Repair(_)) => in_force.remove(&repair_of(step)),
+            Action::Exact(Fault::Repair { .. }) => in_force.remove(&repair_of(step)),
             action if action.is_repair() => in_force.contains(&repair_of(step)),
             _ => {
                 in_force.insert(repair_of(step));
@@ -187,7 +186,7 @@ impl Candidate {
     pub fn needs(&self, need: Need) -> bool {
         self.faults
             .iter()
-            .any(|step| !step.action.is_repair() && describe(&step.action.kind()).needs.contains(&need))
+            .any(|step| !step.action.is_repair() && describe(step.action.kind()).needs.contains(&need))
     }
 
     /// Leaves out all operations and faults after the time `last` of the main phase, and the final reads.
@@ -300,12 +299,10 @@ impl Candidate {
     pub fn with_kills(mut self) -> Candidate {
         for step in &mut self.faults {
             match &mut step.action {
-                Action::Exact(Fault::Basic(fault @ history::Fault::Crash { .. })) => {
-                    *fault = history::Fault::Kill { nodes: fault.victims() };
+                Action::Exact(fault @ Fault::Crash { .. }) => {
+                    *fault = Fault::Kill { nodes: fault.victims() };
                 }
-                Action::Exact(Fault::Repair(kind)) if *kind == FaultKind::Crash => {
-                    *kind = FaultKind::Kill.into()
-                }
+                Action::Exact(Fault::Repair { kind }) if *kind == FaultKind::Crash => *kind = FaultKind::Kill,
                 _ => {}
             }
         }
@@ -355,9 +352,9 @@ fn after_pauses(time: Time, pauses: &[Time], gap: Duration) -> Time {
 }
 
 /// Returns the kind of repair that ends the fault of a step. Starting the nodes ends kills and crashes alike.
-fn repair_of(step: &Step) -> Kind {
+fn repair_of(step: &Step) -> FaultKind {
     let kind = step.action.kind();
-    if kind == FaultKind::Crash { FaultKind::Kill.into() } else { kind }
+    if kind == FaultKind::Crash { FaultKind::Kill } else { kind }
 }
 
 /// Returns whether the step `later` undoes all effects of the step `earlier`: it repairs that kind of fault,
@@ -368,14 +365,12 @@ fn ends(later: &Step, earlier: &Step) -> bool {
     let Action::Exact(ending) = &later.action else { return false };
     repair_of(later) == repair_of(earlier)
         && match ending {
-            Fault::Repair(kind) => *kind != FaultKind::Members,
-            Fault::Basic(
-                Start { nodes }
-                | Resume { nodes }
-                | Skew { nodes, .. }
-                | Sicken { nodes, .. }
-                | Press { nodes, .. },
-            ) => {
+            Fault::Repair { kind } => *kind != FaultKind::Members,
+            Start { nodes }
+            | Resume { nodes }
+            | Skew { nodes, .. }
+            | Sicken { nodes, .. }
+            | Press { nodes, .. } => {
                 matches!(&earlier.action, Action::Exact(fault) if fault.victims().iter().all(|node| nodes.contains(node)))
             }
             _ => false,
@@ -383,10 +378,9 @@ fn ends(later: &Step, earlier: &Step) -> bool {
 }
 
 /// Returns one fault that hits the nodes or links of two steps; `None` if they are of different kinds.
-fn union(one: &Step, other: &Step) -> Option<history::Fault> {
+fn union(one: &Step, other: &Step) -> Option<Fault> {
     use history::Fault::{Crash, Cut, Kill, Pause};
-    let (Action::Exact(Fault::Basic(one)), Action::Exact(Fault::Basic(other))) = (&one.action, &other.action)
-    else {
+    let (Action::Exact(one), Action::Exact(other)) = (&one.action, &other.action) else {
         return None;
     };
 
@@ -413,27 +407,31 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
     };
 
     let remaining = match &mut fault {
-        Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {
+        Cut { links, .. } | Impair { links, .. } => {
             links.retain(|link| link.ends().iter().all(|end| end.node().is_none_or(|node| node.0 <= count)));
             links.len()
         }
-        Fault::Open(OpenFault { nodes, .. })
-        | Fault::Basic(
-            Kill { nodes }
-            | Terminate { nodes }
-            | Crash { nodes, .. }
-            | Start { nodes }
-            | Pause { nodes }
-            | Resume { nodes }
-            | Skew { nodes, .. }
-            | Sicken { nodes, .. }
-            | Press { nodes, .. }
-            | Damage { nodes, .. },
-        ) => {
+        Fault::Connection { nodes, .. }
+        | Fault::Request { nodes, .. }
+        | Fault::Dns { nodes, .. }
+        | Fault::Thread { nodes }
+        | Fault::Hold { nodes, .. }
+        | Fault::Pod { nodes, .. }
+        | Fault::Custom { nodes, .. }
+        | Kill { nodes }
+        | Terminate { nodes }
+        | Crash { nodes, .. }
+        | Start { nodes }
+        | Pause { nodes }
+        | Resume { nodes }
+        | Skew { nodes, .. }
+        | Sicken { nodes, .. }
+        | Press { nodes, .. }
+        | Damage { nodes, .. } => {
             nodes.retain(|node| node.0 <= count);
             nodes.len()
         }
-        Fault::Basic(Members { .. } | Repair { .. }) | Fault::Repair(_) => return Some(fault),
+        Members { .. } | Repair { .. } | Fault::RepairOne { .. } => return Some(fault),
     };
     if remaining > 0 { Some(fault) } else { None }
 }
@@ -455,9 +453,8 @@ mod tests {
         };
         let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
         let replies = Link::between(End::Node(NodeId(2)), End::Clients);
-        let cut =
-            history::Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5), replies] };
-        let kill = history::Fault::Kill { nodes: vec![NodeId(4)] };
+        let cut = Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5), replies] };
+        let kill = Fault::Kill { nodes: vec![NodeId(4)] };
         Candidate {
             seed: 1,
             nodes: 5,
@@ -468,10 +465,7 @@ mod tests {
                 finale: vec![call(0, 7, 2)],
                 own_final: false,
             },
-            faults: vec![
-                Step::exact(Time::from_millis(100), cut.into()),
-                Step::exact(Time::from_millis(200), kill.into()),
-            ],
+            faults: vec![Step::exact(Time::from_millis(100), cut), Step::exact(Time::from_millis(200), kill)],
             ..Candidate::default()
         }
     }
@@ -482,7 +476,7 @@ mod tests {
         assert_eq!((smaller.nodes, smaller.clients, smaller.size()), (3, 2, (3, 1)));
         assert_eq!(smaller.operations.main[0].node, NodeId(2));
         assert_eq!(smaller.operations.finale[0].client, 0, "it is the client of the first operation");
-        let Action::Exact(Fault::Basic(history::Fault::Cut { links, .. })) = &smaller.faults[0].action else {
+        let Action::Exact(Fault::Cut { links, .. }) = &smaller.faults[0].action else {
             panic!("{smaller:?}")
         };
         assert_eq!(links.len(), 2, "the clients are no node that could be left out");
@@ -491,7 +485,7 @@ mod tests {
     #[test]
     fn a_later_beginning_keeps_the_faults_that_are_still_in_force() {
         let mut whole = candidate();
-        whole.faults.push(Step::repair(Time::from_millis(250), &FaultKind::Crash.into()));
+        whole.faults.push(Step::repair(Time::from_millis(250), FaultKind::Crash));
         let later = whole.clone().beginning_at(Time::from_millis(300));
         assert_eq!(later.faults, [Step { at: Time::ZERO, ..whole.faults[0].clone() }]);
         assert_eq!(later.times(), [0, 200].map(Time::from_millis));

@@ -24,9 +24,8 @@ use crate::store::needed_faults::{self, NeededFaults};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
 use history::History;
-use history::internal::Kind;
 use history::{Event, Phase, Time};
-use nemesis::internal::{Action, Step, Strike};
+use nemesis::{Action, Step, Strike};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -219,7 +218,7 @@ impl Failed<'_> {
     /// `begin` of this run.
     fn request_of(&self, step: &Step, begin: Time) -> Option<Time> {
         let due = begin + step.at.since(Time::ZERO);
-        let mut requests = self.requests(|fault| Action::Exact(fault.clone().into()) == step.action);
+        let mut requests = self.requests(|fault| Action::Exact(fault.clone()) == step.action);
         // A step that waits for a system call is due before its fault. Others may have been in force already.
         if step.when.is_some() {
             requests.find(|time| *time >= due)
@@ -236,7 +235,7 @@ impl Failed<'_> {
                 && recorded.at.place == strike.at.place
                 && recorded.fault.intent == strike.fault.intent
         })?;
-        self.requests(|fault| Kind::of(fault) == strike.fault.intent.kind).find(|time| *time >= hit)
+        self.requests(|fault| fault.kind() == strike.fault.intent.kind).find(|time| *time >= hit)
     }
 
     /// Returns the times at which this run has requested such faults.

@@ -11,9 +11,8 @@ use super::candidate::Candidate;
 use crate::run::Test;
 use checkers::Anomaly;
 use history::Fault::{Cut, Impair};
-use history::internal::Fault;
-use history::{History, NodeId, Phase, Time};
-use nemesis::internal::Action;
+use history::{Fault, History, NodeId, Phase, Time};
+use nemesis::Action;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -80,7 +79,7 @@ fn exposures(faults: &[&Fault], nodes: &[NodeId]) -> BTreeSet<Vec<usize>> {
 /// the sides of a partition apart, and otherwise 1 for a victim and 0 for any other node.
 fn exposure(fault: &Fault, node: NodeId) -> usize {
     match fault {
-        Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {
+        Cut { links, .. } | Impair { links, .. } => {
             links.iter().filter(|link| link.ends().iter().any(|end| end.node() == Some(node))).count()
         }
         _ => fault.victims().contains(&node).into(),
@@ -90,13 +89,13 @@ fn exposure(fault: &Fault, node: NodeId) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nemesis::internal::Step;
+    use nemesis::Step;
 
     #[test]
     fn an_anomaly_on_a_victim_or_at_another_time_is_another_occurrence() {
         let seconds = Duration::from_secs;
         let recorded = Occurrence { time: Some(seconds(24)), nodes: vec![NodeId(2), NodeId(4)] };
-        let kill = Step::exact(Time::ZERO, history::Fault::Kill { nodes: vec![NodeId(3)] }.into());
+        let kill = Step::exact(Time::ZERO, Fault::Kill { nodes: vec![NodeId(3)] });
         let candidate = Candidate { faults: vec![kill], skipped: seconds(20), ..Candidate::default() };
         let repeats = |time, nodes: [u16; 2]| {
             recorded.is_repeated(&candidate, Some(seconds(time)), || nodes.map(NodeId).into())

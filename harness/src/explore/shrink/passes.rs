@@ -12,7 +12,7 @@ use super::trials::Effort;
 use crate::check::signs;
 use checkers::own_model::{Request, Role};
 use history::{Call, Time};
-use nemesis::internal::{Need, Step};
+use nemesis::{Need, Step};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use super::trials::Effort;
 use super::{Shrinker, passes};
 use crate::spec::faults;
 use history::{History, Phase, Time};
-use nemesis::internal::Step;
+use nemesis::Step;
 use std::time::Duration;
 
 /// How often the shrinker begins anew.

@@ -14,9 +14,8 @@ use crate::spec::faults::{registry, strikes};
 use crate::spec::scenario::Scenario;
 use crate::spec::scenario::classics::{self, Classic};
 use crate::spec::{TestSpec, setup};
-use history::internal::{Fault, HOLD};
-use history::{Event, FaultKind, History, Phase, Time};
-use nemesis::internal::{Registry, Step, Strike};
+use history::{Event, Fault, FaultKind, History, Phase, Time};
+use nemesis::{Registry, Step, Strike};
 use systems::internal::SystemSpec;
 
 /// The number of seeds with which ordinary faults are tried.
@@ -151,18 +150,18 @@ fn ordinary_faults(history: &History, registry: &Registry) -> Vec<Step> {
     let mut steps = Vec::new();
     for entry in history.entries().iter().filter(|entry| (begin..end).contains(&entry.time)) {
         let Event::Inject(fault) = &entry.event else { continue };
-        let fault = Fault::from((**fault).clone());
+        let fault = (**fault).clone();
         let at = Time::ZERO + entry.time.since(begin);
 
-        if fault.kind().name() != HOLD {
+        if fault.kind() != FaultKind::Hold {
             steps.push(Step::exact(at, fault));
         } else if let Some((strike, _, node)) = strikes::of_hold(&fault)
             && let Ok(strike) = Strike::parse(strike, registry)
             && strike.is_hold()
         {
             let end = at + strike.at.held.unwrap_or_default();
-            steps.push(Step::exact(at, history::Fault::Pause { nodes: vec![node] }.into()));
-            steps.push(Step::exact(end, history::Fault::Resume { nodes: vec![node] }.into()));
+            steps.push(Step::exact(at, Fault::Pause { nodes: vec![node] }));
+            steps.push(Step::exact(end, Fault::Resume { nodes: vec![node] }));
         }
     }
     steps.sort_by_key(|step| step.at);
@@ -175,8 +174,6 @@ mod tests {
     use super::*;
     use crate::cli::spec_of_words;
     use history::NodeId;
-    use history::internal::{Kind, OpenFault, STRIKE};
-    use serde_json::json;
 
     /// Returns whether a classic scenario may replace a run of Raft with these nodes and faults.
     fn may_replace(name: &str, nodes: u16, faults: &[&str]) -> bool {
@@ -188,13 +185,8 @@ mod tests {
 
     /// Returns the record of a hit of this strike on n2.
     fn hit(strike: &str) -> Fault {
-        let parameters = [(STRIKE.to_owned(), json!(strike)), ("at".to_owned(), json!("log:saved"))];
-        Fault::Open(OpenFault {
-            kind: Kind::built_in(HOLD),
-            variant: None,
-            nodes: vec![NodeId(2)],
-            parameters: parameters.into_iter().collect(),
-        })
+        let hit = history::StrikeHit { place: "log:saved".to_owned(), strike: strike.to_owned() };
+        Fault::Hold { nodes: vec![NodeId(2)], hit: Some(hit) }
     }
 
     #[test]
@@ -209,21 +201,21 @@ mod tests {
     #[test]
     fn a_hold_becomes_a_pause_and_the_fault_of_a_strike_keeps_its_time() {
         let nodes = vec![NodeId(2)];
-        let kill = Fault::from(history::Fault::Kill { nodes: nodes.clone() });
+        let kill = Fault::Kill { nodes: nodes.clone() };
         let mut history = History::new();
         history.push(Time::from_millis(1000), Event::Phase(Phase::Main)).unwrap();
         for (millis, fault) in [
             (1100, hit("0s:hold:for=150ms@log:saved")),
-            (1250, Fault::Repair(Kind::built_in(HOLD))),
+            (1250, Fault::Repair { kind: FaultKind::Hold }),
             (1300, hit("0s:kill:held=20ms:after=10ms@log:saved")),
             (1310, kill.clone()),
         ] {
-            history.push(Time::from_millis(millis), Event::Inject(Box::new(fault.into()))).unwrap();
+            history.push(Time::from_millis(millis), Event::Inject(Box::new(fault))).unwrap();
         }
 
         let expected = [
-            Step::exact(Time::from_millis(100), history::Fault::Pause { nodes: nodes.clone() }.into()),
-            Step::exact(Time::from_millis(250), history::Fault::Resume { nodes: nodes.clone() }.into()),
+            Step::exact(Time::from_millis(100), Fault::Pause { nodes: nodes.clone() }),
+            Step::exact(Time::from_millis(250), Fault::Resume { nodes: nodes.clone() }),
             Step::exact(Time::from_millis(310), kill),
         ];
         assert_eq!(ordinary_faults(&history, &Registry::of_any_definition()), expected);

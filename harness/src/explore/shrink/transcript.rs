@@ -4,9 +4,9 @@
 //! `scenario.rs` runs them before it offers them.
 
 use crate::run::RunResult;
-use history::internal::{Fault, Kind};
 use history::{
-    AwaitedEvent, Call, Event, FaultKind, Key, Link, LinkFault, Mop, NodeId, Phase, Time, Unsynced, Value,
+    AwaitedEvent, Call, Event, Fault, FaultKind, Key, Link, LinkFault, Mop, NodeId, Phase, Time, Unsynced,
+    Value,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ pub fn steps(run: &RunResult, naming: Naming) -> Result<Vec<String>, String> {
                 );
             }
             Event::Inject(fault) => {
-                let fault = Fault::from((**fault).clone());
+                let fault = (**fault).clone();
                 // A time is not exact enough to hit the same system call again.
                 if let Some(Event::Noticed { moment: AwaitedEvent::Received(name), .. }) =
                     index.checked_sub(1).map(|before| &entries[before].event)
@@ -95,7 +95,7 @@ struct Cast {
     others: usize,
     /// The leaders and the victims of faults. They keep their names after an election.
     known: BTreeSet<NodeId>,
-    in_force: BTreeSet<Kind>,
+    in_force: BTreeSet<FaultKind>,
     /// Whether the last leader was elected after the last fault.
     is_leader_fresh: bool,
 }
@@ -201,7 +201,7 @@ impl Writer<'_> {
     fn add_fault(&mut self, fault: &Fault, event: &str) -> Result<(), String> {
         let text = self.fault_text(fault)?;
         self.steps.push(format!("{text}{event}"));
-        if let Fault::Repair(kind) = fault {
+        if let Fault::Repair { kind } = fault {
             self.cast.in_force.remove(kind);
         } else if !fault.is_repair() {
             self.cast.in_force.insert(fault.kind());
@@ -217,16 +217,16 @@ impl Writer<'_> {
         use history::Fault::{Crash, Cut, Impair, Resume, Skew, Start, Terminate};
         let kind = fault.kind();
         let words = match fault {
-            Fault::Basic(Cut { links, .. }) => return self.partition(links),
-            Fault::Basic(Impair { links, trouble }) => return Ok(self.packets(links, trouble)),
-            Fault::Basic(Start { nodes }) => return Ok(format!("start {}", self.nodes(nodes))),
-            Fault::Basic(Resume { nodes }) => return Ok(format!("resume {}", self.nodes(nodes))),
+            Cut { links, .. } => return self.partition(links),
+            Impair { links, trouble } => return Ok(self.packets(links, trouble)),
+            Start { nodes } => return Ok(format!("start {}", self.nodes(nodes))),
+            Resume { nodes } => return Ok(format!("resume {}", self.nodes(nodes))),
             _ if fault.is_repair() => return Ok(format!("repair:{}", kind.name())),
-            Fault::Basic(Terminate { .. }) => "kill:terminate".to_owned(),
-            Fault::Basic(Crash { unsynced: Some(Unsynced::Lost), .. }) => "crash:lost".to_owned(),
-            Fault::Basic(Crash { unsynced: Some(Unsynced::Torn), .. }) => "crash:torn".to_owned(),
-            Fault::Basic(Skew { jump_ms, rate_ppm: 1_000_000, .. }) => format!("clock:jump={jump_ms}ms"),
-            Fault::Basic(Skew { jump_ms, rate_ppm, .. }) => {
+            Terminate { .. } => "kill:terminate".to_owned(),
+            Crash { unsynced: Some(Unsynced::Lost), .. } => "crash:lost".to_owned(),
+            Crash { unsynced: Some(Unsynced::Torn), .. } => "crash:torn".to_owned(),
+            Skew { jump_ms, rate_ppm: 1_000_000, .. } => format!("clock:jump={jump_ms}ms"),
+            Skew { jump_ms, rate_ppm, .. } => {
                 format!("clock:skew:by={jump_ms}ms:rate={}", f64::from(*rate_ppm) / 1e6)
             }
             // The seed chooses the details of the other kinds.

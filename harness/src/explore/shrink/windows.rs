@@ -9,7 +9,7 @@ use super::candidate::Candidate;
 use crate::spec::operations::Operations;
 use checkers::{Anomaly, Report, fault_spans};
 use history::{Event, History, Phase, Time};
-use nemesis::internal::Step;
+use nemesis::Step;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ fn faults_between(history: &History, from: Time, to: Time) -> Vec<Step> {
         if let Event::Inject(fault) = &entry.event
             && entry.time < to
         {
-            steps.push(Step::exact(Time::ZERO + entry.time.since(from), (**fault).clone().into()));
+            steps.push(Step::exact(Time::ZERO + entry.time.since(from), (**fault).clone()));
         }
     }
     steps
@@ -166,7 +166,7 @@ mod tests {
             circles: Vec::new(),
         };
         let parts = around(&whole, &Report::invalid("rule", "", vec![anomaly]), &history);
-        assert_eq!(parts[0].faults, [Step::exact(Time::ZERO, pause.into())]);
+        assert_eq!(parts[0].faults, [Step::exact(Time::ZERO, pause)]);
         assert_eq!(
             (parts[0].times()[1], parts[0].time),
             (Time::from_millis(300), Duration::from_millis(601))

@@ -5,8 +5,7 @@
 //! uses this bookkeeping to wait for outstanding results, to repair every injected kind before the final
 //! reads, and to react when a node exits by itself.
 
-use history::internal::{Fault, Kind};
-use history::{FaultKind, NodeId};
+use history::{Fault, FaultKind, NodeId};
 use std::collections::BTreeSet;
 
 /// The kinds of faults that can make a correct node exit by itself.
@@ -18,9 +17,9 @@ pub struct Faults {
     /// The number of faults and repairs that have no result yet.
     pub in_progress: usize,
     /// The kinds of all faults and repairs that were requested so far.
-    pub injected: BTreeSet<Kind>,
+    pub injected: BTreeSet<FaultKind>,
     /// The kinds of faults whose repair has not been requested since their last injection.
-    pub unrepaired: BTreeSet<Kind>,
+    pub unrepaired: BTreeSet<FaultKind>,
     /// The faults that the cluster has skipped. The main loop passes them on to the executor of the plan, and
     /// empties this list.
     pub skipped: Vec<Fault>,
@@ -38,7 +37,7 @@ impl Faults {
     pub fn request(&mut self, fault: &Fault) {
         self.in_progress += 1;
         self.injected.insert(fault.kind());
-        if matches!(fault, Fault::Repair(_)) {
+        if matches!(fault, Fault::Repair { .. }) {
             self.unrepaired.remove(&fault.kind());
         } else {
             self.unrepaired.insert(fault.kind());
@@ -55,16 +54,14 @@ impl Faults {
     /// exit on an earlier I/O error after that repair, and would then stay down. So the repair is requested
     /// again in that case. This happens only once for a node, until its disk gets another fault.
     pub fn note_exit(&mut self, node: NodeId) -> Option<Fault> {
-        let is_explained =
-            KINDS_THAT_EXPLAIN_EXITS.iter().any(|kind| self.injected.contains(&Kind::from(*kind)));
+        let is_explained = KINDS_THAT_EXPLAIN_EXITS.iter().any(|kind| self.injected.contains(kind));
         if !is_explained {
             self.has_lost_node = true;
         }
 
-        let disk = Kind::from(FaultKind::Disk);
-        let is_repaired = self.is_healing || !self.unrepaired.contains(&disk);
+        let is_repaired = self.is_healing || !self.unrepaired.contains(&FaultKind::Disk);
         if is_repaired && self.faulty_disks.remove(&node) {
-            return Some(Fault::Repair(disk));
+            return Some(Fault::Repair { kind: FaultKind::Disk });
         }
         None
     }

@@ -8,9 +8,9 @@
 use super::part::{Notice, Part};
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use cluster::{ClusterEvent, HarnessError};
-use history::internal::{Fact, Fault};
-use history::{Call, Event, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
-use nemesis::internal::{Due, Executor, Plan};
+use history::internal::Fact;
+use history::{Call, Event, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
+use nemesis::{Due, Executor, Plan};
 use std::time::Duration;
 use workloads::{Context, GeneratorStep, Workload};
 
@@ -128,9 +128,9 @@ impl Engine<'_> {
 
     /// Records a fault or a repair, and puts it into the outbox.
     pub(super) fn record_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
-        self.record(Event::Inject(Box::new(fault.clone().into())))?;
+        self.record(Event::Inject(Box::new(fault.clone())))?;
         self.state.faults.request(&fault);
-        if !matches!(fault, Fault::Repair(_)) {
+        if !matches!(fault, Fault::Repair { .. }) {
             self.notify(&Notice::FaultBegins)?;
         }
         self.state.outbox.push(Action::Fault(fault));
@@ -198,8 +198,8 @@ impl Engine<'_> {
         let is_recorded = first_error.is_ok();
         for action in outbox.drain(..) {
             let result = match action {
-                Action::Fault(fault) if is_recorded || matches!(fault, Fault::Repair(_)) => {
-                    let begun = cluster.inject(fault.into());
+                Action::Fault(fault) if is_recorded || matches!(fault, Fault::Repair { .. }) => {
+                    let begun = cluster.inject(fault);
                     if begun.is_err() {
                         faults.in_progress -= 1;
                     }
@@ -316,7 +316,7 @@ impl Engine<'_> {
     }
 
     fn record_result(&mut self, fault: Fault, result: Injection) -> Result<(), HarnessError> {
-        self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
+        self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
     }
 
     /// Passes an event to the generators, and adds it to the history.

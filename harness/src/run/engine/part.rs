@@ -9,10 +9,9 @@
 
 use super::state::State;
 use cluster::HarnessError;
-use history::internal::{CallName, Fact, Fault};
-use history::{Call, Event, Injection, MessageKind, Outcome, Time};
-use nemesis::ClusterView;
-use nemesis::internal::{Executor, Step};
+use history::internal::{CallName, Fact};
+use history::{Call, Event, Fault, Injection, MessageKind, Outcome, Time};
+use nemesis::{ClusterView, Executor, Step};
 
 /// A feature of a run. The engine calls each hook of all parts, in their order. By default a hook does
 /// nothing.

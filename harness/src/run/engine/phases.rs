@@ -5,9 +5,8 @@ use super::main_loop::Engine;
 use super::part::{Notice, Overtime};
 use super::state::POLL_INTERVAL;
 use cluster::HarnessError;
-use history::internal::Fault;
-use history::{Event, Phase, Time};
-use nemesis::internal::{Executor, Plan};
+use history::{Event, Fault, Phase, Time};
+use nemesis::{Executor, Plan};
 use std::time::Duration;
 use tracing::debug_span;
 
@@ -128,7 +127,7 @@ impl Engine<'_> {
 
     fn record_all_repairs(&mut self) -> Result<(), HarnessError> {
         for kind in self.state.faults.injected.clone() {
-            self.record_fault(Fault::Repair(kind))?;
+            self.record_fault(Fault::Repair { kind })?;
         }
         Ok(())
     }

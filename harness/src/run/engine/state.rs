@@ -9,10 +9,8 @@ use super::config::RunConfig;
 use super::faults::Faults;
 use super::journal::Journal;
 use cluster::Cluster;
-use history::internal::Fault;
-use history::{Call, NodeId, ProcessId, Time};
-use nemesis::ClusterView;
-use nemesis::internal::Executor;
+use history::{Call, Fault, NodeId, ProcessId, Time};
+use nemesis::{ClusterView, Executor};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use history::{
     Call, Event, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Outcome, Phase, ProcessId,
     Reply, Rng, Time, jsonl,
 };
-use nemesis::internal::{Plan, Registry};
+use nemesis::{Plan, Registry};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;

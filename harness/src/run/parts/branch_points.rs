@@ -9,9 +9,8 @@ use crate::spec::TestSpec;
 use crate::spec::faults::{FaultPlanner, RequestedFaults};
 use crate::store::run_directory::RunDirectory;
 use cluster::{Abilities, HarnessError};
-use history::internal::Fault;
-use history::{Rng, Time};
-use nemesis::internal::{Action, Executor, Plan};
+use history::{Fault, Rng, Time};
+use nemesis::{Action, Executor, Plan};
 use systems::internal::SystemSpec;
 
 /// The moments at which a test continues with another seed.
@@ -116,7 +115,7 @@ fn joined(first: Plan, second: Plan, moment: Time) -> Plan {
     let kept = first
         .0
         .into_iter()
-        .filter(|step| step.at <= moment || matches!(step.action, Action::Exact(Fault::Repair(_))));
+        .filter(|step| step.at <= moment || matches!(step.action, Action::Exact(Fault::Repair { .. })));
     let mut steps: Vec<_> = kept.chain(second.0.into_iter().filter(|step| step.at > moment)).collect();
     steps.sort_by_key(|step| step.at);
     Plan(steps)
@@ -126,11 +125,11 @@ fn joined(first: Plan, second: Plan, moment: Time) -> Plan {
 mod tests {
     use super::*;
     use history::FaultKind;
-    use nemesis::internal::Step;
+    use nemesis::Step;
 
     #[test]
     fn faults_of_the_first_plan_end_as_planned() {
-        let step = |at, kind: FaultKind| Step::repair(Time(at), &kind.into());
+        let step = |at, kind: FaultKind| Step::repair(Time(at), kind);
         let first = Plan(vec![step(1, FaultKind::Kill), step(5, FaultKind::Kill)]);
         let second = Plan(vec![step(2, FaultKind::Pause), step(4, FaultKind::Pause)]);
         let joined = joined(first, second, Time(3));

@@ -16,11 +16,10 @@ use crate::spec::TestSpec;
 use crate::spec::faults::FaultPlanner;
 use crate::spec::rules::client_variables;
 use cluster::{Abilities, Cluster, HarnessError};
-use history::internal::{self, Kind};
 use history::naming::with_nodes;
-use history::{Event, Fault, Injection, Rng, Time};
+use history::{Event, Fault, FaultKind, Injection, Rng, Time};
 use linux::lineage::{Lineage, Role};
-use nemesis::internal::{Effect, Executor, Intent, Plan, Step, describe};
+use nemesis::{Effect, Executor, Intent, Plan, Step, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -211,7 +210,7 @@ pub struct ByHand {
     /// receives them too.
     unreported: Vec<Response>,
     /// The kinds of the faults that last until `heal`.
-    staying: BTreeSet<Kind>,
+    staying: BTreeSet<FaultKind>,
     /// Keeps the address in [`SOCKET_VARIABLE`] valid.
     _directory: File,
     /// Keeps the thread alive whose network namespace was announced.
@@ -224,9 +223,9 @@ struct Caller {
     /// The faults of this caller that have no result yet.
     open: Vec<Fault>,
     /// All of its faults.
-    injected: Vec<internal::Fault>,
+    injected: Vec<Fault>,
     /// The kinds to repair when it closes its connection; `None` if its faults stay.
-    scope: Option<BTreeSet<Kind>>,
+    scope: Option<BTreeSet<FaultKind>>,
     /// Whether it has requested a repair, which gives each fault a result.
     is_repairing: bool,
 }
@@ -317,7 +316,7 @@ impl ByHand {
 
     /// Returns the steps of the next request, which are due at the time `at`. `injected` has the kinds of all
     /// faults so far, and `is_applied` is whether the cluster has applied all requested faults.
-    fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
+    fn next_request(&mut self, at: Time, injected: &BTreeSet<FaultKind>, is_applied: bool) -> Plan {
         // Finish the response to the current caller, once it has all results that it can get now.
         if let Some(mut caller) = self.caller.take_if(|caller| is_applied && caller.is_served()) {
             for fault in caller.open.clone() {
@@ -328,9 +327,8 @@ impl ByHand {
                 Some(_) => self.earlier.push(caller),
                 None => {
                     self.waiting.extend(caller.open);
-                    self.staying.extend(
-                        caller.injected.iter().filter(|fault| !fault.is_repair()).map(internal::Fault::kind),
-                    );
+                    self.staying
+                        .extend(caller.injected.iter().filter(|fault| !fault.is_repair()).map(Fault::kind));
                 }
             }
         }
@@ -357,26 +355,24 @@ impl ByHand {
 
     /// Returns the repairs for the faults of one kind that a caller has injected. The faults of other callers
     /// stay in force, if faults of this kind can be repaired one by one.
-    fn repairs(&self, caller: &Caller, kind: Kind) -> Vec<internal::Fault> {
+    fn repairs(&self, caller: &Caller, kind: FaultKind) -> Vec<Fault> {
         let mut scopes = self.earlier.iter().filter_map(|other| other.scope.as_ref());
         let has_others = self.staying.contains(&kind) || scopes.any(|kinds| kinds.contains(&kind));
-        if !has_others || !live::internal::is_repaired_alone(&kind) {
-            return vec![internal::Fault::Repair(kind)];
+        if !has_others || !live::internal::is_repaired_alone(kind) {
+            return vec![Fault::Repair { kind }];
         }
 
         let mut repairs = Vec::new();
         for fault in &caller.injected {
-            if let internal::Fault::Open(fault) = fault
-                && fault.kind == kind
-            {
-                repairs.push(internal::Fault::Open(fault.clone().own_repair()));
+            if fault.kind() == kind && !fault.is_repair() {
+                repairs.push(Fault::RepairOne { fault: Box::new(fault.clone()) });
             }
         }
         repairs
     }
 
     /// Reads the request of a new caller, and returns its steps.
-    fn begin_request(&mut self, stream: UnixStream, at: Time, injected: &BTreeSet<Kind>) -> Plan {
+    fn begin_request(&mut self, stream: UnixStream, at: Time, injected: &BTreeSet<FaultKind>) -> Plan {
         let mut line = String::new();
         let read = read_request(&stream, &mut line);
         let is_scoped = line.trim_start().starts_with('{');
@@ -388,7 +384,7 @@ impl ByHand {
         let is_repairing = list.as_ref().is_ok_and(|list| list.trim().eq_ignore_ascii_case(HEAL));
         let steps = match list {
             Err(why) => Err(why),
-            Ok(_) if is_repairing => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
+            Ok(_) if is_repairing => Ok(injected.iter().map(|kind| Step::repair(at, *kind)).collect()),
             Ok(list) => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
         };
 
@@ -468,7 +464,7 @@ impl ByHand {
             },
         };
         caller.send(&response);
-        if is_without_effect && !internal::Fault::from(requested.clone()).is_repair() {
+        if is_without_effect && !requested.is_repair() {
             self.session.reported_without_effect.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -482,7 +478,7 @@ impl Part for Option<ByHand> {
             Notice::Recorded { event: Event::Inject(fault), .. } => {
                 if let Some(caller) = &mut by_hand.caller {
                     caller.open.push((**fault).clone());
-                    caller.injected.push((**fault).clone().into());
+                    caller.injected.push((**fault).clone());
                 }
             }
             Notice::Recorded { event: Event::Injected { fault, result }, .. } => {
@@ -512,8 +508,7 @@ impl Part for Option<ByHand> {
 
 /// Returns whether only traffic can give the evidence of this fault.
 fn needs_traffic(fault: &Fault) -> bool {
-    let fault = internal::Fault::from(fault.clone());
-    !fault.is_repair() && matches!(describe(&fault.kind()).effect, Effect::Partition | Effect::Network)
+    !fault.is_repair() && matches!(describe(fault.kind()).effect, Effect::Partition | Effect::Network)
 }
 
 fn cannot_listen(why: io::Error) -> HarnessError {

@@ -5,7 +5,7 @@ use crate::spec::{TestSpec, api, faults};
 use checkers::own_model::Interruption;
 use cluster::{Abilities, HarnessError};
 use history::{Call, Rng, Time};
-use nemesis::internal::{Intent, Registry, Step};
+use nemesis::{Intent, Registry, Step};
 use systems::internal::SystemSpec;
 
 /// Makes a write to the database fail just before the request of an experiment that needs it.
@@ -47,7 +47,7 @@ impl Part for Interruptions {
         Some(match Interruption::of(call)? {
             Interruption::Lose(nth) => Step::inject(Time::ZERO, self.intent("lose", nth).ok()?),
             Interruption::LoseReply(nth) => Step::inject(Time::ZERO, self.intent("lose-reply", nth).ok()?),
-            Interruption::Repair => Step::repair(Time::ZERO, &self.intent("lose", 1).ok()?.kind),
+            Interruption::Repair => Step::repair(Time::ZERO, self.intent("lose", 1).ok()?.kind),
         })
     }
 }

@@ -6,9 +6,8 @@
 
 use crate::run::engine::{Notice, Part, State};
 use cluster::HarnessError;
-use history::internal::{HOLD, Kind};
-use history::{Event, ProcessId, Time};
-use nemesis::internal::Executor;
+use history::{Event, FaultKind, ProcessId, Time};
+use nemesis::Executor;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -73,7 +72,7 @@ impl Pace {
     /// Follows an event of the run.
     fn observe(&mut self, now: Time, event: &Event) {
         match event {
-            Event::Inject(fault) if Kind::of(fault).name() != HOLD => {
+            Event::Inject(fault) if fault.kind() != FaultKind::Hold => {
                 self.changed = Some(now);
                 self.is_fault = !fault.is_repair();
                 self.callers.clear();
@@ -126,14 +125,12 @@ impl Pace {
 mod tests {
     use super::*;
     use history::{FaultKind, NodeId, Rng};
-    use nemesis::ClusterView;
-    use nemesis::internal::{Due, Plan, Step};
+    use nemesis::{ClusterView, Due, Plan, Step};
 
     #[test]
     fn a_fault_waits_for_the_recovery_from_a_repair_that_was_due_with_it() {
         let kill = history::Fault::Kill { nodes: vec![NodeId(1)] };
-        let plan =
-            Plan(vec![Step::repair(Time(1), &FaultKind::Kill.into()), Step::exact(Time(2), kill.into())]);
+        let plan = Plan(vec![Step::repair(Time(1), FaultKind::Kill), Step::exact(Time(2), kill)]);
         let mut executor = Executor::new(plan, Time::ZERO, Rng::new(0));
         let mut pace = Pace::new(Duration::from_secs(15), true);
 
@@ -151,7 +148,7 @@ mod tests {
             let due = executor.due_actions(&view);
             for action in &due {
                 let Due::Inject(fault) = action else { panic!("{action:?}") };
-                pace.observe(now, &Event::Inject(Box::new(fault.clone().into())));
+                pace.observe(now, &Event::Inject(Box::new(fault.clone())));
             }
             due.len()
         };

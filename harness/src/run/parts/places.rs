@@ -15,11 +15,10 @@
 use crate::run::engine::{Notice, Part, State};
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
-use history::internal::{HOLD, Kind, PLACES_OF_ROLES, SYNC_BEGINS};
-use history::{Event, History, Injection, MessageKind, NodeId, Phase, Time};
+use history::internal::{PLACES_OF_ROLES, SYNC_BEGINS};
+use history::{Event, FaultKind, History, Injection, MessageKind, NodeId, Phase, Time};
 use linux::virtual_time::internal::{Request, Survey, Visit, is_inside};
-use nemesis::ClusterView;
-use nemesis::internal::{Executor, Registry, Strike};
+use nemesis::{ClusterView, Executor, Registry, Strike};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -100,9 +99,10 @@ pub struct Places {
 
 /// Returns the millisecond of the main phase in which the first fault other than a hold was requested.
 fn first_fault(history: &History) -> Option<u64> {
-    let first = history.entries().iter().find(
-        |entry| matches!(&entry.event, Event::Inject(fault) if Kind::of(fault) != Kind::built_in(HOLD)),
-    )?;
+    let first = history
+        .entries()
+        .iter()
+        .find(|entry| matches!(&entry.event, Event::Inject(fault) if fault.kind() != FaultKind::Hold))?;
     Some(first.time.since(history.began(Phase::Main)?).as_millis() as u64)
 }
 

@@ -9,7 +9,7 @@ use crate::check::rules::progress::ProgressChecks;
 use crate::run::engine::{Notice, Part, State};
 use cluster::HarnessError;
 use history::Time;
-use nemesis::internal::Executor;
+use nemesis::Executor;
 
 /// Waits after repairs until each node has shown its work, and ends the main phase if a node is stuck.
 pub struct AwaitProgress<'r> {

@@ -2,7 +2,7 @@
 
 use crate::run::engine::{POLL_INTERVAL, Part, State};
 use history::Time;
-use nemesis::internal::Executor;
+use nemesis::Executor;
 
 /// Postpones each fault until the repairs before it have their results.
 pub struct AwaitReplacements;

@@ -27,7 +27,7 @@ use cluster::internal::Zones;
 use cluster::{Abilities, HarnessError};
 use history::{FaultKind, Rng};
 use live::internal::FirstStart;
-use nemesis::internal::Strike;
+use nemesis::Strike;
 use protocols::Bug;
 use std::path::Path;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ impl Resolved {
         let rng = Rng::new(self.seed);
         let (nodes, support) = self.create(run)?;
         if self.zones.is_some()
-            && let Err(why) = support.check(&FaultKind::Packets.into())
+            && let Err(why) = support.check(&FaultKind::Packets)
         {
             return Err(HarnessError::new("delay the links between zones", why));
         }
@@ -107,7 +107,7 @@ impl Resolved {
         let mut spec = self.test.spec.clone();
 
         // Whether the first start is synced matters only if a power cut can follow.
-        let may_cut_power = !spec.strikes.is_empty() || faults.kinds.contains(&FaultKind::Crash.into());
+        let may_cut_power = !spec.strikes.is_empty() || faults.kinds.contains(&FaultKind::Crash);
         if !may_cut_power && !matches!(spec.first_start, Some(FirstStart::Killed(_))) {
             spec.first_start = None;
         }

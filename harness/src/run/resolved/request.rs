@@ -7,7 +7,7 @@ use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::{named_files, programs, setup};
 use cluster::HarnessError;
 use history::{MessageKind, Rng};
-use nemesis::internal::{Effect, FaultType, Need, describe};
+use nemesis::{Effect, FaultType, Need, describe};
 use std::path::{Path, PathBuf};
 use systems::drivers::RunFacts;
 use systems::internal::SystemSpec;
@@ -69,7 +69,7 @@ impl Details for Resolved {
 
     fn names_fault_of_files(&self) -> bool {
         let kinds = self.requested.named_kinds(&self.system);
-        kinds.iter().map(describe).any(acts_on_files)
+        kinds.iter().copied().map(describe).any(acts_on_files)
     }
 
     fn sample_operations(&self) -> Option<Box<dyn Generator>> {

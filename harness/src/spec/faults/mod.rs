@@ -21,9 +21,9 @@ pub use tolerated::{DEFAULT_FAULTS, with_rate_of_applications};
 
 use super::TestSpec;
 use cluster::HarnessError;
-use history::internal::{ANY_PLACE, CallTrigger, Fault, Trigger};
-use history::{AwaitedEvent, Event, History, Phase, Rng, Time};
-use nemesis::internal::{Registry, Request, Step};
+use history::internal::{ANY_PLACE, CallTrigger, Trigger};
+use history::{AwaitedEvent, Event, Fault, History, Phase, Rng, Time};
+use nemesis::{Registry, Request, Step};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -103,8 +103,8 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
                 begin = entry.time;
             }
             Event::Inject(fault) if in_main_phase => {
-                let fault = Fault::from((**fault).clone());
-                let is_of_strike = if let Fault::Repair(kind) = &fault {
+                let fault = (**fault).clone();
+                let is_of_strike = if let Fault::Repair { kind } = &fault {
                     // The faults of strikes are skipped below, so they are never among the unrepaired ones.
                     !unrepaired.remove(kind)
                 } else {

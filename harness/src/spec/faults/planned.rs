@@ -18,11 +18,9 @@ use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
 use crate::spec::themes::Theme;
 use cluster::{Abilities, HarnessError};
-use history::internal::{End, Kind, Trigger};
+use history::internal::{End, Trigger};
 use history::{FaultKind, Rng};
-use nemesis::internal::{
-    Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe,
-};
+use nemesis::{Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -40,17 +38,17 @@ pub struct PlannedFaults {
     /// The faults as a list for `--nemesis`; `none` if the run follows a given plan.
     pub nemesis: String,
     /// The kinds of faults that the run injects.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FaultKind>,
     /// The plan of the run: which fault is injected when.
     pub plan: Plan,
     /// The average duration of a fault, and the average time from the beginning of one fault to that of the
     /// next.
     pub interval: Duration,
     /// The requested faults that the target does not support, with the reason.
-    pub missing: BTreeMap<Kind, String>,
+    pub missing: BTreeMap<FaultKind, String>,
     /// The faults that would have been chosen for the user, but not with this system, target or number of
     /// nodes; with the reason.
-    pub left_out: BTreeMap<Kind, String>,
+    pub left_out: BTreeMap<FaultKind, String>,
     /// Whether only the seed chose the kinds, so that none of them has to take effect.
     pub optional: bool,
     /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
@@ -117,17 +115,21 @@ impl PlannedFaults {
 
     /// Returns whether one of the faults has this need.
     pub fn needs(&self, need: Need) -> bool {
-        self.kinds.iter().any(|kind| describe(kind).needs.contains(&need))
+        self.kinds.iter().any(|kind| describe(*kind).needs.contains(&need))
     }
 
-    /// Returns those kinds that the released types can name.
+    /// Returns the basic ones among the kinds.
     pub fn basic_kinds(&self) -> Vec<FaultKind> {
-        self.kinds.iter().filter_map(Kind::basic).collect()
+        self.kinds.iter().copied().filter(|kind| kind.is_basic()).collect()
     }
 
     /// Returns the names of those kinds that `is_selected` accepts and that must take effect.
-    pub fn required(&self, is_selected: impl Fn(&Kind) -> bool) -> Vec<String> {
-        self.kinds.iter().filter(|kind| !self.optional && is_selected(kind)).map(Kind::to_string).collect()
+    pub fn required(&self, is_selected: impl Fn(&FaultKind) -> bool) -> Vec<String> {
+        self.kinds
+            .iter()
+            .filter(|kind| !self.optional && is_selected(kind))
+            .map(FaultKind::to_string)
+            .collect()
     }
 }
 
@@ -145,8 +147,7 @@ impl FaultPlanner<'_> {
         self.check_strikes()?;
 
         // Remove the kinds that the target does not support. That is an error without `--allow-missing`.
-        let mut kinds: BTreeSet<Kind> =
-            schedule.requests().map(|request| request.intent.kind.clone()).collect();
+        let mut kinds: BTreeSet<FaultKind> = schedule.requests().map(|request| request.intent.kind).collect();
         kinds.extend(given_steps.iter().map(|step| step.action.kind()));
         let missing = self.missing(&kinds)?;
         kinds.retain(|kind| !missing.contains_key(kind));
@@ -324,7 +325,7 @@ impl FaultPlanner<'_> {
         let is_application = is_application(self.system);
         faults.retain(|fault| {
             let kind = &fault.intent.kind;
-            is_default(kind) || replaces_pods(kind) || (is_application && kind.basic().is_none())
+            is_default(kind) || replaces_pods(kind) || (is_application && !kind.is_basic())
         });
 
         let sparse = self.lacks_replicas();
@@ -343,7 +344,7 @@ impl FaultPlanner<'_> {
     fn has_only_requests(self, requested: &RequestedFaults) -> bool {
         let has_turn = matches!(requested, RequestedFaults::Tolerated)
             && self.spec.seed.is_some_and(|seed| matches!(seed % 4, 1 | 2));
-        has_turn && is_application(self.system) && self.support.check(&Kind::built_in("request")).is_ok()
+        has_turn && is_application(self.system) && self.support.check(&FaultKind::Request).is_ok()
     }
 
     /// Returns the interval of faults. The services of an application take seconds to come back.
@@ -390,9 +391,14 @@ impl FaultPlanner<'_> {
 
     /// Checks that the system and the target support the kind, the trigger `when` and the link ends of a
     /// fault. Both requested faults and the steps of a given plan have these parts.
-    fn check_parts(self, kind: &Kind, intent: Option<&Intent>, when: Option<Trigger>) -> Result<(), String> {
-        // Only the spellings of older files can name a fault that the definition lacks.
-        if kind.is_own() && !self.system.application().own.faults().contains_key(kind.name()) {
+    fn check_parts(
+        self,
+        kind: &FaultKind,
+        intent: Option<&Intent>,
+        when: Option<Trigger>,
+    ) -> Result<(), String> {
+        // Only the objects of a plan and the tables of a nemesis file can name a fault that the definition lacks.
+        if kind.is_custom() && !self.system.application().own.faults().contains_key(kind.name()) {
             return Err(format!("{} has no [[fault]] {:?}", self.system.name(), kind.name()));
         }
 
@@ -432,7 +438,7 @@ impl FaultPlanner<'_> {
 
     /// Returns the kinds that the cluster does not support, each with the reason. Without `--allow-missing`,
     /// such a kind is an error.
-    fn missing(self, kinds: &BTreeSet<Kind>) -> Result<BTreeMap<Kind, String>, HarnessError> {
+    fn missing(self, kinds: &BTreeSet<FaultKind>) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
         let mut missing = BTreeMap::new();
         for kind in kinds {
             let Err(why) = self.support.check(kind) else { continue };
@@ -440,14 +446,14 @@ impl FaultPlanner<'_> {
                 let advice = "`tribunal doctor` shows what each target supports; --allow-missing continues without this fault.";
                 return Err(HarnessError::new(format!("inject {kind}"), why).advise(advice));
             }
-            missing.insert(kind.clone(), why);
+            missing.insert(*kind, why);
         }
         Ok(missing)
     }
 
     /// Returns the kinds that are left out although the user did not exclude them, each with the reason.
-    fn left_out(self, requested: &RequestedFaults) -> Result<BTreeMap<Kind, String>, HarnessError> {
-        let wanted: fn(&Kind) -> bool = match requested {
+    fn left_out(self, requested: &RequestedFaults) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
+        let wanted: fn(&FaultKind) -> bool = match requested {
             RequestedFaults::Default => is_default,
             RequestedFaults::Tolerated => |_| true,
             RequestedFaults::Listed(file) if file.list.faults == Selection::All => |_| true,
@@ -476,7 +482,7 @@ pub fn has_outside_load(spec: &TestSpec, system: &SystemSpec) -> bool {
 }
 
 /// Returns whether a step is the repair of faults of this kind.
-fn repairs(step: &Step, kind: &Kind) -> bool {
+fn repairs(step: &Step, kind: &FaultKind) -> bool {
     step.action.is_repair() && step.action.kind() == *kind
 }
 

@@ -9,10 +9,8 @@ use super::tolerated::documented_faults;
 use crate::spec::preset;
 use checkers::{FaultSpan, fault_spans};
 use cluster::Abilities;
-use history::internal::{HOLD, Kind};
 use history::{Fault, FaultKind, History, NodeId};
-use nemesis::Selector;
-use nemesis::internal::{Intent, Request};
+use nemesis::{Intent, Request, Selector};
 use std::collections::BTreeSet;
 use systems::internal::SystemSpec;
 
@@ -47,8 +45,8 @@ fn promised_faults(system: &SystemSpec, support: &Abilities) -> Vec<Request> {
 
 /// Returns whether a system must recover from the fault of `span`, which is one of `all` faults of the run.
 fn is_promised(span: &FaultSpan<'_>, all: &[FaultSpan<'_>], promised: &[Request], nodes: u16) -> bool {
-    let kind = Kind::of(span.fault);
-    if kind.name() == HOLD {
+    let kind = span.fault.kind();
+    if kind == FaultKind::Hold {
         return true;
     }
     if LASTING.iter().any(|lasting| kind == *lasting) {

@@ -7,10 +7,10 @@ use super::registry;
 use crate::backends::interface::Disks;
 use crate::spec::{Faults, Input, TestSpec, preset};
 use cluster::HarnessError;
-use history::internal::{Kind, Trigger};
+use history::internal::Trigger;
 use history::suggest;
 use history::{FaultKind, MessageKind, Rng};
-use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
+use nemesis::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
 use std::path::Path;
 use systems::internal::SystemSpec;
 
@@ -120,19 +120,19 @@ impl RequestedFaults {
     pub fn needs(&self, need: Need) -> bool {
         match self {
             RequestedFaults::Default => {
-                super::DEFAULT_FAULTS.iter().any(|kind| describe(&(*kind).into()).needs.contains(&need))
+                super::DEFAULT_FAULTS.iter().any(|kind| describe(*kind).needs.contains(&need))
             }
             RequestedFaults::Tolerated => true,
             RequestedFaults::Listed(file) => file.list.faults.needs(need) || file.list.last.needs(need),
             RequestedFaults::Plan(plan) => {
-                plan.0.iter().any(|step| describe(&step.action.kind()).needs.contains(&need))
+                plan.0.iter().any(|step| describe(step.action.kind()).needs.contains(&need))
             }
         }
     }
 
     /// Returns whether one of the faults may be a power cut.
     pub fn may_cut_power(&self) -> bool {
-        let crash = Kind::from(FaultKind::Crash);
+        let crash = FaultKind::Crash;
         match self {
             RequestedFaults::Default | RequestedFaults::Tolerated => self.needs(Need::LossyDisks),
             RequestedFaults::Listed(file) => selections(file)
@@ -144,7 +144,7 @@ impl RequestedFaults {
 
     /// Returns the kinds that are named, by the user or else by the guarantees of the system. `all` names
     /// none.
-    pub fn named_kinds(&self, system: &SystemSpec) -> Vec<Kind> {
+    pub fn named_kinds(&self, system: &SystemSpec) -> Vec<FaultKind> {
         match self {
             RequestedFaults::Default => {
                 documented_kinds(system).into_iter().filter(super::tolerated::is_default).collect()
@@ -224,12 +224,12 @@ fn named_requests(file: &NemesisFile) -> impl Iterator<Item = &Request> {
 }
 
 /// Returns the kinds that a selection names. `all` names none.
-fn kinds_in(selection: &Selection) -> Vec<Kind> {
-    selection.or_all(&[]).iter().map(|request| request.intent.kind.clone()).collect()
+fn kinds_in(selection: &Selection) -> Vec<FaultKind> {
+    selection.or_all(&[]).iter().map(|request| request.intent.kind).collect()
 }
 
 /// Returns the kinds that the guarantees of a system name.
-fn documented_kinds(system: &SystemSpec) -> Vec<Kind> {
+fn documented_kinds(system: &SystemSpec) -> Vec<FaultKind> {
     match registry(system).parse_selection(&system.survives()) {
         Ok(selection) => kinds_in(&selection),
         Err(_) => Vec::new(),

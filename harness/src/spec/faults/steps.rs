@@ -6,11 +6,9 @@
 use super::registry;
 use crate::spec::TestSpec;
 use cluster::HarnessError;
-use history::internal::{Fault, Kind};
-use history::{Rng, Time};
+use history::{Fault, FaultKind, Rng, Time};
 use linux::net::internal::{Failures, Status, Tampering};
-use nemesis::Selector;
-use nemesis::internal::{Intent, Plan, Request, Step, describe};
+use nemesis::{Intent, Plan, Request, Selector, Step};
 use systems::internal::SystemSpec;
 
 /// The value for a run in which no request fails.
@@ -26,10 +24,7 @@ type Failure = (Tampering, Status);
 
 /// Returns the plan of a run with `--step`. Its only fault lists the requests.
 pub(super) fn plan() -> Plan {
-    Plan(vec![Step::inject(
-        Time::ZERO,
-        Intent::new(describe(&Kind::built_in("request"))).variant("list").of(Selector::All),
-    )])
+    Plan(vec![Step::inject(Time::ZERO, Intent::new(FaultKind::Request).variant("list").of(Selector::All))])
 }
 
 /// Returns the failures that `--step` names, by the number of the request.
@@ -58,9 +53,9 @@ fn parse(text: &str, system: &SystemSpec) -> Result<(u32, Failure), String> {
 }
 
 /// Returns what a fault does to a request. Returns `None` for other kinds of faults, and for a fault that
-/// chooses its time, its nodes or its requests itself.
+/// has no variant, or chooses its time, its nodes or its requests itself.
 fn failure_of(fault: Request) -> Option<Failure> {
-    if fault.intent.kind.name() != "request" || fault.when.is_some() || fault.has_own_timing() {
+    if fault.intent.variant.is_none() || fault.when.is_some() || fault.has_own_timing() {
         return None;
     }
     let intent = fault.intent;
@@ -70,7 +65,7 @@ fn failure_of(fault: Request) -> Option<Failure> {
 
     let parameters = intent.parameters.clone().drawn(&mut Rng::new(0));
     match (Intent { parameters, ..intent }).record(Vec::new()) {
-        Fault::Open(fault) => live::internal::failure_of(&fault),
+        Fault::Request { variant, .. } => live::internal::failure_of(&variant).ok(),
         _ => None,
     }
 }

@@ -3,15 +3,14 @@
 //!
 //! A *strike* is a fault that waits, from a given time on, until a thread reaches a *place* in a program, as
 //! in `2.5s:kill:held=150ms@function:flush`. A *hold* only stops the thread there for a while. A *hit* is the
-//! moment at which a strike meets its place; the history records it as a fault of the kind `HOLD`.
+//! moment at which a strike meets its place; the history records it as a [`Fault::Hold`].
 
 use super::registry;
 use crate::spec::TestSpec;
 use cluster::HarnessError;
-use history::internal::{Fault, HOLD, Kind, STRIKE};
-use history::{Event, History, NodeId, Time};
+use history::{Event, Fault, History, NodeId, Time};
 use linux::virtual_time::internal::Ambush;
-use nemesis::internal::{Registry, Strike};
+use nemesis::{Registry, Strike};
 use systems::internal::SystemSpec;
 
 /// The value of `--strike` for a run without strikes that otherwise equals a run with them.
@@ -55,21 +54,15 @@ pub fn ambush(strike: &Strike) -> Ambush {
 
 /// Returns the text of the strike, the place and the node, if a fault is the record of a hit.
 pub fn of_hold(fault: &Fault) -> Option<(&str, &str, NodeId)> {
-    let Fault::Open(hold) = fault else { return None };
-    if hold.kind != Kind::built_in(HOLD) {
-        return None;
-    }
-    let strike = hold.parameters.get(STRIKE)?.as_str()?;
-    let place = hold.parameters.get("at")?.as_str()?;
-    Some((strike, place, *hold.nodes.first()?))
+    let Fault::Hold { nodes, hit: Some(hit) } = fault else { return None };
+    Some((&hit.strike, &hit.place, *nodes.first()?))
 }
 
 /// Returns the time, the text of the strike and the exact place of each hit in a history.
 pub fn of_hits(history: &History) -> impl Iterator<Item = (Time, String, String)> {
     history.entries().iter().filter_map(|entry| {
         let Event::Inject(fault) = &entry.event else { return None };
-        let fault = Fault::from((**fault).clone());
-        let (strike, place, _) = of_hold(&fault)?;
+        let (strike, place, _) = of_hold(fault)?;
         Some((entry.time, strike.to_owned(), place.to_owned()))
     })
 }

@@ -3,7 +3,7 @@ use crate::cli::spec_of_words;
 use crate::spec::{Faults, Input};
 use cluster::Abilities;
 use history::{FaultKind, MessageKind};
-use nemesis::internal::Need;
+use nemesis::Need;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ fn planned_with(args: &[&str]) -> Result<PlannedFaults, HarnessError> {
 
 fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, HarnessError> {
     let args = spec_of_words(&[&[system], args].concat());
-    let mut faults: BTreeMap<history::internal::Kind, _> =
-        FaultKind::ALL.into_iter().map(|kind| (kind.into(), Ok(()))).collect();
-    faults.insert(FaultKind::Crash.into(), Err("no power switch".to_owned()));
+    let mut faults: BTreeMap<history::FaultKind, _> =
+        FaultKind::BASIC.into_iter().map(|kind| (kind, Ok(()))).collect();
+    faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
     let support = Abilities { faults, ..Abilities::default() };
 
     let system = systems::internal::find(system)?;
@@ -61,11 +61,14 @@ fn unsupported_faults_are_refused_without_allow_missing() {
     assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
     let asked_for = planned_with(&["--nemesis", "kill,crash", "--allow-missing"]).unwrap();
     assert_eq!(asked_for.kinds, [FaultKind::Kill]);
-    assert_eq!(asked_for.missing.get(&FaultKind::Crash.into()).map(String::as_str), Some("no power switch"));
+    assert_eq!(asked_for.missing.get(&FaultKind::Crash).map(String::as_str), Some("no power switch"));
     assert!(asked_for.plan.0.iter().all(|step| step.action.kind() == FaultKind::Kill));
     assert!(!asked_for.plan.0.is_empty());
     let all = planned_with(&["--nemesis", "all"]).unwrap();
-    let can: Vec<FaultKind> = FaultKind::survivable().filter(|kind| *kind != FaultKind::Crash).collect();
+    let can: Vec<FaultKind> = FaultKind::BASIC
+        .into_iter()
+        .filter(|kind| ![FaultKind::Crash, FaultKind::Damage].contains(kind))
+        .collect();
     assert!(
         all.kinds == can && all.missing.is_empty(),
         "all that the target supports and a correct system survives"
@@ -136,7 +139,7 @@ fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
     let system = systems::internal::find("raft").unwrap();
     let rng = Rng::new(1);
     let support =
-        Abilities { faults: FaultKind::ALL.map(|kind| (kind.into(), Ok(()))).into(), ..Abilities::default() };
+        Abilities { faults: FaultKind::BASIC.map(|kind| (kind, Ok(()))).into(), ..Abilities::default() };
     let planner = FaultPlanner { spec: &spec, system: &system, nodes: 5, support: &support };
     let from_file = planner.plan(&RequestedFaults::parse(&spec, &system, 5, &rng).unwrap(), &rng).unwrap();
 

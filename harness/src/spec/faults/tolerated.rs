@@ -10,11 +10,9 @@ use super::requested::with_hint;
 use crate::spec::{DEFAULT_RATE, Faults, TestSpec, preset};
 use cluster::{Abilities, HarnessError};
 use history::FaultKind;
-use history::internal::Kind;
-use nemesis::internal::{
-    Effect, FAULT_TYPES, Intent, Need, NumberRange, Request, Selection, Setting, describe,
+use nemesis::{
+    DurationRange, Effect, Intent, Need, NumberRange, Request, Selection, Selector, Setting, describe,
 };
-use nemesis::{DurationRange, Selector};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -24,8 +22,8 @@ pub const DEFAULT_FAULTS: [FaultKind; 4] =
     [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Packets];
 
 /// Returns whether a kind is among [`DEFAULT_FAULTS`].
-pub(super) fn is_default(kind: &Kind) -> bool {
-    kind.basic().is_some_and(|kind| DEFAULT_FAULTS.contains(&kind))
+pub(super) fn is_default(kind: &FaultKind) -> bool {
+    DEFAULT_FAULTS.contains(kind)
 }
 
 /// The additional faults of every application: a request is lost, its reply is lost or late, or connections
@@ -70,7 +68,7 @@ pub(super) fn crash_loops(system: &SystemSpec) -> Vec<Request> {
     let mut loops = Vec::new();
     for (_, nodes) in system.application().roles.iter() {
         if nodes.len() == 1 {
-            let kill = Intent::new(describe(&FaultKind::Kill.into()));
+            let kill = Intent::new(FaultKind::Kill);
             loops.push(kill.variant("loop").of(Selector::These(nodes.to_vec())).into());
         }
     }
@@ -89,7 +87,7 @@ pub(super) fn documented_faults(
 
     let selection = parse_documented(&survives, system)?;
 
-    let in_all = FAULT_TYPES.iter().filter(|description| description.is_in_all).map(Request::any);
+    let in_all = FaultKind::built_in().filter(|kind| describe(*kind).is_in_all).map(Request::any);
     let all: Vec<Request> = in_all.filter(|request| support.check(&request.intent.kind).is_ok()).collect();
     let mut documented = selection.or_all(&all).to_vec();
     if is_application(system) {
@@ -112,26 +110,26 @@ fn parse_documented(list: &str, system: &SystemSpec) -> Result<Selection, Harnes
 }
 
 /// Returns whether a kind is `pod`, the fault that only Kubernetes offers.
-pub(super) fn replaces_pods(kind: &Kind) -> bool {
-    *kind == Kind::built_in("pod")
+pub(super) fn replaces_pods(kind: &FaultKind) -> bool {
+    *kind == FaultKind::Pod
 }
 
 /// Returns a `pod` fault for each documented kill, unless the system documents `pod` faults itself. On
 /// Kubernetes, the replacement of a pod is routine.
 fn replacements(documented: &[Request], system: &SystemSpec, support: &Abilities) -> Vec<Request> {
-    let pod = Kind::built_in("pod");
+    let pod = FaultKind::Pod;
     if support.check(&pod).is_err() || documented.iter().any(|fault| replaces_pods(&fault.intent.kind)) {
         return Vec::new();
     }
 
     // `all` stands only for the supported faults, and without privileges no kill is among them.
     if system.survives().split(',').any(|fault| fault.trim() == "all") {
-        return vec![Request::any(describe(&pod))];
+        return vec![Request::any(pod)];
     }
     let kills = documented
         .iter()
         .filter(|fault| fault.intent.kind == FaultKind::Kill && fault.intent.variant.is_none());
-    kills.map(|kill| Intent { of: kill.intent.of.clone(), ..Intent::new(describe(&pod)) }.into()).collect()
+    kills.map(|kill| Intent { of: kill.intent.of.clone(), ..Intent::new(pod) }.into()).collect()
 }
 
 /// Returns a range for each timeout that a system names, from a little less to a little more than the
@@ -221,16 +219,15 @@ pub(super) fn obstacle(
 
 /// Returns those of the `wanted` kinds of which no fault can be chosen for the user, each with the reason.
 pub(super) fn left_out(
-    wanted: impl Fn(&Kind) -> bool,
+    wanted: impl Fn(&FaultKind) -> bool,
     system: &SystemSpec,
     nodes: u16,
     support: &Abilities,
-) -> Result<BTreeMap<Kind, String>, HarnessError> {
+) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
     let documented = documented_faults(system, support)?;
     let mut reasons = BTreeMap::new();
-    for description in FAULT_TYPES.iter() {
-        let kind = Kind::built_in(description.name);
-        if !wanted(&kind) || describe(&kind).effect == Effect::Data {
+    for kind in FaultKind::built_in() {
+        if !wanted(&kind) || describe(kind).effect == Effect::Data {
             continue;
         }
 

@@ -4,7 +4,7 @@ use super::Length;
 use super::parse::parse_length;
 use crate::spec::faults::with_hint;
 use history::{NodeId, Rng};
-use nemesis::internal::{Plan, Registry, Step};
+use nemesis::{Plan, Registry, Step};
 use std::time::Duration;
 
 /// The characters between the words of a fault.

@@ -8,7 +8,7 @@ use crate::spec::{TestSpec, guarantees, setup};
 use history::internal::CallName;
 use history::suggest;
 use history::{Call, CallKind, Mop, NodeId, Rng};
-use nemesis::internal::{Plan, Registry};
+use nemesis::{Plan, Registry};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use systems::internal::SystemSpec;

@@ -77,7 +77,7 @@ fn stored_plans_can_be_followed() {
         let copy = directory.path().join(run_directory).join("plan.json");
 
         // The copy is in today's notation.
-        let steps = |file: &Path| nemesis::Plan::read(&fs::read_to_string(file).unwrap(), 3).unwrap();
+        let steps = |file: &Path| nemesis::Plan::read_stored(&fs::read_to_string(file).unwrap()).unwrap();
         assert_eq!(steps(&copy), steps(&plan), "{name}: the stored plan has the steps that were read");
     }
 }

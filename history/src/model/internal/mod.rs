@@ -4,7 +4,6 @@
 mod call_name;
 mod end;
 mod evidence;
-mod fault;
 mod place;
 mod traffic;
 mod trigger;
@@ -13,8 +12,7 @@ pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;
 pub use evidence::{Evidence, FIRST_START_LOSSES, Fact, FaultResult};
-pub use fault::{Fault, Kind, OpenFault};
-pub use place::{ANY_PLACE, HOLD, PLACES_IN_CODE, PLACES_OF_ROLES, PlaceTrigger, STRIKE, SYNC_BEGINS};
+pub use place::{ANY_PLACE, PLACES_IN_CODE, PLACES_OF_ROLES, PlaceTrigger, SYNC_BEGINS};
 pub use traffic::ServiceTraffic;
 pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};
 

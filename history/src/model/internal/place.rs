@@ -7,18 +7,11 @@
 //! Each time that a thread reaches a place is a *visit*. To *hold* the thread is to stop it there while the
 //! other threads go on. A *strike* is a fault that is injected at a place.
 
-use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use crate::model::interned;
 use std::time::Duration;
 
 /// The trigger for a place that the seed chooses among those that a program passes.
 pub const ANY_PLACE: &str = "held";
-/// The name of the kind of fault that holds a thread. A history records one such fault for each strike in a
-/// server, with the parameter [`STRIKE`].
-pub const HOLD: &str = "hold";
-/// The parameter of a recorded hold that contains the text of the fault with which the strike can be
-/// repeated.
-pub const STRIKE: &str = "strike";
 /// The pseudo message kind that stands for the beginning of a disk sync in a simulated protocol.
 pub const SYNC_BEGINS: &str = "disk-sync";
 
@@ -44,23 +37,13 @@ pub struct PlaceTrigger {
 impl PlaceTrigger {
     /// Parses the name of a place; `None` if the text does not name one.
     pub fn named(text: &str) -> Option<PlaceTrigger> {
-        // Names are interned and leaked, so that triggers can be `Copy`. A process uses only a few different
-        // names.
-        static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-
         let is_place = match text.split_once(':') {
             Some((kind, name)) => {
                 (PLACES_IN_CODE.contains(&kind) || PLACES_OF_ROLES.contains(&kind)) && !name.is_empty()
             }
             None => text == ANY_PLACE,
         };
-        if !is_place {
-            return None;
-        }
-        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = names.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
-        names.insert(place);
-        Some(PlaceTrigger { place, nth: None, held: None, after: None })
+        is_place.then(|| PlaceTrigger { place: interned(text), nth: None, held: None, after: None })
     }
 
     /// Returns the role and the kind of messages, if it is a place of a simulated protocol.

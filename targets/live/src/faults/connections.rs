@@ -13,64 +13,18 @@
 
 use super::namespaces::{in_namespaces, view};
 use super::tampering::{self, Scope};
-use super::{Injector, Mechanism, PendingResult, at_once, conclusion, lasting, requests};
+use super::{Injector, PendingResult, at_once, conclusion, requests};
 use crate::cluster_state::ClusterState;
 use crate::control::namespaces::NamespaceRequest;
 use crate::node::ProcessState;
 use crate::platform::PORTS;
-use history::internal::{End, FaultResult, OpenFault};
-use history::{NodeId, fact};
+use history::internal::{End, FaultResult};
+use history::{ConnectionFault, Connections, Fault, NodeId, Requests, fact};
 use linux::net::internal::{Status, Tampering};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::net::IpAddr;
 use std::sync::Arc;
-
-pub const CONNECTIONS: Mechanism = Mechanism {
-    kind: KIND,
-    check: tampering::check,
-    inject,
-    repair: |injector| lasting::repair(injector, KIND, requests::WHAT_IS_HIT),
-};
-
-const KIND: &str = "connection";
-
-/// What a fault does to connections.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Variant {
-    /// Connections with other nodes are reset.
-    Reset,
-    /// Connections with clients are reset.
-    ResetClients,
-    /// New connections are refused, while open ones go on.
-    Refuse,
-    /// Connections are opened, but carry no data.
-    Stall,
-    /// The server forgets its connections, and its callers get no reset.
-    HalfOpen,
-}
-
-impl Variant {
-    /// Parses the variant of a fault. The error names an unknown word.
-    fn parse(word: Option<&str>) -> Result<Variant, String> {
-        match word {
-            None | Some("reset") => Ok(Variant::Reset),
-            Some("reset-clients") => Ok(Variant::ResetClients),
-            Some("refuse") => Ok(Variant::Refuse),
-            Some("stall") => Ok(Variant::Stall),
-            Some("half-open") => Ok(Variant::HalfOpen),
-            Some(unknown) => Err(format!("connections have no fault {unknown}")),
-        }
-    }
-
-    /// Returns whether the kernel must pass the packets of the connections to this process.
-    fn needs_queue(self) -> bool {
-        match self {
-            Variant::Reset | Variant::ResetClients => false,
-            Variant::Refuse | Variant::Stall | Variant::HalfOpen => true,
-        }
-    }
-}
 
 /// The peers whose connections with a server are reset.
 #[derive(Clone, Copy)]
@@ -99,54 +53,55 @@ impl Peers {
     }
 }
 
-fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let variant = match Variant::parse(fault.variant.as_deref()) {
-        Ok(variant) => variant,
-        Err(why) => return at_once(FaultResult::Skipped(why)),
-    };
-
+/// Injects a fault, which has this variant and applies to these connections.
+pub fn inject(
+    injector: &Arc<Injector>,
+    fault: &Fault,
+    variant: ConnectionFault,
+    connections: &Connections,
+) -> PendingResult {
     let hosts = &injector.cluster.hosts;
+    let needs_queue = !matches!(variant, ConnectionFault::Reset | ConnectionFault::ResetClients);
     // The kernel of this machine is checked only if the nodes run on it and are not simulated.
-    let needs_local_queue = variant.needs_queue() && hosts.starts_children() && hosts.simulation().is_none();
+    let needs_local_queue = needs_queue && hosts.starts_children() && hosts.simulation().is_none();
     if let Err(why) = tampering::check_queue(needs_local_queue) {
         return at_once(FaultResult::Skipped(why));
     }
 
-    begin(injector, &fault, variant).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+    begin(injector, fault, variant, connections)
+        .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
 /// Injects a variant with the mechanism that it needs.
 fn begin(
     injector: &Arc<Injector>,
-    fault: &OpenFault,
-    variant: Variant,
+    fault: &Fault,
+    variant: ConnectionFault,
+    connections: &Connections,
 ) -> Result<PendingResult, Box<dyn Error>> {
+    let tamper = |tampering| {
+        requests::begin(injector, fault, connections, &Requests::default(), tampering, Status::default())
+    };
     match variant {
-        Variant::Reset | Variant::ResetClients => reset_all(&injector.cluster, fault, variant).map(at_once),
-        Variant::Refuse => requests::begin(injector, fault, Tampering::Refuse, Status::default()),
-        Variant::Stall => requests::begin(injector, fault, Tampering::Stall, Status::default()),
-        Variant::HalfOpen => {
-            // Drop the server's RST segments first, so that its callers do not notice the destroyed sockets.
-            // The result of this step is discarded, because the fault's evidence is the destroyed sockets.
-            drop(requests::begin(injector, fault, Tampering::DropResets, Status::default())?);
-            reset_all(&injector.cluster, fault, variant).map(at_once)
-        }
+        ConnectionFault::Refuse => return tamper(Tampering::Refuse),
+        ConnectionFault::Stall => return tamper(Tampering::Stall),
+        // Drop the server's RST segments first, so that its callers do not notice the destroyed sockets. The
+        // result of this step is discarded, because the fault's evidence is the destroyed sockets.
+        ConnectionFault::HalfOpen => drop(tamper(Tampering::DropResets)?),
+        ConnectionFault::Reset | ConnectionFault::ResetClients => {}
     }
+    let scope = Scope::of(&injector.cluster, &fault.victims(), connections)?;
+    Ok(at_once(reset_all(&injector.cluster, &scope, variant)))
 }
 
 /// Resets the connections of each node that a fault names. The fault is skipped if no node had a connection
 /// to reset.
-fn reset_all(
-    cluster: &ClusterState,
-    fault: &OpenFault,
-    variant: Variant,
-) -> Result<FaultResult, Box<dyn Error>> {
-    let scope = Scope::of(cluster, fault)?;
-    let is_half_open = variant == Variant::HalfOpen;
+fn reset_all(cluster: &ClusterState, scope: &Scope, variant: ConnectionFault) -> FaultResult {
+    let is_half_open = variant == ConnectionFault::HalfOpen;
     // A half-open fault, and a fault that names links or a port, affects only the connections that the server
     // has accepted. Other faults also reset the connections that the node has opened.
     let accepted_only = is_half_open || scope.is_narrowed;
-    let peers = if variant == Variant::ResetClients {
+    let peers = if variant == ConnectionFault::ResetClients {
         Peers::Clients
     } else if accepted_only {
         Peers::Callers
@@ -161,7 +116,7 @@ fn reset_all(
     for (node, callers) in &scope.callers {
         let node = *node;
         let ends: Vec<_> = callers.iter().copied().filter(|end| peers.contains(*end)).collect();
-        match reset(cluster, &scope, node, &ends, accepted_only) {
+        match reset(cluster, scope, node, &ends, accepted_only) {
             Ok(None) => skip_reasons.push(format!("{node} is down")),
             Ok(Some(0)) => skip_reasons.push(format!("{node} has no connection with {others}")),
             Ok(Some(count)) => {
@@ -178,11 +133,11 @@ fn reset_all(
             Err(why) => doubts.push(format!("{node}: {why}")),
         }
     }
-    Ok(if seen.is_empty() && doubts.is_empty() {
+    if seen.is_empty() && doubts.is_empty() {
         FaultResult::skipped(&skip_reasons)
     } else {
         conclusion(seen, doubts)
-    })
+    }
 }
 
 /// Resets the connections between `node` and the peers `others`. With `accepted_only`, it resets only those
@@ -218,24 +173,4 @@ fn reset(
     // The control port is spared, because the harness reads the status of the node over it.
     let ports = if accepted_only { Some(scope.ports(&network)) } else { None };
     Ok(in_namespaces(cluster, NamespaceRequest::Reset { node, peers, ports, spared: PORTS.control })?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_variant_is_parsed_and_the_default_is_a_reset() {
-        assert_eq!(Variant::parse(None), Ok(Variant::Reset));
-        assert_eq!(Variant::parse(Some("reset")), Ok(Variant::Reset));
-        assert_eq!(Variant::parse(Some("reset-clients")), Ok(Variant::ResetClients));
-        assert_eq!(Variant::parse(Some("refuse")), Ok(Variant::Refuse));
-        assert_eq!(Variant::parse(Some("stall")), Ok(Variant::Stall));
-        assert_eq!(Variant::parse(Some("half-open")), Ok(Variant::HalfOpen));
-    }
-
-    #[test]
-    fn a_misspelt_variant_is_named_and_resets_nothing() {
-        assert_eq!(Variant::parse(Some("stal")), Err("connections have no fault stal".to_owned()));
-    }
 }

@@ -2,27 +2,17 @@
 //! chosen point in its program. The simulator begins and ends holds by itself, so this module injects
 //! nothing: it records each hit of a place as a fault in the history.
 
-use super::{Mechanism, at_once};
 use crate::cluster_state::ClusterState;
+use crate::platform::Platform;
 use cluster::ClusterEvent;
-use history::internal::{Evidence, Fault, FaultResult, HOLD, Kind, OpenFault, STRIKE};
-use history::{NodeId, fact};
+use history::internal::FaultResult;
+use history::{Fault, NodeId, StrikeHit, fact};
 use linux::virtual_time::internal::{Answer, PlaceHit, Request};
 
-pub const HOLDS: Mechanism = Mechanism {
-    kind: HOLD,
-    check: |platform| {
-        if platform.is_simulated() {
-            Ok(())
-        } else {
-            Err("it needs --on sim and a system with a definition".to_owned())
-        }
-    },
-    inject: |_, _| at_once(FaultResult::Skipped("a hold needs a place".to_owned())),
-    repair: |_| {
-        at_once(FaultResult::Installed(Evidence::of("released", "each hold ends by itself".to_owned())))
-    },
-};
+pub fn check(platform: &dyn Platform) -> Result<(), String> {
+    let advice = "it needs --on sim and a system with a definition";
+    if platform.is_simulated() { Ok(()) } else { Err(advice.to_owned()) }
+}
 
 /// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this
 /// process.

@@ -7,8 +7,8 @@
 //! its result only then: doubtful if it has a doubtful hit, and otherwise skipped.
 
 use super::{Injector, PendingResult};
-use history::fact;
-use history::internal::{Evidence, FaultResult, OpenFault};
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, FaultKind, fact};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,12 +22,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_FACTS: usize = 2_000;
 const MAX_NAMED: usize = 5;
 
-/// The faults that are in force, by the names of their kinds.
+/// The faults that are in force, by kind.
 #[derive(Default)]
-pub struct LastingFaults(Mutex<BTreeMap<String, Vec<Lasting>>>);
+pub struct LastingFaults(Mutex<BTreeMap<FaultKind, Vec<Lasting>>>);
 
 struct Lasting {
-    fault: OpenFault,
+    fault: Fault,
     /// What must be undone before the next fault begins. It is dropped at the repair.
     _guard: Box<dyn Send>,
     /// The task ends the rest of the fault when this is dropped.
@@ -48,7 +48,7 @@ pub struct Hits {
 }
 
 impl LastingFaults {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Lasting>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<FaultKind, Vec<Lasting>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -102,7 +102,7 @@ fn idle() -> FaultResult {
 /// first certain hit, or at that repair, which drops `guard` at once.
 pub fn begin<F>(
     injector: &Injector,
-    fault: &OpenFault,
+    fault: &Fault,
     guard: impl Send + 'static,
     follow: impl FnOnce(Hits) -> F,
 ) -> PendingResult
@@ -113,7 +113,7 @@ where
     let (report, result) = oneshot::channel();
     let task =
         tokio::spawn(follow(Hits { all: Vec::new(), spared: Vec::new(), result: Some(report), ended }));
-    injector.lasting.lock().entry(fault.kind.to_string()).or_default().push(Lasting {
+    injector.lasting.lock().entry(fault.kind()).or_default().push(Lasting {
         fault: fault.clone(),
         _guard: Box::new(guard),
         _alive: alive,
@@ -124,14 +124,14 @@ where
 }
 
 /// Ends the faults of a kind, and names what they have hit. `what` is the word for these things.
-pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingResult {
-    end(injector.lasting.lock().remove(kind).unwrap_or_default(), what)
+pub fn repair(injector: &Injector, kind: FaultKind, what: &'static str) -> PendingResult {
+    end(injector.lasting.lock().remove(&kind).unwrap_or_default(), what)
 }
 
 /// Ends one fault, and leaves the others of its kind.
-pub fn repair_alone(injector: &Injector, fault: &OpenFault, what: &'static str) -> PendingResult {
+pub fn repair_alone(injector: &Injector, fault: &Fault, what: &'static str) -> PendingResult {
     let mut all = injector.lasting.lock();
-    let of_kind = all.entry(fault.kind.to_string()).or_default();
+    let of_kind = all.entry(fault.kind()).or_default();
     let mut repaired = Vec::new();
     if let Some(index) = of_kind.iter().rposition(|lasting| lasting.fault == *fault) {
         repaired.push(of_kind.remove(index));

@@ -39,8 +39,8 @@ pub use requests::failure_of;
 use crate::node::ProcessState;
 use crate::platform::Platform;
 use cluster::ClusterEvent;
-use history::internal::{Evidence, Fault, FaultResult, Kind, OpenFault};
-use history::{Fault as Basic, FaultKind};
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, FaultKind, fact};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -54,30 +54,32 @@ use tracing::Instrument;
 /// from membership changes, the fault is already injected or repaired when a function returns this.
 type PendingResult = Pin<Box<dyn Future<Output = FaultResult> + Send>>;
 
-/// The functions that inject and repair one kind of [`OpenFault`], a fault that histories record as a kind, a
-/// variant and free-form parameters. The crate `nemesis` describes the kinds.
-pub struct Mechanism {
-    /// The name of the kind.
-    pub kind: &'static str,
-    /// Checks that a platform can have such faults. The error says why not, and what to do.
-    pub check: fn(&dyn Platform) -> Result<(), String>,
-    inject: fn(&Arc<Injector>, OpenFault) -> PendingResult,
-    repair: fn(&Arc<Injector>) -> PendingResult,
+/// Checks what a kind of fault needs of a platform. The error says why it cannot have such faults, and what to
+/// do.
+pub fn check(kind: FaultKind, platform: &dyn Platform) -> Result<(), String> {
+    match kind {
+        FaultKind::Partition
+        | FaultKind::Kill
+        | FaultKind::Crash
+        | FaultKind::Pause
+        | FaultKind::Packets
+        | FaultKind::Clock
+        | FaultKind::Disk
+        | FaultKind::Pressure
+        | FaultKind::Damage
+        | FaultKind::Members => platform.check_fault(kind),
+        FaultKind::Connection | FaultKind::Dns => platform.check_node_namespaces(),
+        FaultKind::Request => requests::check(platform),
+        FaultKind::Thread => thread_pauses::check(platform),
+        FaultKind::Hold => holds::check(platform),
+        FaultKind::Pod => platform.check_disruptions(),
+        FaultKind::Custom(_) => Ok(()),
+    }
 }
 
-/// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] = &[
-    connections::CONNECTIONS,
-    requests::REQUESTS,
-    names::NAMES,
-    thread_pauses::PAUSES,
-    holds::HOLDS,
-    pods::PODS,
-];
-
 /// Returns whether a fault of this kind can be repaired while others stay.
-pub fn is_repaired_alone(kind: &Kind) -> bool {
-    [connections::CONNECTIONS.kind, requests::REQUESTS.kind].map(Kind::built_in).contains(kind)
+pub fn is_repaired_alone(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Connection | FaultKind::Request)
 }
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of
@@ -86,7 +88,7 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
     while let Some(fault) = faults.recv().await {
         let with_crash_point = injector.crash_points.of_next_fault(&fault);
         let span = tracing::debug_span!("fault", %fault);
-        let observation = inject(&injector, fault.clone()).instrument(span.clone()).await;
+        let observation = inject(&injector, &fault).instrument(span.clone()).await;
         injector.pending.fetch_sub(1, Ordering::SeqCst);
         injector.cluster.calm.end();
 
@@ -100,29 +102,12 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
 }
 
 /// Injects or repairs a fault.
-async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
+async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
     tracing::debug!("injecting it");
-    let kind = fault.kind();
-    let mechanism = MECHANISMS.iter().find(|mechanism| mechanism.kind == kind.name());
-
-    match (fault, mechanism) {
-        (Fault::Basic(fault), _) => inject_basic(injector, &fault).await,
-        (Fault::Repair(Kind::Basic(kind)), _) => repair_basic(injector, kind).await,
-        (Fault::Open(OpenFault { kind: Kind::Own(name), nodes, .. }), _) => {
-            own::apply(injector, name, Some(nodes))
-        }
-        (Fault::Repair(Kind::Own(name)), _) => own::apply(injector, name, None),
-        (Fault::Open(fault), Some(mechanism)) => match fault.repaired() {
-            Some(earlier) => lasting::repair_alone(injector, &earlier, requests::WHAT_IS_HIT),
-            None => (mechanism.inject)(injector, fault),
-        },
-        (Fault::Repair(_), Some(mechanism)) => (mechanism.repair)(injector),
-        (_, None) => at_once(FaultResult::Skipped(format!("real nodes have no fault {kind}"))),
-    }
-}
-
-async fn inject_basic(injector: &Arc<Injector>, fault: &Basic) -> PendingResult {
-    let stops_nodes = matches!(fault, Basic::Kill { .. } | Basic::Terminate { .. } | Basic::Pause { .. });
+    let stops_nodes = matches!(
+        fault,
+        Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Pause { .. } | Fault::Pod { .. }
+    );
     if let Some(skipped) = pods::too_early(injector)
         && stops_nodes
     {
@@ -130,24 +115,37 @@ async fn inject_basic(injector: &Arc<Injector>, fault: &Basic) -> PendingResult 
     }
 
     match fault {
-        Basic::Cut { links, .. } => links::cut(injector, links),
-        Basic::Impair { links, trouble } => links::impair(injector, links, *trouble),
-        Basic::Kill { nodes } => processes::kill(injector, nodes),
-        Basic::Terminate { nodes } => processes::terminate(injector, nodes),
-        Basic::Start { nodes } => processes::start(injector, nodes).await,
-        Basic::Pause { nodes } => processes::pause(injector, nodes).await,
-        Basic::Resume { nodes } => processes::resume(injector, nodes).await,
-        Basic::Crash { nodes, unsynced } => disks::crash(injector, nodes, *unsynced).await,
-        Basic::Sicken { nodes, illness } => disks::set_disk_faults(injector, nodes, *illness).await,
-        Basic::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(injector, nodes, *jump_ms, *rate_ppm).await,
-        Basic::Press { nodes, pressure } => resource_limits::limit_nodes(injector, nodes, *pressure).await,
-        Basic::Damage { nodes, damage } => data_corruption::corrupt(injector, nodes, damage).await,
-        Basic::Members { .. } => members::start_change(injector, fault),
-        Basic::Repair { kind } => repair_basic(injector, *kind).await,
+        Fault::Cut { links, .. } => links::cut(injector, links),
+        Fault::Impair { links, trouble } => links::impair(injector, links, *trouble),
+        Fault::Kill { nodes } => processes::kill(injector, nodes),
+        Fault::Terminate { nodes } => processes::terminate(injector, nodes),
+        Fault::Start { nodes } => processes::start(injector, nodes).await,
+        Fault::Pause { nodes } => processes::pause(injector, nodes).await,
+        Fault::Resume { nodes } => processes::resume(injector, nodes).await,
+        Fault::Crash { nodes, unsynced } => disks::crash(injector, nodes, *unsynced).await,
+        Fault::Sicken { nodes, illness } => disks::set_disk_faults(injector, nodes, *illness).await,
+        Fault::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(injector, nodes, *jump_ms, *rate_ppm).await,
+        Fault::Press { nodes, pressure } => resource_limits::limit_nodes(injector, nodes, *pressure).await,
+        Fault::Damage { nodes, damage } => data_corruption::corrupt(injector, nodes, damage).await,
+        Fault::Members { .. } => members::start_change(injector, fault),
+        Fault::Connection { variant, connections, .. } => {
+            connections::inject(injector, fault, *variant, connections)
+        }
+        Fault::Request { variant, connections, requests, .. } => {
+            requests::inject(injector, fault, variant, connections, requests)
+        }
+        Fault::Dns { variant, .. } => names::inject(injector, fault, *variant),
+        Fault::Thread { nodes } => thread_pauses::inject(injector, nodes.clone()),
+        Fault::Hold { .. } => at_once(FaultResult::Skipped("a hold needs a place".to_owned())),
+        Fault::Pod { nodes, variant } => pods::inject(injector, nodes.clone(), *variant),
+        Fault::Custom { name, nodes } => own::apply(injector, (*name).to_owned(), Some(nodes.clone())),
+        Fault::RepairOne { fault } => lasting::repair_alone(injector, fault, requests::WHAT_IS_HIT),
+        Fault::Repair { kind } => repair(injector, *kind).await,
     }
 }
 
-async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResult {
+/// Repairs all faults of a kind.
+async fn repair(injector: &Arc<Injector>, kind: FaultKind) -> PendingResult {
     match kind {
         FaultKind::Partition => links::repair_cuts(injector),
         FaultKind::Packets => links::repair_impairments(injector),
@@ -170,7 +168,13 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
         FaultKind::Disk => disks::repair(injector).await,
         FaultKind::Pressure => resource_limits::repair(injector).await,
         FaultKind::Damage => data_corruption::repair(injector).await,
-        FaultKind::Members => members::start_change(injector, &Basic::Repair { kind }),
+        FaultKind::Members => members::start_change(injector, &Fault::Repair { kind }),
+        FaultKind::Connection | FaultKind::Request => lasting::repair(injector, kind, requests::WHAT_IS_HIT),
+        FaultKind::Dns => lasting::repair(injector, kind, "lookups"),
+        FaultKind::Thread => thread_pauses::repair(injector),
+        FaultKind::Hold => at_once(FaultResult::Installed(fact!("released", "each hold ends by itself"))),
+        FaultKind::Pod => pods::repair(injector),
+        FaultKind::Custom(name) => own::apply(injector, name.to_owned(), None),
     }
 }
 
@@ -181,7 +185,7 @@ pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     // An orchestrator starts killed nodes also without the run.
     let kill = if injector.cluster.hosts.orchestrator().is_none() { Some(FaultKind::Kill) } else { None };
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock].into_iter().chain(kill) {
-        match repair_basic(injector, kind).await.await {
+        match repair(injector, kind).await.await {
             FaultResult::Doubtful(why) => left.push(why),
             FaultResult::Installed(_) | FaultResult::Skipped(_) => {}
         }

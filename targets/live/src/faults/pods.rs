@@ -4,20 +4,17 @@
 //! implements. This module runs them and their repairs one at a time, and waits until the replaced nodes
 //! serve clients again. Until then, further faults that stop nodes are skipped ([`too_early`]).
 
-use super::{Injector, Mechanism, PendingResult, at_once, conclusion};
+use super::{Injector, PendingResult, at_once, conclusion};
 use crate::node::ProcessState;
-use crate::platform::{Disruption, Orchestrator};
-use history::internal::{Evidence, FaultResult, OpenFault};
-use history::{NodeId, fact};
+use crate::platform::Orchestrator;
+use history::internal::{Evidence, FaultResult};
+use history::{NodeId, PodFault, fact};
 use nix::unistd::Pid;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-
-pub const PODS: Mechanism =
-    Mechanism { kind: "pod", check: |platform| platform.check_disruptions(), inject, repair };
 
 /// How often nodes that are down are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,37 +40,17 @@ pub fn too_early(injector: &Injector) -> Option<PendingResult> {
     }
 }
 
-/// Parses the variant of a fault. The error names an unknown word.
-fn parse_variant(word: Option<&str>) -> Result<Disruption, String> {
-    match word {
-        None | Some("delete") => Ok(Disruption::Delete),
-        Some("force") => Ok(Disruption::Force),
-        Some("evict") => Ok(Disruption::Evict),
-        Some("rollout") => Ok(Disruption::Rollout),
-        Some("scale") => Ok(Disruption::Scale),
-        Some(unknown) => Err(format!("pods have no fault {unknown}")),
-    }
-}
-
-fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let kind = match parse_variant(fault.variant.as_deref()) {
-        Ok(kind) => kind,
-        Err(why) => return at_once(FaultResult::Skipped(why)),
-    };
-
-    if let Some(skipped) = too_early(injector) {
-        return skipped;
-    }
+pub fn inject(injector: &Arc<Injector>, nodes: Vec<NodeId>, variant: PodFault) -> PendingResult {
     let turn = take_turn(injector);
     let injector = Arc::clone(injector);
     Box::pin(async move {
         let _turn = turn.await;
-        let result = on_thread(&injector, move |pods| pods.disrupt(kind, &fault.nodes)).await;
+        let result = on_thread(&injector, move |pods| pods.disrupt(variant, &nodes)).await;
         result.unwrap_or_else(|| FaultResult::Skipped("the nodes are no pods".to_owned()))
     })
 }
 
-fn repair(injector: &Arc<Injector>) -> PendingResult {
+pub fn repair(injector: &Arc<Injector>) -> PendingResult {
     let settling = Arc::clone(&injector.pod_turns.settling);
     let turn = take_turn(injector);
     let injector = Arc::clone(injector);
@@ -155,24 +132,4 @@ async fn await_serving(injector: &Injector, nodes: &[NodeId]) -> (Vec<Evidence>,
 /// Returns the process of a node that runs and serves clients.
 fn serving_pid(state: &ProcessState) -> Option<Pid> {
     if state.serving.is_some() { state.running_pid() } else { None }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_variant_is_parsed_and_the_default_is_a_deletion() {
-        assert_eq!(parse_variant(None), Ok(Disruption::Delete));
-        assert_eq!(parse_variant(Some("delete")), Ok(Disruption::Delete));
-        assert_eq!(parse_variant(Some("force")), Ok(Disruption::Force));
-        assert_eq!(parse_variant(Some("evict")), Ok(Disruption::Evict));
-        assert_eq!(parse_variant(Some("rollout")), Ok(Disruption::Rollout));
-        assert_eq!(parse_variant(Some("scale")), Ok(Disruption::Scale));
-    }
-
-    #[test]
-    fn a_misspelt_variant_is_named_and_deletes_no_pod() {
-        assert_eq!(parse_variant(Some("evikt")), Err("pods have no fault evikt".to_owned()));
-    }
 }

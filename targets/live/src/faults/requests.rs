@@ -6,12 +6,12 @@
 //! (selected, but left alone). For the variant `twice`, this task also sends the second copy of the request.
 
 use super::lasting::{self, Hits};
-use super::tampering::{self, Scope, number};
-use super::{Injector, Mechanism, PendingResult, at_once};
+use super::tampering::{self, Scope};
+use super::{Injector, PendingResult, at_once};
 use crate::platform::Platform;
 use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
-use history::internal::{Evidence, FaultResult, OpenFault};
-use history::{NodeId, fact};
+use history::internal::{Evidence, FaultResult};
+use history::{Connections, Fault, NodeId, RequestFault, Requests, StatusReply, fact};
 use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Status, Tampering};
 use std::error::Error;
 use std::net::Ipv4Addr;
@@ -21,61 +21,62 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-pub const REQUESTS: Mechanism =
-    Mechanism { kind: KIND, check, inject, repair: |injector| lasting::repair(injector, KIND, WHAT_IS_HIT) };
 pub const WHAT_IS_HIT: &str = "requests or connections";
-
-const KIND: &str = "request";
 /// How long the copy of a request waits for its reply.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The HTTP status of a fault that names none.
 const SERVICE_UNAVAILABLE: u16 = 503;
 
-fn check(platform: &dyn Platform) -> Result<(), String> {
-    tampering::check(platform)?;
+pub fn check(platform: &dyn Platform) -> Result<(), String> {
+    platform.check_node_namespaces()?;
     tampering::check_queue(platform.is_local() && !platform.is_simulated())
 }
 
-/// Returns what a fault does to a request that it hits; `None` for an unknown variant or gRPC status.
-pub fn failure_of(fault: &OpenFault) -> Option<(Tampering, Status)> {
-    parse_failure(fault).ok()
+/// Returns what a fault does to a request that it hits.
+///
+/// # Errors
+/// If it names an unknown status of gRPC.
+pub fn failure_of(fault: &RequestFault) -> Result<(Tampering, Status), String> {
+    let tampering = match fault {
+        RequestFault::Status(reply) => return failure_with_status(reply),
+        RequestFault::List => Tampering::List,
+        RequestFault::Lose => Tampering::LoseRequest,
+        RequestFault::Twice => Tampering::Copy,
+        RequestFault::LoseReply => Tampering::LoseReply,
+        RequestFault::CutReply => Tampering::CutReply,
+        RequestFault::DelayReply { delay_ms } => {
+            Tampering::DelayReply(delay_ms.map(u64::from).map(Duration::from_millis))
+        }
+    };
+    Ok((tampering, Status::default()))
 }
 
-/// Parses what a fault does to a request that it hits. The error names an unknown word.
-fn parse_failure(fault: &OpenFault) -> Result<(Tampering, Status), String> {
-    let code = number(fault, "code").unwrap_or(SERVICE_UNAVAILABLE);
-    let tampering = match fault.variant.as_deref().unwrap_or_default() {
-        "list" => Tampering::List,
-        "lose" => Tampering::LoseRequest,
-        "status" if number(fault, "executed") == Some(1) => Tampering::LateStatus(code),
-        "status" => Tampering::Status(code),
-        "twice" => Tampering::Copy,
-        "lose-reply" => Tampering::LoseReply,
-        "cut-reply" => Tampering::CutReply,
-        "delay-reply" => Tampering::DelayReply(number(fault, "delay").map(Duration::from_millis)),
-        unknown => return Err(format!("requests have no fault {unknown}")),
-    };
-
-    let grpc = match text(fault, "grpc") {
+fn failure_with_status(reply: &StatusReply) -> Result<(Tampering, Status), String> {
+    let code = reply.code.unwrap_or(SERVICE_UNAVAILABLE);
+    let tampering =
+        if reply.executed == Some(true) { Tampering::LateStatus(code) } else { Tampering::Status(code) };
+    let grpc = match &reply.grpc {
         Some(name) => Some(grpc_code(name).ok_or_else(|| format!("gRPC has no failure {name:?}"))?),
         None => None,
     };
-    let headers = text(fault, "headers").and_then(http_headers).unwrap_or_default();
-    let body = text(fault, "body").unwrap_or_default().to_owned();
+    let headers = reply.headers.as_deref().and_then(http_headers).unwrap_or_default();
+    let body = reply.body.clone().unwrap_or_default();
     Ok((tampering, Status { grpc, headers, body }))
 }
 
-/// Returns a parameter of a fault that is a text.
-fn text<'f>(fault: &'f OpenFault, name: &str) -> Option<&'f str> {
-    fault.parameters.get(name)?.as_str()
-}
-
-fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let (tampering, status) = match parse_failure(&fault) {
+/// Injects a fault, which has this variant and applies to these connections and requests.
+pub fn inject(
+    injector: &Arc<Injector>,
+    fault: &Fault,
+    variant: &RequestFault,
+    connections: &Connections,
+    requests: &Requests,
+) -> PendingResult {
+    let (tampering, status) = match failure_of(variant) {
         Ok(failure) => failure,
         Err(why) => return at_once(FaultResult::Skipped(why)),
     };
-    begin(injector, &fault, tampering, status)
+    begin(injector, fault, connections, requests, tampering, status)
         .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
@@ -83,31 +84,31 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
 /// the repair.
 pub fn begin(
     injector: &Arc<Injector>,
-    fault: &OpenFault,
+    fault: &Fault,
+    connections: &Connections,
+    requests: &Requests,
     tampering: Tampering,
     status: Status,
 ) -> Result<PendingResult, Box<dyn Error>> {
-    let scope = Scope::of(&injector.cluster, fault)?;
-    let number = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering, status))?;
+    let scope = Scope::of(&injector.cluster, &fault.victims(), connections)?;
+    let number = tampering::install(&injector.cluster, &scope, rule(requests, &scope, tampering, status))?;
     Ok(lasting::begin(injector, fault, (), |hits| follow(Arc::clone(injector), number, scope, hits)))
 }
 
-/// Builds the rule from the parameters of a fault.
-fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering, status: Status) -> Rule {
+/// Builds the rule that hits these requests.
+fn rule(requests: &Requests, scope: &Scope, tampering: Tampering, status: Status) -> Rule {
     let filter = Filter {
-        method: text(fault, "method").map(str::to_owned),
-        path: text(fault, "path").map(str::to_owned),
-        command: text(fault, "command").map(str::to_owned),
-        only_writes: number(fault, "writes") == Some(1),
-        after_bytes: number(fault, "bytes").unwrap_or(0),
+        method: requests.method.clone(),
+        path: requests.path.clone(),
+        command: requests.command.clone(),
+        only_writes: requests.writes == Some(true),
+        after_bytes: requests.bytes.unwrap_or(0),
     };
 
-    let nth = number(fault, "nth").unwrap_or(1);
-    let permille = number(fault, "share");
+    let nth = requests.nth.unwrap_or(1);
     // By default a fault hits once. A fault that hits a share of the requests has no such limit.
-    let times = number(fault, "times").unwrap_or(if permille.is_some() { u32::MAX } else { 1 });
-    let seed = number(fault, "seed").unwrap_or(0);
-    let share = (permille.unwrap_or(1000), seed);
+    let times = requests.times.unwrap_or(if requests.share.is_some() { u32::MAX } else { 1 });
+    let share = (requests.share.unwrap_or(1000), requests.seed.unwrap_or(0));
     Rule { tampering, status, flows: scope.flows(), port: scope.port, filter, nth, share, times }
 }
 
@@ -220,44 +221,18 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::internal::Kind;
 
-    fn fault(variant: &str, grpc: Option<&str>) -> OpenFault {
-        let parameters = grpc.into_iter().map(|name| ("grpc".to_owned(), name.into())).collect();
-        OpenFault {
-            kind: Kind::built_in(KIND),
-            variant: Some(variant.to_owned()),
-            nodes: Vec::new(),
-            parameters,
-        }
+    fn status(grpc: Option<&str>) -> RequestFault {
+        RequestFault::Status(Box::new(StatusReply {
+            grpc: grpc.map(str::to_owned),
+            ..StatusReply::default()
+        }))
     }
 
     #[test]
-    fn each_variant_is_parsed() {
-        let variants = [
-            ("lose-reply", Tampering::LoseReply),
-            ("delay-reply", Tampering::DelayReply(None)),
-            ("cut-reply", Tampering::CutReply),
-            ("lose", Tampering::LoseRequest),
-            ("status", Tampering::Status(503)),
-            ("twice", Tampering::Copy),
-            ("list", Tampering::List),
-        ];
-        for (word, expected) in variants {
-            let (tampering, _) = parse_failure(&fault(word, None)).unwrap();
-            assert_eq!(tampering, expected);
-        }
-    }
-
-    #[test]
-    fn a_misspelt_variant_or_grpc_status_is_named() {
-        assert_eq!(parse_failure(&fault("loose", None)).unwrap_err(), "requests have no fault loose");
-        assert_eq!(
-            parse_failure(&fault("status", Some("abortd"))).unwrap_err(),
-            "gRPC has no failure \"abortd\""
-        );
-
-        let (_, status) = parse_failure(&fault("status", Some("aborted"))).unwrap();
-        assert_eq!(status.grpc, Some(10));
+    fn a_status_has_a_default_and_a_misspelt_one_of_grpc_is_named() {
+        assert_eq!(failure_of(&status(None)).unwrap().0, Tampering::Status(503));
+        assert_eq!(failure_of(&status(Some("aborted"))).unwrap().1.grpc, Some(10));
+        assert_eq!(failure_of(&status(Some("abortd"))).unwrap_err(), "gRPC has no failure \"abortd\"");
     }
 }

@@ -9,19 +9,14 @@
 use super::namespaces::{in_namespaces, new_number, view};
 use crate::cluster_state::ClusterState;
 use crate::control::namespaces::{NamespaceRequest, NetworkView};
-use crate::platform::{PORTS, Platform};
-use history::internal::{End, OpenFault};
-use history::{Link, NodeId};
+use crate::platform::PORTS;
+use history::internal::End;
+use history::{Connections, Link, NodeId};
 use linux::net::internal::{Hit, RequestTap, Rule};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::LazyLock;
-
-/// Checks that a platform can have such faults.
-pub fn check(platform: &dyn Platform) -> Result<(), String> {
-    platform.check_node_namespaces()
-}
 
 /// Checks that the kernel can pass packets to this process, if the nodes run on it.
 pub fn check_queue(is_on_this_kernel: bool) -> Result<(), String> {
@@ -46,27 +41,27 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Returns the connections that the nodes of a fault accept: on its links, or else from all other nodes
+    /// Returns the connections that these servers accept: on the given links, or else from all other nodes
     /// and the clients.
-    pub fn of(cluster: &ClusterState, fault: &OpenFault) -> Result<Scope, Box<dyn Error>> {
-        let links: Option<Vec<Link>> = match fault.parameters.get("links") {
-            Some(links) => Some(serde_json::from_value(links.clone())?),
-            None => None,
-        };
-        let port = number(fault, "port");
+    pub fn of(
+        cluster: &ClusterState,
+        servers: &[NodeId],
+        connections: &Connections,
+    ) -> Result<Scope, Box<dyn Error>> {
+        let Connections { links, port } = connections;
         let is_narrowed = links.is_some() || port.is_some();
         let ends = ends(cluster)?;
 
         let mut callers = BTreeMap::new();
-        for node in &fault.nodes {
+        for node in servers {
             let server = End::Node(*node);
             let mut of_server: Vec<End> = all_ends(cluster).filter(|caller| *caller != server).collect();
-            if let Some(links) = &links {
+            if let Some(links) = links {
                 of_server.retain(|caller| links.contains(&Link::between(*caller, server)));
             }
             callers.insert(*node, of_server);
         }
-        Ok(Scope { callers, port, is_narrowed, ends })
+        Ok(Scope { callers, port: *port, is_narrowed, ends })
     }
 
     /// Returns the addresses of these ends.
@@ -95,11 +90,6 @@ impl Scope {
         ports.remove(&PORTS.control);
         ports
     }
-}
-
-/// Returns a parameter of a fault that is a number.
-pub fn number<N: TryFrom<u64>>(fault: &OpenFault, name: &str) -> Option<N> {
-    N::try_from(fault.parameters.get(name)?.as_u64()?).ok()
 }
 
 /// Returns all nodes, and then the clients.

@@ -3,27 +3,25 @@
 //! The simulator holds one of the next threads that make a system call. The fault counts as installed once
 //! such a thread is observed on at least one node. A repair resumes all paused threads.
 
-use super::{Injector, Mechanism, PendingResult, Watched, at_once, conclusion, notes};
+use super::{Injector, PendingResult, Watched, at_once, conclusion, notes};
 use crate::platform::Platform;
-use history::internal::{FaultResult, OpenFault};
+use history::internal::FaultResult;
 use history::{NodeId, fact};
 use linux::virtual_time::internal::PausedThread;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub const PAUSES: Mechanism = Mechanism { kind: "thread", check, inject, repair };
-
 /// How long it may take until a thread makes the call before which it is paused.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn check(platform: &dyn Platform) -> Result<(), String> {
+pub fn check(platform: &dyn Platform) -> Result<(), String> {
     let advice = "it needs --on sim and a system with a definition; on other targets, use --delay-threads";
     if platform.is_simulated() { Ok(()) } else { Err(advice.to_owned()) }
 }
 
-fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
+pub fn inject(injector: &Arc<Injector>, nodes: Vec<NodeId>) -> PendingResult {
     if let Some(simulation) = injector.cluster.hosts.simulation() {
-        for node in &fault.nodes {
+        for node in &nodes {
             simulation.pause_thread(*node);
         }
     }
@@ -33,7 +31,7 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         let mut seen = Vec::new();
         let mut idle = Vec::new();
         let mut watched = Watched::default();
-        for node in fault.nodes {
+        for node in nodes {
             // `watched.0` is the time spent waiting so far. All nodes share one timeout.
             while paused_thread(&injector, node).is_none() && watched.0 < OBSERVATION_TIMEOUT {
                 watched.pause(Duration::from_millis(10)).await;
@@ -67,7 +65,7 @@ fn paused_thread(injector: &Injector, node: NodeId) -> Option<PausedThread> {
     injector.cluster.hosts.simulation()?.paused_thread(node)
 }
 
-fn repair(injector: &Arc<Injector>) -> PendingResult {
+pub fn repair(injector: &Arc<Injector>) -> PendingResult {
     let count = injector.cluster.hosts.simulation().map_or(0, |simulation| simulation.resume_threads());
     at_once(FaultResult::Installed(fact!("resumed", "no thread is paused any more; {count} went on", count)))
 }

@@ -35,7 +35,7 @@ impl SuiteLog {
     /// killed. `is_exact` is whether the target repeats its timing.
     pub fn controls(&self, faults: &[FaultAttempt], is_exact: bool) -> Vec<Vec<Duration>> {
         let mut faults: Vec<&FaultAttempt> = faults.iter().collect();
-        faults.retain(|fault| fault.result != "skipped" && fault.label() != history::internal::HOLD);
+        faults.retain(|fault| fault.result != "skipped" && fault.kind != history::FaultKind::Hold);
         let interrupted: Vec<&FailedPass> = self.failed.iter().filter(|pass| !pass.is_after_repair).collect();
         if interrupted.is_empty() {
             return Vec::new();

@@ -15,7 +15,7 @@ use crate::spec::{Faults, Operations, TestSpec};
 use crate::store::run_directory::TestFile;
 use checkers::{Report, own_model};
 use history::{Call, FaultKind, History, NodeId, Time};
-use nemesis::internal::Step;
+use nemesis::Step;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use workloads::ScheduledCall;
@@ -144,10 +144,9 @@ impl Neighbours {
     /// never recover from them.
     pub fn with_recovery(&self) -> Option<RecoveryControl> {
         let of_steps = self.recorded.faults.iter().map(|step| step.action.kind());
-        let of_strikes = self.recorded.strikes.iter().map(|strike| strike.fault.intent.kind.clone());
+        let of_strikes = self.recorded.strikes.iter().map(|strike| strike.fault.intent.kind);
         let kinds: BTreeSet<_> = of_steps.chain(of_strikes).collect();
-        let is_harmful =
-            [FaultKind::Damage, FaultKind::Disk].iter().any(|kind| kinds.contains(&(*kind).into()));
+        let is_harmful = [FaultKind::Damage, FaultKind::Disk].iter().any(|kind| kinds.contains(kind));
         if kinds.is_empty() || is_harmful || self.test.spec.no_heal {
             return None;
         }
@@ -156,8 +155,8 @@ impl Neighbours {
         control.operations.own_final = true;
         if let Some(last) = self.later_writes.last() {
             let end = Time::ZERO + control.time;
-            let repaired = kinds.iter().filter(|kind| kind.name() != history::internal::HOLD);
-            control.faults.extend(repaired.map(|kind| Step::repair(end, kind)));
+            let repaired = kinds.iter().filter(|kind| **kind != FaultKind::Hold);
+            control.faults.extend(repaired.map(|kind| Step::repair(end, *kind)));
             for write in &self.later_writes {
                 control
                     .operations

@@ -3,7 +3,7 @@
 use super::rounds::Rounds;
 use crate::run::engine::{POLL_INTERVAL, State};
 use history::Time;
-use nemesis::internal::Executor;
+use nemesis::Executor;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

@@ -13,10 +13,10 @@ use crate::check::claims::DataAcross;
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
 use checkers::coverage::{MIN_SUCCESSES, OutcomeCount};
 use cluster::HarnessError;
-use history::internal::{CallName, Kind};
-use history::{CallKind, History, Injection, Phase, Time};
+use history::internal::CallName;
+use history::{CallKind, FaultKind, History, Injection, Phase, Time};
 use jobs::Jobs;
-use nemesis::internal::Executor;
+use nemesis::Executor;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -31,7 +31,7 @@ pub struct Extension<'r> {
     /// Whether the workload makes calls. It makes none if a test suite is the only load.
     has_calls: bool,
     /// The kinds of faults that took effect.
-    installed: BTreeSet<Kind>,
+    installed: BTreeSet<FaultKind>,
     /// Whether the faults that stop nodes have had data to act on.
     data: DataAcross,
     /// How the calls of each kind have ended.
@@ -73,7 +73,7 @@ impl<'r> Extension<'r> {
 
     /// Returns the kinds of faults that took effect, except for those whose effect on the data no read can
     /// show any more.
-    fn tested_kinds(&self) -> BTreeSet<Kind> {
+    fn tested_kinds(&self) -> BTreeSet<FaultKind> {
         self.installed.iter().filter(|kind| !self.data.is_hopeless(kind.name())).cloned().collect()
     }
 

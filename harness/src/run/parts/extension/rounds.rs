@@ -1,8 +1,7 @@
 //! Draws the faults of the rounds by which a main phase is extended.
 
-use history::internal::Kind;
 use history::{FaultKind, Rng, Time};
-use nemesis::internal::{Order, Plan, Request, Schedule, Step, Timing};
+use nemesis::{Order, Plan, Request, Schedule, Step, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -44,21 +43,22 @@ impl Rounds {
         let kinds = self.schedule.faults.iter().map(|fault| &fault.intent.kind);
         kinds
             .filter(|kind| **kind == FaultKind::Kill || **kind == FaultKind::Crash)
-            .map(Kind::to_string)
+            .map(FaultKind::to_string)
             .collect()
     }
 
     /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and
     /// `is_starved` is whether too few operations have succeeded under them.
-    pub fn is_needed(&self, installed: &BTreeSet<Kind>, is_starved: bool) -> bool {
+    pub fn is_needed(&self, installed: &BTreeSet<FaultKind>, is_starved: bool) -> bool {
         let lacks_fault = self.schedule.faults.iter().any(|fault| !installed.contains(&fault.intent.kind));
         self.rounds < INTERVALS.len() && (self.needs_faults && lacks_fault || is_starved)
     }
 
     /// Returns the repairs with which a round begins. `at` is the time since the beginning of the main phase.
     pub fn repairs(&mut self, at: Time) -> Plan {
-        let kinds: BTreeSet<&Kind> = self.schedule.faults.iter().map(|fault| &fault.intent.kind).collect();
-        let repairs = kinds.into_iter().map(|kind| Step::repair(at, kind)).collect();
+        let kinds: BTreeSet<&FaultKind> =
+            self.schedule.faults.iter().map(|fault| &fault.intent.kind).collect();
+        let repairs = kinds.into_iter().map(|kind| Step::repair(at, *kind)).collect();
         self.add(Plan(repairs))
     }
 
@@ -71,7 +71,7 @@ impl Rounds {
 
     /// Returns the faults of a round from the time `at` on, and its duration. There are none if only
     /// successes are lacking.
-    pub fn faults(&mut self, at: Time, installed: &BTreeSet<Kind>) -> (Plan, Duration) {
+    pub fn faults(&mut self, at: Time, installed: &BTreeSet<FaultKind>) -> (Plan, Duration) {
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
 
@@ -79,7 +79,7 @@ impl Rounds {
         // too, because they may be what sets it off.
         let mut lacking = self.schedule.faults.clone();
         let waits = lacking.iter().any(|fault| fault.when.is_some() && self.is_lacking(fault, installed));
-        lacking.retain(|fault| self.is_lacking(fault, installed) || waits && fault.intent.kind.is_own());
+        lacking.retain(|fault| self.is_lacking(fault, installed) || waits && fault.intent.kind.is_custom());
 
         // The planner needs one and a half intervals for each fault.
         let duration = interval.mul_f64(1.5 * lacking.len() as f64 + 1.0);
@@ -89,7 +89,7 @@ impl Rounds {
         (self.draw(&schedule, at, duration, &format!("round {}", self.rounds)), duration)
     }
 
-    fn is_lacking(&self, fault: &Request, installed: &BTreeSet<Kind>) -> bool {
+    fn is_lacking(&self, fault: &Request, installed: &BTreeSet<FaultKind>) -> bool {
         self.needs_faults && !installed.contains(&fault.intent.kind)
     }
 

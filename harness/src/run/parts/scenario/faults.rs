@@ -5,9 +5,8 @@ use super::{LOOK_INTERVAL, Poll};
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::State;
 use crate::spec::scenario::{self, Line, Step};
-use history::internal::{self, Kind};
 use history::{Event, Fault, FaultKind, Injection, Rng, Time};
-use nemesis::internal::{self as plan, Executor, Plan, Registry};
+use nemesis::{self as plan, Executor, Plan, Registry};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ pub struct Faults {
     /// The number of steps that were drawn.
     drawn: usize,
     /// The kinds that the scenario has requested, and not repaired.
-    unrepaired: BTreeSet<Kind>,
+    unrepaired: BTreeSet<FaultKind>,
     /// The faults and repairs that take time, and have no result yet. Those of the current step are
     /// `awaited`.
     open: Vec<Fault>,
@@ -38,14 +37,10 @@ struct LastStep {
 
 /// Returns whether a fault of this kind is in force only when it has its result. The results of others need
 /// traffic, which later steps may have to cause.
-fn takes_time(kind: &Kind) -> bool {
-    match kind {
-        Kind::Basic(kind) => {
-            !matches!(kind, FaultKind::Partition | FaultKind::Packets | FaultKind::Disk | FaultKind::Pressure)
-        }
-        Kind::Named(_) => false,
-        Kind::Own(_) => true,
-    }
+fn takes_time(kind: &FaultKind) -> bool {
+    let needs_traffic =
+        matches!(kind, FaultKind::Partition | FaultKind::Packets | FaultKind::Disk | FaultKind::Pressure);
+    !needs_traffic && !FaultKind::OF_SERVICES.contains(kind)
 }
 
 impl Faults {
@@ -85,9 +80,9 @@ impl Faults {
             }
             Step::RepairAll => {
                 // A node that starts may need the others.
-                let (slow, quick): (Vec<&Kind>, Vec<&Kind>) =
+                let (slow, quick): (Vec<&FaultKind>, Vec<&FaultKind>) =
                     self.unrepaired.iter().partition(|kind| takes_time(kind));
-                steps.extend(quick.into_iter().chain(slow).map(|kind| plan::Step::repair(Time::ZERO, kind)));
+                steps.extend(quick.into_iter().chain(slow).map(|kind| plan::Step::repair(Time::ZERO, *kind)));
             }
             Step::Start(nodes) => steps.push(exact(Fault::Start { nodes: names.resolve(nodes, state) })),
             Step::Resume(nodes) => steps.push(exact(Fault::Resume { nodes: names.resolve(nodes, state) })),
@@ -100,12 +95,12 @@ impl Faults {
         self.awaited.clear();
         for mut step in steps {
             let kind = step.action.kind();
-            if step.action == plan::Step::repair(step.at, &kind).action {
+            if step.action == plan::Step::repair(step.at, kind).action {
                 if !self.unrepaired.remove(&kind) {
                     continue;
                 }
             } else if !step.action.is_repair() {
-                self.unrepaired.insert(kind.clone());
+                self.unrepaired.insert(kind);
             }
             self.last.needs_results |= takes_time(&kind) || step.when.is_some();
             self.last.awaits_event |= step.when.is_some();
@@ -147,7 +142,7 @@ impl Faults {
 
     pub fn follow(&mut self, event: &Event, course: &mut Course) {
         match event {
-            Event::Inject(fault) if takes_time(&Kind::of(fault)) => {
+            Event::Inject(fault) if takes_time(&fault.kind()) => {
                 self.open.push((**fault).clone());
                 self.awaited.push((**fault).clone());
             }
@@ -160,7 +155,7 @@ impl Faults {
                 if let Injection::Skipped(why) = &**result
                     && !fault.is_repair()
                 {
-                    let what = format!("{} was skipped: {why}", fault.label());
+                    let what = format!("{} was skipped: {why}", fault.kind().name());
                     course.stuck.get_or_insert(Remark {
                         line: self.last.line,
                         step: self.last.text.clone(),
@@ -175,7 +170,7 @@ impl Faults {
 }
 
 fn exact(fault: Fault) -> plan::Step {
-    plan::Step::exact(Time::ZERO, internal::Fault::Basic(fault))
+    plan::Step::exact(Time::ZERO, fault)
 }
 
 fn awaits_event(executor: &Executor) -> bool {

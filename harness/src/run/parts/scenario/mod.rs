@@ -21,7 +21,7 @@ use history::{Event, Rng, Time};
 use load::Load;
 use logs::Logs;
 use names::Names;
-use nemesis::internal::Executor;
+use nemesis::Executor;
 use std::path::Path;
 use std::time::Duration;
 use systems::internal::SystemSpec;

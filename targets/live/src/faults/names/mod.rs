@@ -8,23 +8,15 @@ mod name_server;
 
 use super::lasting::{self, Hits};
 use super::namespaces::{in_namespaces, new_number};
-use super::{Injector, Mechanism, PendingResult, at_once, tampering};
+use super::{Injector, PendingResult, at_once};
 use crate::control::namespaces::NamespaceRequest;
-use history::internal::{Evidence, FaultResult, OpenFault};
-use history::{NodeId, fact};
+use history::internal::{Evidence, FaultResult};
+use history::{DnsFault, Fault, NodeId, fact};
 use linux::net::internal::NameFault;
 use name_server::NameServer;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-pub const NAMES: Mechanism = Mechanism {
-    kind: KIND,
-    check: tampering::check,
-    inject,
-    repair: |injector| lasting::repair(injector, KIND, "lookups"),
-};
-
-const KIND: &str = "dns";
 /// The default delay. It is shorter than the timeout after which the resolver of glibc repeats a query.
 const USUAL_DELAY: Duration = Duration::from_secs(3);
 
@@ -36,35 +28,30 @@ enum Lookups {
     Served(Weak<Mutex<NameServer>>),
 }
 
-/// Parses the variant of a fault. `delay_ms` is its parameter `delay`. The error names an unknown word.
-fn parse_variant(word: Option<&str>, delay_ms: Option<u64>) -> Result<NameFault, String> {
-    match word {
-        None | Some("fail") => Ok(NameFault::Fail),
-        Some("unknown") => Ok(NameFault::Unknown),
-        Some("late") => Ok(NameFault::Delay(delay_ms.map_or(USUAL_DELAY, Duration::from_millis))),
-        Some(misspelt) => Err(format!("lookups have no fault {misspelt}")),
-    }
-}
-
-fn inject(injector: &Arc<Injector>, open: OpenFault) -> PendingResult {
-    let fault = match parse_variant(open.variant.as_deref(), tampering::number(&open, "delay")) {
-        Ok(fault) => fault,
-        Err(why) => return at_once(FaultResult::Skipped(why)),
+/// Injects a fault, which has this variant.
+pub fn inject(injector: &Arc<Injector>, recorded: &Fault, variant: DnsFault) -> PendingResult {
+    let nodes = recorded.victims();
+    let fault = match variant {
+        DnsFault::Fail => NameFault::Fail,
+        DnsFault::Unknown => NameFault::Unknown,
+        DnsFault::Late { delay_ms } => {
+            NameFault::Delay(delay_ms.map(u64::from).map_or(USUAL_DELAY, Duration::from_millis))
+        }
     };
 
     let cluster = &injector.cluster;
     let lookups = if cluster.hosts.has_name_server() {
         let number = new_number();
-        let request = NamespaceRequest::DisturbNames { number, fault, nodes: open.nodes.clone() };
+        let request = NamespaceRequest::DisturbNames { number, fault, nodes };
         in_namespaces(cluster, request).map(|()| (Lookups::Tapped(number), None))
     } else {
-        let server = NameServer::start(cluster, &open.nodes, fault).map(Mutex::new).map(Arc::new);
+        let server = NameServer::start(cluster, &nodes, fault).map(Mutex::new).map(Arc::new);
         server.map(|server| (Lookups::Served(Arc::downgrade(&server)), Some(server)))
     };
     match lookups {
-        Ok((lookups, server)) => {
-            lasting::begin(injector, &open, server, |hits| follow(Arc::clone(injector), lookups, fault, hits))
-        }
+        Ok((lookups, server)) => lasting::begin(injector, recorded, server, |hits| {
+            follow(Arc::clone(injector), lookups, fault, hits)
+        }),
         Err(why) => at_once(FaultResult::Skipped(why)),
     }
 }
@@ -98,23 +85,4 @@ fn evidence(injector: &Injector, node: NodeId, name: &str, fault: NameFault) -> 
     };
     let caller = injector.cluster.system.node_name(node);
     fact!("lookup", "{caller}: the lookup of {name} {what}", node, name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_variant_is_parsed_and_the_default_is_a_failure() {
-        assert_eq!(parse_variant(None, None), Ok(NameFault::Fail));
-        assert_eq!(parse_variant(Some("fail"), None), Ok(NameFault::Fail));
-        assert_eq!(parse_variant(Some("unknown"), None), Ok(NameFault::Unknown));
-        assert_eq!(parse_variant(Some("late"), None), Ok(NameFault::Delay(USUAL_DELAY)));
-        assert_eq!(parse_variant(Some("late"), Some(20)), Ok(NameFault::Delay(Duration::from_millis(20))));
-    }
-
-    #[test]
-    fn a_misspelt_variant_is_named_and_fails_no_lookup() {
-        assert_eq!(parse_variant(Some("lat"), None), Err("lookups have no fault lat".to_owned()));
-    }
 }

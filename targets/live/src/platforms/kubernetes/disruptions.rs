@@ -12,11 +12,10 @@ use super::lock::locked;
 use super::objects::{Owner, Pod};
 use super::roster::Roster;
 use super::watch::Watch;
-use crate::platform::Disruption;
 use crate::run_id::LABEL;
 use cluster::HarnessError;
 use history::internal::{Evidence, FaultResult};
-use history::{NodeId, fact};
+use history::{NodeId, PodFault, fact};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Once};
@@ -72,11 +71,11 @@ impl Disruptions {
     }
 
     /// Disrupts the pods of these nodes or their workloads, and waits until that shows.
-    pub fn inject(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult {
+    pub fn inject(&self, kind: PodFault, nodes: &[NodeId]) -> FaultResult {
         let mut skipped = Vec::new();
         let mut targets = Vec::<(NodeId, Pod)>::new();
         for node in nodes {
-            let is_of_workload = matches!(kind, Disruption::Rollout | Disruption::Scale);
+            let is_of_workload = matches!(kind, PodFault::Rollout | PodFault::Scale);
             match self.watch.roster().pod(*node).filter(|pod| pod.stays()) {
                 None => skipped.push(format!("{node} had no pod")),
                 Some(pod) if is_of_workload && targets.iter().any(|(_, other)| other.owner == pod.owner) => {}
@@ -150,16 +149,16 @@ impl Disruptions {
     }
 
     /// Sends the request for one pod or its workload, and waits until the watch shows its effect.
-    fn disrupt(&self, kind: Disruption, node: NodeId, pod: &Pod) -> FaultResult {
+    fn disrupt(&self, kind: PodFault, node: NodeId, pod: &Pod) -> FaultResult {
         let peers = {
             let roster = self.watch.roster();
             let nodes = roster.owners().filter(|(_, owner)| **owner == pod.owner);
             nodes.filter_map(|(node, _)| Some((node, roster.pod(node)?.clone()))).collect::<BTreeMap<_, _>>()
         };
         let requested = match kind {
-            Disruption::Rollout => self.restart(&pod.owner),
-            Disruption::Scale => until_no_conflict(|| self.scale_down(&pod.owner)),
-            Disruption::Delete | Disruption::Force | Disruption::Evict => self.delete(kind, pod),
+            PodFault::Rollout => self.restart(&pod.owner),
+            PodFault::Scale => until_no_conflict(|| self.scale_down(&pod.owner)),
+            PodFault::Delete | PodFault::Force | PodFault::Evict => self.delete(kind, pod),
         };
         let Sent { what, doubt } = match requested {
             Ok(sent) => sent,
@@ -176,7 +175,7 @@ impl Disruptions {
         }
 
         // Kubernetes chooses the pod that a workload loses first.
-        let is_of_workload = matches!(kind, Disruption::Rollout | Disruption::Scale);
+        let is_of_workload = matches!(kind, PodFault::Rollout | PodFault::Scale);
         let affected: BTreeMap<_, _> =
             peers.into_iter().filter(|(other, _)| is_of_workload || *other == node).collect();
         locked(&self.state).before.extend(affected.clone());
@@ -187,7 +186,7 @@ impl Disruptions {
         // Record which pods the repair expects to be replaced: all affected ones, but for a scale-down only
         // the pod that was seen to go. The repair must not wait for the effect of a request that may never
         // have arrived.
-        let all_go = kind != Disruption::Scale && (first.is_some() || doubt.is_none());
+        let all_go = kind != PodFault::Scale && (first.is_some() || doubt.is_none());
         if all_go {
             locked(&self.state).going.extend(affected.values().map(|pod| pod.uid.clone()));
         } else if let Some((_, pod)) = first {
@@ -204,12 +203,12 @@ impl Disruptions {
                 limit.as_secs()
             ));
         };
-        let state = if kind == Disruption::Force { "is gone" } else { "is terminating" };
+        let state = if kind == PodFault::Force { "is gone" } else { "is terminating" };
         FaultResult::Installed(fact!("terminating", "{what}: {node}, pod {pod}, {state}", node, pod, uid))
     }
 
     /// Deletes or evicts exactly this pod, and no later one with its name.
-    fn delete(&self, kind: Disruption, pod: &Pod) -> Result<Sent, HarnessError> {
+    fn delete(&self, kind: PodFault, pod: &Pod) -> Result<Sent, HarnessError> {
         if ["Pod", "Node"].contains(&&*pod.owner.kind) {
             return Err(skipped(format!("nothing would create its pod {} again", pod.name)));
         }
@@ -217,7 +216,7 @@ impl Disruptions {
         let mut options =
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod.uid}});
         let grace = pod.grace.as_secs();
-        if kind == Disruption::Evict {
+        if kind == PodFault::Evict {
             let metadata = json!({"name": pod.name});
             let eviction = json!({
                 "apiVersion": "policy/v1",
@@ -229,7 +228,7 @@ impl Disruptions {
             return self.send_raw("create", &path, &eviction, format!("evicted with {grace} s of grace"));
         }
 
-        let grace = if kind == Disruption::Force { 0 } else { grace };
+        let grace = if kind == PodFault::Force { 0 } else { grace };
         options["gracePeriodSeconds"] = grace.into();
         self.send_raw(
             "delete",
@@ -316,7 +315,7 @@ mod tests {
 
     /// Injects a fault into the only pod of a Deployment. `server` are further branches of the script that
     /// stands for kubectl.
-    fn inject(directory: &tempfile::TempDir, kind: Disruption, server: &str) -> (FaultResult, Disruptions) {
+    fn inject(directory: &tempfile::TempDir, kind: PodFault, server: &str) -> (FaultResult, Disruptions) {
         let owner = json!({"kind": "Deployment", "name": "web", "controller": true});
         let pod = json!({"metadata": {"name": "web-1", "uid": "1", "ownerReferences": [owner]},
                          "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
@@ -346,7 +345,7 @@ mod tests {
             ("Unable to connect to the server: unexpected EOF", false),
         ] {
             let (result, disruptions) =
-                inject(&directory, Disruption::Evict, &format!("create*) echo '{error}' >&2; exit 1;;"));
+                inject(&directory, PodFault::Evict, &format!("create*) echo '{error}' >&2; exit 1;;"));
             match result {
                 FaultResult::Skipped(why) => assert!(is_skipped && why.contains(error), "{why}"),
                 FaultResult::Doubtful(why) => assert!(!is_skipped && why.contains(error), "{why}"),
@@ -366,7 +365,7 @@ mod tests {
             *v3*) echo 'Error from server (Conflict): the object has been modified' >&2; exit 1;;
             patch*) echo "$4" >>patches;;"#;
         let directory = tempfile::tempdir().unwrap();
-        inject(&directory, Disruption::Scale, server);
+        inject(&directory, PodFault::Scale, server);
 
         let patches = std::fs::read_to_string(directory.path().join("patches")).unwrap();
         let patch: Value = serde_json::from_str(patches.trim_start_matches("--patch=")).unwrap();

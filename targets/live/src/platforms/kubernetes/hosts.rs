@@ -18,7 +18,7 @@ use super::services::{self, Service};
 use crate::control::namespaces::NamespaceRequest;
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
-use crate::platform::{ChildProcess, Disruption, Endpoint, Hosts, Orchestrator, PORTS, Placement};
+use crate::platform::{ChildProcess, Endpoint, Hosts, Orchestrator, PORTS, Placement};
 use crate::platforms::containers::helper_link::{Helper, Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig, Orchestration};
@@ -454,7 +454,7 @@ impl Orchestrator for PodHosts {
         Orchestration { environment: self.environment.clone(), last_answer: self.relay.last_answer() }
     }
 
-    fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult {
+    fn disrupt(&self, kind: history::PodFault, nodes: &[NodeId]) -> FaultResult {
         self.disruptions.inject(kind, nodes)
     }
 

@@ -80,7 +80,7 @@ impl SshPlatform {
             .collect();
 
         let mut on_all_hosts = BTreeMap::new();
-        for kind in FaultKind::ALL {
+        for kind in FaultKind::BASIC {
             let mut rows =
                 abilities.iter().filter(|row| row.fault == kind && reached.contains(row.host.as_str()));
             let refusal = rows.find_map(|row| Some(format!("{}: {}", row.host, row.able.as_ref().err()?)));

@@ -77,7 +77,7 @@ fn abilities(host: &HostLine, agent: Result<Arc<AgentConnection>, HarnessError>)
             let why = format!("the agent returned an unexpected answer; please report this bug: {other:?}");
             vec![(FaultKind::Partition, Err(why))]
         }
-        Err(why) => FaultKind::ALL.into_iter().map(|fault| (fault, Err(why.clone()))).collect(),
+        Err(why) => FaultKind::BASIC.into_iter().map(|fault| (fault, Err(why.clone()))).collect(),
     };
     abilities.into_iter().map(|(fault, able)| HostAbility { host: host.name.clone(), fault, able }).collect()
 }

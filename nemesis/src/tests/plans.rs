@@ -1,29 +1,30 @@
 use super::*;
 
+fn read(text: &str) -> Result<Plan, String> {
+    Plan::read(text, &Registry::default(), 3, Rng::new(0))
+}
+
 #[test]
 fn a_plan_can_be_written_by_hand() {
-    let plan = Plan::read(
+    let plan = read(
         r#"[
             ["1.5s", {"partition": {"grudge": {"1": [2, 3], "3": [1]}}}],
             [2500000000, "new_leader", {"kill": "subject"}],
             ["1m", {"repair": "kill"}]
         ]"#,
-        3,
     );
-    let grudge = BTreeMap::from([(NodeId(1), vec![NodeId(2), NodeId(3)]), (NodeId(3), vec![NodeId(1)])]);
-    let plan = plan.unwrap();
-    assert_eq!(plan.0[0], PlanStep::at(Time::from_millis(1500), Intent::Partition(Shape::Grudge(grudge))));
-    let kill = Intent::Kill(Selector::Subject);
-    assert_eq!(plan.0[1], PlanStep::when(Time::from_millis(2500), AwaitedEvent::NewLeader, kill));
-    assert_eq!(plan.0[2].at, Time::from_secs(60));
-    let json = serde_json::to_string(&plan).unwrap();
-    assert_eq!(serde_json::from_str::<Plan>(&json).unwrap(), plan);
-    assert_eq!(Plan::read(&json, 3), Ok(plan));
+    let expected = Plan(vec![
+        step(Time::from_millis(1500), "partition:drop=n2+n3/n1:drop=n1/n3"),
+        step(Time::from_millis(2500), "kill:subject@new-leader"),
+        Step::repair(Time::from_secs(60), FaultKind::Kill),
+    ]);
+    assert_eq!(plan.as_ref(), Ok(&expected));
+    assert_eq!(read(&expected.to_json()), plan);
 }
 
 #[test]
 fn small_numbers_are_seconds_and_large_ones_nanoseconds() {
-    let read = |at: &str| Plan::read(&format!("[[{at}, {{\"kill\": \"one\"}}]]"), 3).map(|plan| plan.0[0].at);
+    let time_of = |at: &str| read(&format!("[[{at}, {{\"kill\": \"one\"}}]]")).map(|plan| plan.0[0].at);
     for (at, time) in [
         ("0", Time::ZERO),
         ("3", Time::from_secs(3)),
@@ -34,11 +35,11 @@ fn small_numbers_are_seconds_and_large_ones_nanoseconds() {
         ("2.5e9", Time::from_millis(2_500)),
         ("\"7ns\"", Time(7)),
     ] {
-        assert_eq!(read(at), Ok(time), "{at}");
+        assert_eq!(time_of(at), Ok(time), "{at}");
     }
     for nanoseconds in [0, 1, 7, 999_999, 1_000_000, 1_000_001] {
-        let plan = Plan(vec![PlanStep::at(Time(nanoseconds), Intent::Kill(Selector::One))]);
-        assert_eq!(Plan::read(&serde_json::to_string(&plan).unwrap(), 3), Ok(plan), "as it was saved");
+        let plan = Plan(vec![step(Time(nanoseconds), "kill:one")]);
+        assert_eq!(read(&plan.to_json()), Ok(plan), "as it was saved");
     }
 }
 
@@ -75,13 +76,13 @@ fn errors_name_the_step_and_its_line() {
         (r#"[5, "started", {"repair": "kill"}]"#, "a repair cannot wait for an event"),
     ] {
         let text = format!("[\n  [1, {{\"repair\": \"kill\"}}],\n  {step}\n]");
-        let error = Plan::read(&text, 3).unwrap_err();
+        let error = read(&text).unwrap_err();
         assert!(error.starts_with("step 2 (line 3): ") && error.contains(why), "{step}: {error}");
     }
     let order = "[[2, {\"kill\": \"one\"}], [1, {\"repair\": \"kill\"}]]";
-    assert!(Plan::read(order, 3).unwrap_err().contains("earlier than the step before it"));
-    assert!(Plan::read("[[1, {\"kill\": \"one\"}", 3).unwrap_err().contains("line 1 column"));
-    assert!(Plan::read("{}", 3).unwrap_err().contains("expected a sequence"));
+    assert!(read(order).unwrap_err().contains("earlier than the step before it"));
+    assert!(read("[[1, {\"kill\": \"one\"}").unwrap_err().contains("line 1 column"));
+    assert!(read("{}").unwrap_err().contains("expected a sequence"));
 }
 
 #[test]
@@ -96,8 +97,8 @@ fn a_plan_may_have_comments_names_in_any_case_and_whole_floats() {
     let exact = r#"[
           ["1s", "new_leader", {"packets": {"of": "minority_third", "trouble": {"loss": 50, "delay_ms": 100}}}],
           [2, {"damage": {"of": {"these": [2]}, "damage": {"flip_bit": {"file": "Log-A//1#"}}}}]]"#;
-    let plan = Plan::read(typed, 3).unwrap();
-    assert!(plan == Plan::read(exact, 3).unwrap() && format!("{plan:?}").contains("Log-A//1#"));
-    let error = Plan::read(&typed.replace("50.0", "50.5"), 3).unwrap_err();
+    let plan = read(typed).unwrap();
+    assert!(plan == read(exact).unwrap() && format!("{plan:?}").contains("Log-A//1#"));
+    let error = read(&typed.replace("50.0", "50.5")).unwrap_err();
     assert!(error.starts_with("step 1 (line 4): ") && error.contains("50.5"), "{error}");
 }

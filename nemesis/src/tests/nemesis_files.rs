@@ -1,10 +1,9 @@
 use super::*;
-use history::LinkFault;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn read(text: &str) -> Result<NemesisSpec, String> {
-    NemesisSpec::read(text, SECOND * 5)
+fn read(text: &str) -> Result<Schedule, String> {
+    Ok(NemesisFile::read(text, &Registry::default())?.schedule(&[], SECOND * 5))
 }
 
 #[test]
@@ -42,19 +41,16 @@ fn a_file_sets_everything_that_options_set_and_more() {
     );
     let specs = specs.unwrap();
     let span = |low, high| Some(DurationRange { low, high });
-    assert_eq!((specs.interval, specs.between), (SECOND * 5, span(SECOND * 2, SECOND * 6)));
-    assert_eq!(specs.lasting, span(SECOND * 3 / 2, SECOND * 3 / 2));
-    assert_eq!((specs.start, specs.stop), (SECOND * 2, Some(SECOND * 60)));
-    let written: Vec<String> = specs.fault_specs.iter().map(FaultSpec::to_string).collect();
-    let flags = ["partition:mute:n1+n3", "partition:grudge", "kill:loop:primaries@new-leader", "packets"];
-    assert_eq!(written, flags);
-    assert_eq!(specs.fault_specs[0].weight, 3);
-    let grudge = specs.fault_specs[1].parameters.grudge.as_ref().unwrap();
-    assert_eq!(grudge[&NodeId(1)], [NodeId(2), NodeId(3)]);
-    assert_eq!(specs.fault_specs[2].lasting, span(SECOND * 4, SECOND * 5));
-    assert_eq!(specs.fault_specs[2].parameters.times, Some(NumberRange { low: 3, high: 8 }));
-    let trouble = LinkFault { delay_ms: 50, loss: 200, ..LinkFault::default() };
-    assert_eq!(specs.fault_specs[3].parameters.trouble, Some(trouble));
+    assert_eq!((specs.interval, specs.timing.between), (SECOND * 5, span(SECOND * 2, SECOND * 6)));
+    assert_eq!(specs.timing.lasting, span(SECOND * 3 / 2, SECOND * 3 / 2));
+    assert_eq!((specs.timing.start, specs.timing.stop), (SECOND * 2, Some(SECOND * 60)));
+    let expected = [
+        "partition:mute:n1+n3:weight=3",
+        "partition:drop=n2+n3/n1:drop=n1/n2",
+        "kill:loop:primaries:times=3..8:down=50ms:lasting=4s..5s@new-leader",
+        "packets:delay=50ms:loss=20%",
+    ];
+    assert_eq!(specs.faults, expected.map(request));
 }
 
 #[test]
