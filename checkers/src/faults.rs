@@ -231,7 +231,7 @@ mod tests {
     }
 
     fn installed() -> Injection {
-        Injection::Installed(Evidence("seen".to_owned()))
+        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     /// Returns a history with an event each millisecond: the request of a fault, or its result.

@@ -43,9 +43,8 @@ pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
 pub use model::custom_call::{CustomCall, JsonText};
 pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
-pub use model::fault::{
-    DiskFault, Evidence, Fault, FileCorruption, Injection, Link, LinkFault, Pressure, Unsynced,
-};
+pub use model::evidence::{Evidence, Injection};
+pub use model::fault::{DiskFault, Fault, FileCorruption, Link, LinkFault, Pressure, Unsynced};
 pub use model::fault_kind::FaultKind;
 pub use model::history::{Digest, History, Malformed, Op};
 pub use model::id_info::{ClientProcesses, IdInfo};

@@ -137,7 +137,7 @@ impl Evidence {
             return;
         }
         self.awaits_fault_result = false;
-        if let Injection::Installed(history::Evidence(hit)) | Injection::Doubtful(hit) = result
+        if let Injection::Installed(history::Evidence { text: hit, .. }) | Injection::Doubtful(hit) = result
             && let Some(name) = &self.interrupted
             && let Some(space) = self.spaces.get_mut(name)
         {

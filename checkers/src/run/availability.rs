@@ -288,7 +288,7 @@ mod tests {
     }
 
     fn injected(history: &mut History, at: u64, fault: Fault) {
-        let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+        let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
         history.push(Time::from_millis(at), Event::Injected { fault: Box::new(fault), result }).unwrap();
     }
 

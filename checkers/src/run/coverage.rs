@@ -447,7 +447,7 @@ mod tests {
     }
 
     fn installed() -> Injection {
-        Injection::Installed(Evidence("seen".to_owned()))
+        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     fn main() -> Run {

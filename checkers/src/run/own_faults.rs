@@ -55,7 +55,7 @@ mod tests {
             history.push(Time(at), event).unwrap();
         }
         assert_eq!(verdict(&history, "restore"), Verdict::Unknown);
-        history.push(Time(3), result(Injection::Installed(Evidence(String::new())))).unwrap();
+        history.push(Time(3), result(Injection::Installed(Evidence::from(String::new())))).unwrap();
         assert_eq!(
             [verdict(&history, "restore"), verdict(&history, "compact")],
             [Verdict::Valid, Verdict::Unknown]

@@ -107,7 +107,7 @@ mod tests {
         let kind = fault.as_ref().map(Fault::kind);
         let inject = |push: &mut dyn FnMut(u64, Event), millis, fault: Fault| {
             push(millis, Event::Inject(Box::new(fault.clone())));
-            let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+            let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
             push(millis, Event::Injected { fault: Box::new(fault), result });
         };
         if let Some(fault) = fault {
@@ -140,7 +140,7 @@ mod tests {
         let reason = |start: &Fault, ready_ms| {
             let mut events = vec![(0, Event::Phase(Phase::Main))];
             for (fault, requested, reported) in [(&kill, 1, 2), (start, 3, ready_ms), (&repair, 4, 5)] {
-                let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+                let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
                 events.push((requested, Event::Inject(Box::new(fault.clone()))));
                 events.push((reported, Event::Injected { fault: Box::new(fault.clone()), result }));
             }

@@ -229,7 +229,7 @@ mod tests {
             if repaired {
                 let fault = Box::new(Fault::Repair { kind: fault.kind() });
                 history.push(Time(2), Event::Inject(fault.clone())).unwrap();
-                let result = Box::new(Injection::Installed(Evidence("done".to_owned())));
+                let result = Box::new(Injection::Installed(Evidence::from("done".to_owned())));
                 history.push(Time(3), Event::Injected { fault, result }).unwrap();
             }
             history.push(Time(4) + after, Event::Died { node: NodeId(3), how: how.to_owned() }).unwrap();

@@ -113,7 +113,7 @@ impl FaultAttempt {
     fn of(span: &FaultSpan<'_>, entries: &[TimedEvent]) -> Option<FaultAttempt> {
         let (index, result) = span.result?;
         let (result, evidence) = match result {
-            Injection::Installed(evidence) => ("installed", &evidence.0),
+            Injection::Installed(evidence) => ("installed", &evidence.text),
             Injection::Skipped(why) => ("skipped", why),
             Injection::Doubtful(why) => ("doubtful", why),
         };
@@ -153,7 +153,7 @@ mod tests {
     }
 
     fn seen() -> Injection {
-        Injection::Installed(Evidence("seen".to_owned()))
+        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     fn history(events: Vec<Event>) -> History {

@@ -317,7 +317,7 @@ mod tests {
         let [n1, n2, n3] = [1, 2, 3].map(NodeId);
         let mut history = History::new();
         let isolated = [(n2, n1), (n2, n3)].map(|(from, to)| Link { from, to }).to_vec();
-        let installed = Injection::Installed(Evidence(String::new()));
+        let installed = Injection::Installed(Evidence::from(String::new()));
         let steps = [
             (Fault::Kill { nodes: vec![n1] }, None, installed.clone()),
             (

@@ -74,7 +74,7 @@ mod tests {
         let [backup, compact] = ["backup", "compact"].map(|name| Fault::custom(name, vec![NodeId(1)]));
         let mut tally = Tally::default();
         let mut active_after = |fault: &Fault| {
-            tally.fault(fault, &Injection::Installed(Evidence(String::new())));
+            tally.fault(fault, &Injection::Installed(Evidence::from(String::new())));
             tally.active_faults.values().cloned().collect::<Vec<_>>().join("; ")
         };
 

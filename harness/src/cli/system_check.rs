@@ -385,7 +385,7 @@ fn try_fault(
     loop {
         match cluster.next(until)? {
             Some(ClusterEvent::Injected { result: Injection::Installed(evidence), .. }) => {
-                step(name, &format!("{change}: {}", evidence.0));
+                step(name, &format!("{change}: {}", evidence.text));
                 return Ok(());
             }
             Some(ClusterEvent::Injected { result, .. }) => return Err(HarnessError::new(doing, result)),

@@ -321,7 +321,7 @@ mod tests {
     fn words(fault: Fault, later_leaders: &[u16], runs: Option<u32>) -> CauseInWords {
         let mut history = History::new();
         let fault = Box::new(fault);
-        let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+        let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
         history.push(Time::from_secs(5), Event::Inject(fault.clone())).unwrap();
         history.push(Time::from_secs(5), Event::Injected { fault, result }).unwrap();
         history.push(Time::from_secs(9), Event::Died { node: NodeId(1), how: String::new() }).unwrap();

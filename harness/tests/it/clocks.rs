@@ -48,7 +48,7 @@ impl TestCluster {
 
     fn installed(&mut self, fault: Fault) -> String {
         match self.inject(fault) {
-            Injection::Installed(evidence) => evidence.0,
+            Injection::Installed(evidence) => evidence.text,
             other => panic!("{other}"),
         }
     }

@@ -323,7 +323,7 @@ fn a_verdict_is_written_as_documented() {
         writer.add(entry.time, entry.event.clone()).unwrap();
     }
     let kill = Box::new(Fault::Kill { nodes: vec![NodeId(3)] });
-    let result = Box::new(Injection::Installed(Evidence("it is gone".to_owned())));
+    let result = Box::new(Injection::Installed(Evidence::from("it is gone".to_owned())));
     for (at, event) in
         [Event::Inject(kill.clone()), Event::Injected { fault: kill, result }].into_iter().enumerate()
     {

@@ -1,4 +1,4 @@
-//! Faults, and the evidence that they took effect.
+//! Faults and their repairs.
 
 use super::interned;
 use crate::internal::End;
@@ -285,23 +285,6 @@ pub enum Fault {
     },
 }
 
-/// The result of an attempt to inject a fault.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Injection {
-    /// The fault took effect, with evidence of it. That a command was sent is no evidence.
-    Installed(Evidence),
-    /// The fault did not take effect, for a legitimate reason (no leader to kill, node already down).
-    Skipped(String),
-    /// It is unknown whether the fault took effect, for this reason.
-    Doubtful(String),
-}
-
-/// The observation that proves that a fault took effect, as one line of text.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Evidence(pub String);
-
 impl Fault {
     /// Creates a fault that the user has defined.
     pub fn custom(name: &str, nodes: Vec<NodeId>) -> Fault {
@@ -561,16 +544,6 @@ impl fmt::Display for Fault {
             | Fault::Custom { .. } => self.write_settings(f),
             Fault::RepairOne { fault } => write!(f, "repair {fault}"),
             Fault::Repair { kind } => write!(f, "repair {kind}"),
-        }
-    }
-}
-
-impl fmt::Display for Injection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Injection::Installed(Evidence(seen)) => write!(f, "installed: {seen}"),
-            Injection::Skipped(why) => write!(f, "skipped: {why}"),
-            Injection::Doubtful(why) => write!(f, "doubtful: {why}"),
         }
     }
 }

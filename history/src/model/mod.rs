@@ -5,6 +5,7 @@ pub(crate) mod call;
 pub(crate) mod compat;
 pub(crate) mod custom_call;
 pub(crate) mod event;
+pub(crate) mod evidence;
 mod exchange;
 pub(crate) mod fault;
 pub(crate) mod fault_kind;

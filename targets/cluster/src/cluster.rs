@@ -6,7 +6,7 @@
 //! [`Cluster::next`]. Methods with a default body are optional features.
 
 use crate::{Abilities, HarnessError};
-use history::internal::{Fact, FaultResult, ServiceTraffic};
+use history::internal::{Fact, ServiceTraffic};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
 };
@@ -286,11 +286,11 @@ pub enum ClusterEvent {
 
 impl ClusterEvent {
     /// Reports the result of a fault or a repair.
-    pub fn injected(fault: Fault, mut result: FaultResult) -> ClusterEvent {
+    pub fn injected(fault: Fault, mut result: Injection) -> ClusterEvent {
         let facts = match &mut result {
-            FaultResult::Installed(evidence) => std::mem::take(&mut evidence.facts),
-            FaultResult::Skipped(_) | FaultResult::Doubtful(_) => Vec::new(),
+            Injection::Installed(evidence) => std::mem::take(&mut evidence.facts),
+            Injection::Skipped(_) | Injection::Doubtful(_) => Vec::new(),
         };
-        ClusterEvent::Injected { fault, result: result.into(), facts }
+        ClusterEvent::Injected { fault, result, facts }
     }
 }

@@ -1,7 +1,6 @@
 //! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to
 //! request from the system.
 
-use history::internal::FaultResult;
 use history::{Fault, FaultKind, fact};
 use history::{Injection, Membership, MembershipChange, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -257,15 +256,9 @@ impl MembershipController {
     /// Returns the result of the change at the time `now`: installed when the system reports the new
     /// membership, doubtful if it does not within the time limit, and `None` while the change is in progress.
     pub fn result(&self, roster: &Roster, now: Time) -> Option<Injection> {
-        self.fault_result(roster, now).map(Injection::from)
-    }
-
-    /// Like [`MembershipController::result`], with the evidence as data.
-    #[doc(hidden)]
-    pub fn fault_result(&self, roster: &Roster, now: Time) -> Option<FaultResult> {
         if self.is_done(roster) {
             let seen = fact!("members", "the system reports: {members}", members = &roster.reported);
-            return Some(FaultResult::Installed(seen));
+            return Some(Injection::Installed(seen));
         }
         let limit = self.time_limit().as_secs();
         if !self.is_overdue(now) {
@@ -287,12 +280,12 @@ impl MembershipController {
 
     /// Like [`MembershipController::superseded`], in the type of [`MembershipController::fault_result`].
     #[doc(hidden)]
-    pub fn superseded_result(&self, roster: &Roster) -> FaultResult {
+    pub fn superseded_result(&self, roster: &Roster) -> Injection {
         self.unfinished(roster, "before the next change")
     }
 
-    fn unfinished(&self, roster: &Roster, when: &str) -> FaultResult {
-        FaultResult::Doubtful(format!(
+    fn unfinished(&self, roster: &Roster, when: &str) -> Injection {
+        Injection::Doubtful(format!(
             "the system did not complete the change {when}; it reports: {}",
             roster.reported
         ))

@@ -4,8 +4,7 @@
 use crate::faults::{Injector, processes};
 use crate::node::ProcessState;
 use cluster::HarnessError;
-use history::NodeId;
-use history::internal::FaultResult;
+use history::{Injection, NodeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -77,7 +76,7 @@ impl LostHosts {
 
             // If the connection was lost again during the start, the next round restores it.
             if self.should_run(id)
-                && let FaultResult::Doubtful(why) = processes::start(&self.injector, &[id]).await.await
+                && let Injection::Doubtful(why) = processes::start(&self.injector, &[id]).await.await
                 && cluster.hosts.is_connected(id)
             {
                 return Err(HarnessError::new(doing, why));

@@ -11,8 +11,8 @@ use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, ClockTimes, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
-use history::internal::{CrashPoint, End, Evidence, FaultResult, ServiceTraffic};
-use history::{FaultKind, NodeId, PodFault, Rng, Time};
+use history::internal::{CrashPoint, End, ServiceTraffic};
+use history::{Evidence, FaultKind, Injection, NodeId, PodFault, Rng, Time};
 use linux::net::internal::{Hit, Rule};
 use linux::virtual_time::internal::{PausedThread, Reached};
 use nix::unistd::Pid;
@@ -380,7 +380,7 @@ pub trait Orchestrator {
     fn for_commands(&self) -> cluster::Orchestration;
 
     /// Disrupts these nodes, and waits until that shows.
-    fn disrupt(&self, kind: PodFault, nodes: &[NodeId]) -> FaultResult;
+    fn disrupt(&self, kind: PodFault, nodes: &[NodeId]) -> Injection;
 
     /// Ends all disruptions, and waits until the nodes are replaced. Returns the replacements, or why one is
     /// missing.

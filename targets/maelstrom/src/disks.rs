@@ -9,8 +9,9 @@ use crate::nodes::Stage;
 use crate::programs::{Event, Programs};
 use agent::DataDirectory;
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::internal::{Evidence, FaultResult};
-use history::{DiskFault, Fault, FaultKind, FileCorruption, NodeId, Rng, Time, Unsynced, fact};
+use history::{
+    DiskFault, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Rng, Time, Unsynced, fact,
+};
 use linux::disk::internal::{DiskModel, PowerCut};
 use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults};
@@ -97,7 +98,7 @@ impl Programs {
         &mut self,
         nodes: &[NodeId],
         unsynced: Option<Unsynced>,
-    ) -> Result<FaultResult, HarnessError> {
+    ) -> Result<Injection, HarnessError> {
         let mut seen = Vec::new();
         let mut reach = Vec::new();
         for node in nodes.iter().copied() {
@@ -113,9 +114,9 @@ impl Programs {
         }
 
         if seen.is_empty() {
-            return Ok(FaultResult::Skipped("these nodes are down already".to_owned()));
+            return Ok(Injection::Skipped("these nodes are down already".to_owned()));
         }
-        Ok(FaultResult::conclude(seen, Reach::doubt(&reach).into_iter().collect(), "; "))
+        Ok(Injection::conclude(seen, Reach::doubt(&reach).into_iter().collect(), "; "))
     }
 
     /// Injects a fault into the disks of these nodes. Its result is reported when it has affected a request.
@@ -145,9 +146,9 @@ impl Programs {
         }
 
         let result = if !seen.is_empty() {
-            FaultResult::Installed(Evidence::join(seen, "; "))
+            Injection::Installed(Evidence::join(seen, "; "))
         } else if self.now() >= observation.deadline {
-            FaultResult::Doubtful(format!(
+            Injection::Doubtful(format!(
                 "no request was affected within {} ms",
                 OBSERVATION_TIMEOUT.as_millis()
             ))
@@ -213,7 +214,7 @@ impl Programs {
         if is_damaged {
             return self.start_nodes(&nodes, fault, Some(Evidence::join(seen, "; ")));
         }
-        self.reported.push_back(ClusterEvent::injected(fault, FaultResult::skipped(&seen)));
+        self.reported.push_back(ClusterEvent::injected(fault, Injection::skipped(&seen)));
         for node in nodes {
             self.start_node(node)?;
         }

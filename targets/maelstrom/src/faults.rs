@@ -8,8 +8,7 @@ use crate::disks;
 use crate::nodes::Stage;
 use crate::programs::Programs;
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::internal::{Evidence, FaultResult};
-use history::{Fault, FaultKind, NodeId, fact};
+use history::{Evidence, Fault, FaultKind, Injection, NodeId, fact};
 
 impl Programs {
     pub(crate) fn apply(&mut self, fault: Fault) -> Result<(), HarnessError> {
@@ -18,7 +17,7 @@ impl Programs {
             Fault::Start { nodes } => return self.start_nodes(&nodes.clone(), fault, None),
             Fault::Repair { kind: FaultKind::Kill } => return self.start_nodes(&all, fault, None),
             _ if disks::are_needed_by(fault.kind()) && self.disks.is_none() => {
-                FaultResult::Skipped("these nodes have ordinary disks".to_owned())
+                Injection::Skipped("these nodes have ordinary disks".to_owned())
             }
             Fault::Crash { nodes, unsynced } => self.cut_power(nodes, *unsynced)?,
             Fault::Repair { kind: FaultKind::Crash } => return self.start_nodes(&all, fault, None),
@@ -28,16 +27,16 @@ impl Programs {
             Fault::Repair { kind: FaultKind::Damage } => return self.repair_damage(fault),
             Fault::Cut { links, .. } => {
                 self.routes.network.cut(links);
-                FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
+                Injection::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
             }
             Fault::Impair { links, trouble } => {
                 self.routes.named.extend(trouble.only);
                 self.routes.network.impair(links, *trouble);
-                FaultResult::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
+                Injection::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
             Fault::Repair { kind: FaultKind::Partition } => {
                 self.routes.network.heal();
-                FaultResult::Installed(fact!("repaired", "all links are restored"))
+                Injection::Installed(fact!("repaired", "all links are restored"))
             }
             Fault::Repair { kind: FaultKind::Packets } => self.repair_links(),
             Fault::Kill { nodes } => {
@@ -62,7 +61,7 @@ impl Programs {
                     self.processes.skew(*node, Some((*jump_ms, *rate_ppm)));
                 }
                 let rate = f64::from(*rate_ppm) / 1e6;
-                FaultResult::Installed(fact!(
+                Injection::Installed(fact!(
                     "clock-set",
                     "the time of day has jumped by {jump_ms} ms, and the clocks run at {rate:.3} of normal speed",
                     jump_ms,
@@ -73,7 +72,7 @@ impl Programs {
                 for node in &all {
                     self.processes.skew(*node, None);
                 }
-                FaultResult::Installed(fact!("repaired", "all clocks are correct"))
+                Injection::Installed(fact!("repaired", "all clocks are correct"))
             }
             Fault::Press { .. }
             | Fault::Members { .. }
@@ -96,27 +95,27 @@ impl Programs {
                     | FaultKind::Hold
                     | FaultKind::Pod
                     | FaultKind::Custom(_),
-            } => FaultResult::Skipped("these nodes do not support it".to_owned()),
+            } => Injection::Skipped("these nodes do not support it".to_owned()),
         };
         self.reported.push_back(ClusterEvent::injected(fault, result));
         Ok(())
     }
 
     /// Removes all link faults except cuts, and sends the messages that links have held back.
-    fn repair_links(&mut self) -> FaultResult {
+    fn repair_links(&mut self) -> Injection {
         let matched = self.routes.network.matched_messages();
         for held in self.routes.network.clear() {
             self.send(held);
         }
 
         let removed = fact!("repaired", "all link faults are removed");
-        FaultResult::Installed(match matched {
+        Injection::Installed(match matched {
             Some(count) => removed.and(", ", fact!("matched", "{count} messages matched them", count)),
             None => removed,
         })
     }
 
-    fn resume_nodes(&mut self, nodes: &[NodeId]) -> FaultResult {
+    fn resume_nodes(&mut self, nodes: &[NodeId]) -> Injection {
         self.hit_nodes(nodes, fact!("resumed", "is resumed"), "is not paused", Programs::resume)
     }
 
@@ -129,13 +128,13 @@ impl Programs {
         done: Evidence,
         otherwise: &str,
         act: impl Fn(&mut Programs, NodeId) -> bool,
-    ) -> FaultResult {
+    ) -> Injection {
         let hit: Vec<NodeId> = nodes.iter().copied().filter(|node| act(self, *node)).collect();
         if hit.is_empty() {
             let reasons = nodes.iter().map(|node| format!("{} {otherwise}", self.name(*node)));
-            FaultResult::Skipped(reasons.collect::<Vec<_>>().join(", "))
+            Injection::Skipped(reasons.collect::<Vec<_>>().join(", "))
         } else {
-            FaultResult::Installed(self.each(&hit, &done))
+            Injection::Installed(self.each(&hit, &done))
         }
     }
 
@@ -223,9 +222,9 @@ impl Programs {
                 seen.push(self.each(&nodes, &fact!("started", "was started with its data directory")));
             }
             let result = if seen.is_empty() {
-                FaultResult::Skipped("no node is down".to_owned())
+                Injection::Skipped("no node is down".to_owned())
             } else {
-                FaultResult::Installed(Evidence::join(seen, "; "))
+                Injection::Installed(Evidence::join(seen, "; "))
             };
             self.reported.push_back(ClusterEvent::injected(fault, result));
         }

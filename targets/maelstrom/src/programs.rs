@@ -15,8 +15,9 @@ use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, Records, ResourceUsage};
-use history::internal::Evidence;
-use history::{Call, CallKind, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time};
+use history::{
+    Call, CallKind, Evidence, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time,
+};
 use linux::disk::internal::DiskModel;
 use sim::EventQueue;
 use std::collections::{BTreeMap, VecDeque};

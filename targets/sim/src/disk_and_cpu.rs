@@ -4,8 +4,7 @@ use crate::Simulation;
 use crate::throttle::Throttle;
 use cluster::ClusterEvent;
 use history::internal::LAST_LOG_LINE;
-use history::internal::{Evidence, FaultResult};
-use history::{DiskFault, Fault, FileCorruption, NodeId, Pressure, Time, fact};
+use history::{DiskFault, Evidence, Fault, FileCorruption, Injection, NodeId, Pressure, Time, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
@@ -30,7 +29,7 @@ impl<P: Protocol> Simulation<P> {
     }
 
     /// Removes all resource limits, resumes frozen nodes, and returns the result of this repair.
-    pub(crate) fn release(&mut self) -> FaultResult {
+    pub(crate) fn release(&mut self) -> Injection {
         let mut seen = Vec::new();
         for node in self.ids.clone() {
             let machine = self.machine(node);
@@ -51,7 +50,7 @@ impl<P: Protocol> Simulation<P> {
         if seen.is_empty() {
             seen.push(fact!("nothing-to-do", "no node had a resource limit"));
         }
-        FaultResult::Installed(Evidence::join(seen, ", "))
+        Injection::Installed(Evidence::join(seen, ", "))
     }
 
     /// Kills a node, corrupts its log and starts it again. Returns the evidence; `None` if the log has no
@@ -108,8 +107,8 @@ impl<P: Protocol> Simulation<P> {
             );
         }
         let result = match seen.is_empty() {
-            true => FaultResult::skipped(&seen),
-            false => FaultResult::Installed(Evidence::join(seen, ", ")),
+            true => Injection::skipped(&seen),
+            false => Injection::Installed(Evidence::join(seen, ", ")),
         };
         self.report(ClusterEvent::injected(fault, result));
     }
@@ -137,7 +136,7 @@ impl<P: Protocol> Simulation<P> {
     /// Restores the flipped bit in the log of each node that is down, starts these nodes, and returns the
     /// result. A node that has started without some of its records cannot be repaired: it has acted on that
     /// state since.
-    pub(crate) fn repair_data(&mut self) -> FaultResult {
+    pub(crate) fn repair_data(&mut self) -> Injection {
         let mut seen = Vec::new();
         for node in self.ids.clone() {
             let machine = self.machine(node);
@@ -149,6 +148,6 @@ impl<P: Protocol> Simulation<P> {
         if seen.is_empty() {
             seen.push(fact!("nothing-to-do", "no node has data that can be repaired"));
         }
-        FaultResult::Installed(Evidence::join(seen, ", "))
+        Injection::Installed(Evidence::join(seen, ", "))
     }
 }

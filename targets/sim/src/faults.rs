@@ -2,29 +2,28 @@
 
 use crate::disk::CrashLoss;
 use crate::simulation::Simulation;
-use history::internal::{Evidence, FaultResult};
-use history::{Fault, FaultKind, LinkFault, NodeId, Unsynced, fact};
+use history::{Evidence, Fault, FaultKind, Injection, LinkFault, NodeId, Unsynced, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
     /// Injects or repairs a fault and returns the result. Terminations and membership changes take time, so
     /// they are not handled here.
-    pub(crate) fn apply(&mut self, fault: &Fault) -> FaultResult {
+    pub(crate) fn apply(&mut self, fault: &Fault) -> Injection {
         match fault {
             Fault::Cut { links, .. } => {
                 self.network.cut(links);
-                FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
+                Injection::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
             }
             Fault::Impair { links, trouble } => {
                 let only = trouble.only.map(|kind| protocols::stored::message_kind(P::INFO.name, kind));
                 self.network.impair(links, LinkFault { only, ..*trouble });
-                FaultResult::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
+                Injection::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
             Fault::Kill { nodes } => {
                 self.inject_into_each(nodes, "is down already", |sim, node| sim.kill(node))
             }
             Fault::Terminate { .. } => {
-                FaultResult::Skipped("termination takes time and is handled separately".to_owned())
+                Injection::Skipped("termination takes time and is handled separately".to_owned())
             }
             Fault::Crash { nodes, unsynced } => {
                 self.inject_into_each(nodes, "is down already", |sim, node| sim.crash(node, *unsynced))
@@ -74,7 +73,7 @@ impl<P: Protocol> Simulation<P> {
                 })
             }
             Fault::Members { .. } => {
-                FaultResult::Skipped("membership changes are handled separately".to_owned())
+                Injection::Skipped("membership changes are handled separately".to_owned())
             }
             Fault::Connection { .. }
             | Fault::Request { .. }
@@ -95,7 +94,7 @@ impl<P: Protocol> Simulation<P> {
         nodes: &[NodeId],
         otherwise: &str,
         mut act: impl FnMut(&mut Self, NodeId) -> Option<Evidence>,
-    ) -> FaultResult {
+    ) -> Injection {
         inject_into_each(nodes, otherwise, &mut |node| act(self, node))
     }
 
@@ -169,7 +168,7 @@ impl<P: Protocol> Simulation<P> {
         Some(fact!("resumed", "it is resumed"))
     }
 
-    fn repair(&mut self, kind: FaultKind) -> FaultResult {
+    fn repair(&mut self, kind: FaultKind) -> Injection {
         let nodes = self.roster.members();
         match kind {
             FaultKind::Partition => self.network.heal(),
@@ -180,7 +179,7 @@ impl<P: Protocol> Simulation<P> {
             FaultKind::Pressure => return self.release(),
             FaultKind::Damage => return self.repair_data(),
             FaultKind::Members => {
-                return FaultResult::Skipped("membership changes are handled separately".to_owned());
+                return Injection::Skipped("membership changes are handled separately".to_owned());
             }
             FaultKind::Clock => {
                 // A rate of a million parts per million is normal speed.
@@ -196,11 +195,11 @@ impl<P: Protocol> Simulation<P> {
             | FaultKind::Pod
             | FaultKind::Custom(_) => return unsupported(kind),
         }
-        FaultResult::Installed(fact!("repaired", "all links are restored"))
+        Injection::Installed(fact!("repaired", "all links are restored"))
     }
 
     /// Removes all disk faults, and starts the nodes that had exited because of them.
-    fn repair_disks(&mut self) -> FaultResult {
+    fn repair_disks(&mut self) -> Injection {
         let mut seen = vec![fact!("repaired", "all disk faults are removed")];
         for node in self.ids.clone() {
             let machine = self.machine(node);
@@ -213,7 +212,7 @@ impl<P: Protocol> Simulation<P> {
                 seen.push(fact!("started", "{node}, which had exited: {started}", node));
             }
         }
-        FaultResult::Installed(Evidence::join(seen, ", "))
+        Injection::Installed(Evidence::join(seen, ", "))
     }
 
     /// Reschedules the wake of a node after its clock was changed.
@@ -223,8 +222,8 @@ impl<P: Protocol> Simulation<P> {
     }
 }
 
-fn unsupported(kind: FaultKind) -> FaultResult {
-    FaultResult::Skipped(format!("simulated protocols have no fault {kind}"))
+fn unsupported(kind: FaultKind) -> Injection {
+    Injection::Skipped(format!("simulated protocols have no fault {kind}"))
 }
 
 /// The part of [`Simulation::inject_into_each`] that is the same for all protocols and faults, so that it is
@@ -233,7 +232,7 @@ fn inject_into_each(
     nodes: &[NodeId],
     otherwise: &str,
     act: &mut dyn FnMut(NodeId) -> Option<Evidence>,
-) -> FaultResult {
+) -> Injection {
     let mut done = Vec::new();
     let mut skipped = Vec::new();
     for node in nodes {
@@ -243,8 +242,8 @@ fn inject_into_each(
         }
     }
     if done.is_empty() {
-        FaultResult::skipped(&skipped)
+        Injection::skipped(&skipped)
     } else {
-        FaultResult::Installed(Evidence::join(done, ", "))
+        Injection::Installed(Evidence::join(done, ", "))
     }
 }

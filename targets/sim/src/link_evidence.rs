@@ -4,14 +4,13 @@
 //! Until then its result is held back. If its repair comes first, it is reported as doubtful.
 
 use cluster::ClusterEvent;
-use history::internal::FaultResult;
-use history::{Fault, FaultKind, Link};
+use history::{Fault, FaultKind, Injection, Link};
 use std::collections::VecDeque;
 
 /// The cuts and impairments that are in force, and have not affected a message yet.
 #[derive(Default)]
 pub struct UnconfirmedFaults {
-    waiting: Vec<(Fault, FaultResult)>,
+    waiting: Vec<(Fault, Injection)>,
     /// Results that are reported when the harness wakes anyway. Waking it for them would change the times of
     /// its later faults.
     pub confirmed: VecDeque<ClusterEvent>,
@@ -19,12 +18,12 @@ pub struct UnconfirmedFaults {
 
 impl UnconfirmedFaults {
     /// Reports the result of a fault or a repair that was just applied, or keeps it until there is evidence.
-    pub fn add(&mut self, fault: Fault, result: FaultResult, reports: &mut VecDeque<ClusterEvent>) {
+    pub fn add(&mut self, fault: Fault, result: Injection, reports: &mut VecDeque<ClusterEvent>) {
         reports.append(&mut self.confirmed);
         if let Fault::Repair { kind } = &fault {
             for (idle, _) in self.waiting.extract_if(.., |(waiting, _)| waiting.kind() == *kind) {
                 let why = format!("it affected no message on its {} links", links(&idle).len());
-                reports.push_back(ClusterEvent::injected(idle, FaultResult::Doubtful(why)));
+                reports.push_back(ClusterEvent::injected(idle, Injection::Doubtful(why)));
             }
         }
         match fault {

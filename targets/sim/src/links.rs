@@ -2,15 +2,14 @@
 
 use crate::machine::Event;
 use crate::simulation::Simulation;
-use history::internal::FaultResult;
-use history::{Link, fact};
+use history::{Injection, Link, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
     /// Removes all link faults except cuts, and returns the result of this repair. Messages that a link held
     /// back, or that waited because of its limited rate, are sent now: draining such a queue could take
     /// longer than the rest of the run.
-    pub(crate) fn repair_links(&mut self) -> FaultResult {
+    pub(crate) fn repair_links(&mut self) -> Injection {
         let matched = self
             .network
             .matched_messages()
@@ -37,7 +36,7 @@ impl<P: Protocol> Simulation<P> {
             self.send(from, to, message);
         }
         let removed = fact!("repaired", "all link faults are removed");
-        FaultResult::Installed(matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)))
+        Injection::Installed(matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)))
     }
 }
 

@@ -35,7 +35,7 @@ impl<P: Protocol> Simulation<P> {
         self.read_members();
         if let Some(before) = self.controller.take() {
             let result = before
-                .fault_result(&self.roster, self.now)
+                .result(&self.roster, self.now)
                 .unwrap_or_else(|| before.superseded_result(&self.roster));
             self.report(ClusterEvent::injected(before.fault().clone(), result));
         }
@@ -62,7 +62,7 @@ impl<P: Protocol> Simulation<P> {
                 }
             }
         }
-        match controller.fault_result(&self.roster, self.now) {
+        match controller.result(&self.roster, self.now) {
             Some(result) => self.report(ClusterEvent::injected(controller.fault().clone(), result)),
             None => {
                 self.controller = Some(controller);

@@ -293,7 +293,7 @@ mod tests {
     }
 
     fn fault(fault: Fault) -> [Event; 2] {
-        let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+        let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
         [Event::Inject(Box::new(fault.clone())), Event::Injected { fault: Box::new(fault), result }]
     }
 

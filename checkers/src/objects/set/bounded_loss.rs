@@ -84,7 +84,7 @@ mod tests {
             [Event::Invoke { process, node, call }, Event::Complete { process, outcome: Outcome::Ok(reply) }]
         };
         let fault = |it: Fault| {
-            let result = Box::new(Injection::Installed(Evidence(String::new())));
+            let result = Box::new(Injection::Installed(Evidence::from(String::new())));
             [Event::Inject(it.clone().into()), Event::Injected { fault: it.into(), result }]
         };
         let mut history = History::new();
@@ -163,7 +163,7 @@ mod tests {
         };
 
         let is_valid = [990, 998, 1_050, 2_100, 2_101]
-            .map(|at| verdict(at, Injection::Installed(Evidence(String::new()))) == Verdict::Valid);
+            .map(|at| verdict(at, Injection::Installed(Evidence::from(String::new()))) == Verdict::Valid);
         assert_eq!(is_valid, [false, true, true, true, false]);
         assert_eq!(verdict(1_500, Injection::Skipped(String::new())), Verdict::Invalid);
     }

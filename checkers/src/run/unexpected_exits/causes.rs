@@ -398,7 +398,7 @@ mod tests {
     }
 
     fn installed() -> Injection {
-        Injection::Installed(Evidence("seen".to_owned()))
+        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     fn n1() -> Vec<NodeId> {
@@ -543,7 +543,7 @@ mod tests {
         let cut = |run: Run, files: &str| {
             let part =
                 |node, files| format!("{node}: process 7 was killed; 1 file lost (disk model ext4{files})");
-            let evidence = Evidence([part("n11", IDENTITY), part("n1", files)].join("; "));
+            let evidence = Evidence::from([part("n11", IDENTITY), part("n1", files)].join("; "));
             run.request(&crash).report(&crash, Injection::Installed(evidence)).inject(&crash.repair())
         };
 

@@ -27,7 +27,7 @@ impl<'h> Losses<'h> {
         let index = nodes.iter().position(|victim| *victim == node)?;
         let (_, result) = request.result?;
         let evidence = match result {
-            Injection::Installed(evidence) => &evidence.0,
+            Injection::Installed(evidence) => &evidence.text,
             Injection::Doubtful(evidence) => evidence,
             Injection::Skipped(_) => return None,
         };

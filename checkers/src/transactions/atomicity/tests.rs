@@ -121,7 +121,7 @@ fn an_abort_soon_after_a_repair_is_no_violation_and_a_later_one_is() {
     let names = |after: Duration| {
         let mut history = History::new();
         for (at, fault) in [(1, &slow), (2, &repair)] {
-            let result = Box::new(Injection::Installed(history::Evidence("seen".to_owned())));
+            let result = Box::new(Injection::Installed(history::Evidence::from("seen".to_owned())));
             let fault = Box::new(fault.clone());
             history.push(Time::from_secs(at), Event::Inject(fault.clone())).unwrap();
             history.push(Time::from_secs(at), Event::Injected { fault, result }).unwrap();

@@ -130,7 +130,7 @@ impl DataAcross {
         {
             let victims: BTreeSet<NodeId> = fault.victims().into_iter().collect();
             let spares_replicas = victims.is_subset(&self.client_nodes) && victims != self.client_nodes;
-            let has_discarded = evidence.0.contains("data lost in ");
+            let has_discarded = evidence.text.contains("data lost in ");
             faults.push(Installed { requested, confirmed, spares_replicas, has_discarded });
         }
     }
@@ -222,7 +222,7 @@ mod tests {
                 "r" => Call::Read { key },
                 _ => {
                     let fault = Box::new(Fault::Kill { nodes: numbers.into_iter().map(NodeId).collect() });
-                    let result = Box::new(Injection::Installed(Evidence(String::new())));
+                    let result = Box::new(Injection::Installed(Evidence::from(String::new())));
                     events.extend([Event::Inject(fault.clone()), Event::Injected { fault, result }]);
                     continue;
                 }

@@ -130,7 +130,7 @@ mod tests {
         let mut history = History::new();
         let process = ProcessId(0);
         let fault = |fault: Fault| {
-            let result = Box::new(Injection::Installed(Evidence(String::new())));
+            let result = Box::new(Injection::Installed(Evidence::from(String::new())));
             vec![Event::Inject(Box::new(fault.clone())), Event::Injected { fault: Box::new(fault), result }]
         };
         let buy = |seat: u32| {

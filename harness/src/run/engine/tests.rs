@@ -115,7 +115,7 @@ impl Cluster for MockCluster {
         if (self.fails)(&fault) {
             return Err(HarnessError::new(format!("inject {fault}"), "the injector is gone"));
         }
-        let result = Injection::Installed(Evidence("seen".to_owned()));
+        let result = Injection::Installed(Evidence::from("seen".to_owned()));
         let repairs_disks = fault == Fault::Repair { kind: FaultKind::Disk };
         let delay = match fault {
             Fault::Damage { damage: FileCorruption::Rollback { after_ms }, .. } => after_ms.into(),

@@ -438,7 +438,7 @@ impl ByHand {
     fn pass_on_result(&mut self, requested: &Fault, result: &Injection) {
         let fault = self.named(requested);
         let response = match result.clone() {
-            Injection::Installed(evidence) => Response::Installed { fault, evidence: evidence.0 },
+            Injection::Installed(evidence) => Response::Installed { fault, evidence: evidence.text },
             Injection::Skipped(evidence) => Response::Skipped { fault, evidence },
             Injection::Doubtful(evidence) => Response::Doubtful { fault, evidence },
         };

@@ -3,15 +3,14 @@
 
 mod call_name;
 mod end;
-mod evidence;
 mod place;
 mod traffic;
 mod trigger;
 
+pub use super::evidence::{FIRST_START_LOSSES, Fact};
 pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;
-pub use evidence::{Evidence, FIRST_START_LOSSES, Fact, FaultResult};
 pub use place::{ANY_PLACE, PLACES_IN_CODE, PLACES_OF_ROLES, PlaceTrigger, SYNC_BEGINS};
 pub use traffic::ServiceTraffic;
 pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};

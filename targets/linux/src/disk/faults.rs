@@ -5,8 +5,8 @@
 //! all unsynced data, or *tears* it: then a random part survives.
 
 use super::durability::DiskModel;
-use history::internal::{Evidence, FIRST_START_LOSSES};
-use history::{DiskFault, Rng, Unsynced, fact};
+use history::internal::FIRST_START_LOSSES;
+use history::{DiskFault, Evidence, Rng, Unsynced, fact};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;

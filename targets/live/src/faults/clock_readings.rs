@@ -11,8 +11,7 @@
 
 use super::clocks::{AppliedClockChange, ClockOffsets};
 use crate::node::ClockSample;
-use history::internal::Evidence;
-use history::{NodeId, fact};
+use history::{Evidence, NodeId, fact};
 use std::time::{Duration, Instant};
 
 /// The shortest time over which a clock's rate is measured.

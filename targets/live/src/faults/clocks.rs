@@ -9,8 +9,7 @@ use super::{Injector, PendingResult, at_once, conclusion, notes, nothing_to_do};
 use crate::control::node_control::NodeControl;
 use crate::node::{ClockSample, Node, ProcessState};
 use agent::ClocksBeforeAfter;
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, fact};
+use history::{Evidence, Injection, NodeId, fact};
 use linux::clock::{ClockChange, ClockShifts, Jump, Shift};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -263,7 +262,7 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
         }
     }
     if skewed.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     Box::pin(observe_all(skewed, notes(skipped), Vec::new()))
 }
@@ -342,11 +341,7 @@ fn running(node: &Node) -> Option<Pid> {
 }
 
 /// Observes all nodes at the same time.
-async fn observe_all(
-    nodes: Vec<SkewedNode>,
-    mut seen: Vec<Evidence>,
-    mut doubts: Vec<String>,
-) -> FaultResult {
+async fn observe_all(nodes: Vec<SkewedNode>, mut seen: Vec<Evidence>, mut doubts: Vec<String>) -> Injection {
     let observing: Vec<_> = nodes.into_iter().map(|node| tokio::spawn(node.observe())).collect();
     for observed in observing {
         match observed.await {

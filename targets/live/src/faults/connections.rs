@@ -18,8 +18,8 @@ use crate::cluster_state::ClusterState;
 use crate::control::namespaces::NamespaceRequest;
 use crate::node::ProcessState;
 use crate::platform::PORTS;
-use history::internal::{End, FaultResult};
-use history::{ConnectionFault, Connections, Fault, NodeId, Requests, fact};
+use history::internal::End;
+use history::{ConnectionFault, Connections, Fault, Injection, NodeId, Requests, fact};
 use linux::net::internal::{Status, Tampering};
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -65,11 +65,11 @@ pub fn inject(
     // The kernel of this machine is checked only if the nodes run on it and are not simulated.
     let needs_local_queue = needs_queue && hosts.starts_children() && hosts.simulation().is_none();
     if let Err(why) = tampering::check_queue(needs_local_queue) {
-        return at_once(FaultResult::Skipped(why));
+        return at_once(Injection::Skipped(why));
     }
 
     begin(injector, fault, variant, connections)
-        .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+        .unwrap_or_else(|why| at_once(Injection::Doubtful(why.to_string())))
 }
 
 /// Injects a variant with the mechanism that it needs.
@@ -96,7 +96,7 @@ fn begin(
 
 /// Resets the connections of each node that a fault names. The fault is skipped if no node had a connection
 /// to reset.
-fn reset_all(cluster: &ClusterState, scope: &Scope, variant: ConnectionFault) -> FaultResult {
+fn reset_all(cluster: &ClusterState, scope: &Scope, variant: ConnectionFault) -> Injection {
     let is_half_open = variant == ConnectionFault::HalfOpen;
     // A half-open fault, and a fault that names links or a port, affects only the connections that the server
     // has accepted. Other faults also reset the connections that the node has opened.
@@ -134,7 +134,7 @@ fn reset_all(cluster: &ClusterState, scope: &Scope, variant: ConnectionFault) ->
         }
     }
     if seen.is_empty() && doubts.is_empty() {
-        FaultResult::skipped(&skip_reasons)
+        Injection::skipped(&skip_reasons)
     } else {
         conclusion(seen, doubts)
     }

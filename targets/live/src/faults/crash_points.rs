@@ -5,8 +5,8 @@
 //! that nodes have reached. The reached call is then added to the evidence of the next fault.
 
 use crate::cluster_state::ClusterState;
-use history::internal::{Access, CrashPoint, Evidence, FaultResult};
-use history::{Fault, MessageKind, NodeId, fact};
+use history::internal::{Access, CrashPoint};
+use history::{Evidence, Fault, Injection, MessageKind, NodeId, fact};
 use linux::virtual_time::internal::Reached;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -55,11 +55,11 @@ impl CrashPoints {
     }
 
     /// Returns a function that adds the call which has triggered the next fault, if one has, to its result.
-    pub fn of_next_fault(&self, fault: &Fault) -> impl FnOnce(FaultResult) -> FaultResult + use<> {
+    pub fn of_next_fault(&self, fault: &Fault) -> impl FnOnce(Injection) -> Injection + use<> {
         let reached = self.state().reached.pop();
         let call = if matches!(fault, Fault::Repair { .. }) { None } else { reached.map(evidence) };
         |result| match (result, call) {
-            (FaultResult::Installed(effect), Some(call)) => FaultResult::Installed(call.and("; ", effect)),
+            (Injection::Installed(effect), Some(call)) => Injection::Installed(call.and("; ", effect)),
             (result, _) => result,
         }
     }

@@ -4,8 +4,7 @@
 use super::{Injector, PendingResult, at_once, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, Node};
-use history::internal::{Evidence, FaultResult};
-use history::{FileCorruption, NodeId, Rng, fact};
+use history::{Evidence, FileCorruption, Injection, NodeId, Rng, fact};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -136,17 +135,17 @@ pub async fn corrupt(
         }
     }
     if corrupted.is_empty() {
-        return at_once(FaultResult::skipped(&seen));
+        return at_once(Injection::skipped(&seen));
     }
     // Nodes that were already down are started as well, because the restart is part of the fault.
     let started = processes::start(injector, &corrupted).await;
     Box::pin(async move {
         let restart = match started.await {
-            FaultResult::Installed(evidence) => evidence,
-            FaultResult::Skipped(why) | FaultResult::Doubtful(why) => Evidence::note(why),
+            Injection::Installed(evidence) => evidence,
+            Injection::Skipped(why) | Injection::Doubtful(why) => Evidence::note(why),
         };
         // The data is corrupted even if the node does not start with it.
-        FaultResult::Installed(Evidence::join(seen, "; ").and("; ", restart))
+        Injection::Installed(Evidence::join(seen, "; ").and("; ", restart))
     })
 }
 

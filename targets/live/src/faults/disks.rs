@@ -14,8 +14,7 @@ use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
 use agent::protocol::{DiskAnswer, DiskRequest};
 use cluster::HarnessError;
-use history::internal::{Evidence, FaultResult};
-use history::{DiskFault, NodeId, Rng, Unsynced, fact};
+use history::{DiskFault, Evidence, Injection, NodeId, Rng, Unsynced, fact};
 use linux::disk::internal::{DiskModel, PowerCut};
 use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults};
@@ -277,7 +276,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     let spared = lossy.iter().copied().filter(|id| killed.iter().all(|(node, _)| node.id() != *id));
     set_off(injector, spared.collect(), false).await;
     if killed.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
 
     let mut seen = notes([skipped, limits].concat());
@@ -372,7 +371,7 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
         }
     }
     if faulty.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
@@ -420,7 +419,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let shared = Arc::clone(injector);
     let disks = match spawn_blocking(move || shared.lossy_disks.repair()).await {
         Ok(disks) => disks,
-        Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
+        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
     };
     let mut repaired = Vec::new();
     let mut doubts = Vec::new();

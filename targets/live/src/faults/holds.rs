@@ -5,8 +5,7 @@
 use crate::cluster_state::ClusterState;
 use crate::platform::Platform;
 use cluster::ClusterEvent;
-use history::internal::FaultResult;
-use history::{Fault, NodeId, StrikeHit, fact};
+use history::{Fault, Injection, NodeId, StrikeHit, fact};
 use linux::virtual_time::internal::{Answer, PlaceHit, Request};
 
 pub fn check(platform: &dyn Platform) -> Result<(), String> {
@@ -49,6 +48,6 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
         [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
     let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
     let facts = evidence.facts.clone();
-    let result = FaultResult::Installed(evidence).into();
+    let result = Injection::Installed(evidence).into();
     ClusterEvent::Triggered { fault: Fault::Open(fault).into(), result, facts }
 }

@@ -7,8 +7,7 @@
 //! its result only then: doubtful if it has a doubtful hit, and otherwise skipped.
 
 use super::{Injector, PendingResult};
-use history::internal::{Evidence, FaultResult};
-use history::{Fault, FaultKind, fact};
+use history::{Evidence, Fault, FaultKind, Injection, fact};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -42,7 +41,7 @@ pub struct Hits {
     /// The reasons why things that the fault had selected were left alone.
     spared: Vec<Evidence>,
     /// Takes the result of the fault; `None` once the result was sent.
-    result: Option<oneshot::Sender<FaultResult>>,
+    result: Option<oneshot::Sender<Injection>>,
     /// Is closed when the fault is repaired.
     ended: watch::Receiver<()>,
 }
@@ -61,7 +60,7 @@ impl Hits {
 
     /// Records a hit that has had the promised effect.
     pub fn record(&mut self, hit: Evidence) {
-        self.report(FaultResult::Installed(hit.clone()));
+        self.report(Injection::Installed(hit.clone()));
         self.all.push(hit);
     }
 
@@ -78,7 +77,7 @@ impl Hits {
     }
 
     /// Reports the result of the fault, unless it has one.
-    fn report(&mut self, result: FaultResult) {
+    fn report(&mut self, result: Injection) {
         if let Some(sender) = self.result.take() {
             let _unwanted = sender.send(result);
         }
@@ -87,15 +86,15 @@ impl Hits {
     /// Reports the result of a fault that was never certain to have had its effect.
     fn conclude(&mut self) {
         self.report(match (self.all.first(), self.spared.first()) {
-            (Some(doubtful), _) => FaultResult::Doubtful(doubtful.to_string()),
-            (None, Some(spared)) => FaultResult::Skipped(spared.to_string()),
+            (Some(doubtful), _) => Injection::Doubtful(doubtful.to_string()),
+            (None, Some(spared)) => Injection::Skipped(spared.to_string()),
             (None, None) => idle(),
         });
     }
 }
 
-fn idle() -> FaultResult {
-    FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned())
+fn idle() -> Injection {
+    Injection::Skipped("nothing that it applies to was sent until its repair".to_owned())
 }
 
 /// Lets `follow` record the hits of a fault, and end the fault at its repair. The result is known at the
@@ -167,6 +166,6 @@ fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
         for why in spared {
             all = all.and("; ", why);
         }
-        FaultResult::Installed(all)
+        Injection::Installed(all)
     })
 }

@@ -9,8 +9,7 @@ use super::client_links::AllLinks;
 use super::{Injector, PendingResult, Watched, at_once, nothing_to_do};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use history::internal::FaultResult;
-use history::{Link, LinkFault, fact};
+use history::{Injection, Link, LinkFault, fact};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ const LONGEST_SETTLING_TIME: Duration = Duration::from_millis(500);
 /// Cuts these links, so that they carry nothing.
 pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
     if links.is_empty() {
-        return at_once(FaultResult::Skipped("the fault names no links".to_owned()));
+        return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
     change(
         injector,
@@ -38,12 +37,12 @@ pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
             let counts = seen.iter().copied().map(blocked);
             let used = counts.clone().filter(|blocked| *blocked > 0).count();
             if used == 0 {
-                return FaultResult::Doubtful(format!("the system sent nothing over the {links} cut links"));
+                return Injection::Doubtful(format!("the system sent nothing over the {links} cut links"));
             }
 
             let blocked = counts.sum::<u64>();
             let unit = unit.to_string();
-            FaultResult::Installed(fact!(
+            Injection::Installed(fact!(
                 "links-cut",
                 "{used} of {links} links blocked {blocked} {unit}",
                 links,
@@ -58,16 +57,16 @@ pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
 /// Impairs these links: they delay, lose, duplicate or reorder messages as `impairment` says.
 pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -> PendingResult {
     if links.is_empty() {
-        return at_once(FaultResult::Skipped("the fault names no links".to_owned()));
+        return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
     let is_stream = AllLinks(injector).traffic_unit() == TrafficUnit::Chunks;
     if is_stream && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0 {
         let why = "this system's streams cannot be split into messages, so none can be lost, duplicated, reordered or corrupted";
-        return at_once(FaultResult::Skipped(why.to_owned()));
+        return at_once(Injection::Skipped(why.to_owned()));
     }
     if let Some(only) = impairment.only {
         let why = format!("only --on sim can select messages of the kind {only}");
-        return at_once(FaultResult::Skipped(why));
+        return at_once(Injection::Skipped(why));
     }
     let install = |condition: &mut LinkCondition| condition.impairment = impairment;
     let delays = impairment.delay_ms > 0 || impairment.jitter_ms > 0 || impairment.bytes_per_second > 0;
@@ -87,19 +86,19 @@ fn undelayed(counts: LinkCounts) -> LinkCounts {
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
-fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> FaultResult {
+fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> Injection {
     let links = seen.len();
     let used = seen.iter().filter(|counts| counts.met > 0).count();
     let sum = seen.iter().fold(LinkCounts::default(), |sum, counts| sum + *counts);
     let LinkCounts { met, lost, delayed, duplicated, reordered, corrupted, held, .. } = sum;
     if used == 0 {
-        return FaultResult::Doubtful(format!("the system sent nothing over the {links} impaired links"));
+        return Injection::Doubtful(format!("the system sent nothing over the {links} impaired links"));
     }
     if sum.affected() == 0 {
         let why = format!("{met} {unit} met the fault, and it affected none of them");
-        return FaultResult::Doubtful(why);
+        return Injection::Doubtful(why);
     }
-    FaultResult::Installed(fact!(
+    Injection::Installed(fact!(
         "links-impaired",
         "of {met} {unit} on {used} of {links} links {lost} were lost, {delayed} delayed, {duplicated} duplicated, \
          {reordered} reordered, {corrupted} corrupted, {held} held",
@@ -142,7 +141,7 @@ fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondi
         |seen, unit| {
             let links = seen.len();
             let used = seen.iter().filter(|counts| counts.passed > 0).count();
-            FaultResult::Installed(fact!(
+            Injection::Installed(fact!(
                 "repaired",
                 "{links} links were repaired, and {used} carried {unit} again",
                 links,
@@ -178,15 +177,15 @@ fn change(
     links: &[Link],
     change: impl Fn(&mut LinkCondition),
     expected: Expected,
-    conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> FaultResult + Send + 'static,
+    conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> Injection + Send + 'static,
 ) -> PendingResult {
     let network = AllLinks(injector);
     let before = match network.counts(links) {
         Ok(before) => before,
-        Err(why) => return at_once(FaultResult::Doubtful(why)),
+        Err(why) => return at_once(Injection::Doubtful(why)),
     };
     if let Err(why) = network.change(links, &change) {
-        return at_once(FaultResult::Doubtful(why));
+        return at_once(Injection::Doubtful(why));
     }
 
     let injector = Arc::clone(injector);
@@ -194,7 +193,7 @@ fn change(
     Box::pin(async move {
         match watch(&injector, &links, &before, expected).await {
             Ok(seen) => conclude(&seen, AllLinks(&injector).traffic_unit()),
-            Err(why) => FaultResult::Doubtful(why),
+            Err(why) => Injection::Doubtful(why),
         }
     })
 }
@@ -245,11 +244,11 @@ mod tests {
     fn an_impairment_is_installed_only_if_it_affected_a_message() {
         let result = |counts| impairment_result(&[counts, LinkCounts::default()], TrafficUnit::Packets);
         let met = LinkCounts { met: 3, passed: 3, ..LinkCounts::default() };
-        let FaultResult::Doubtful(why) = result(met) else { panic!("all of them passed") };
+        let Injection::Doubtful(why) = result(met) else { panic!("all of them passed") };
         assert!(why.contains("3 packets met the fault"), "{why}");
-        let FaultResult::Doubtful(why) = result(LinkCounts::default()) else { panic!("there were none") };
+        let Injection::Doubtful(why) = result(LinkCounts::default()) else { panic!("there were none") };
         assert!(why.contains("sent nothing"), "{why}");
-        let FaultResult::Installed(evidence) = result(LinkCounts { lost: 1, ..met }) else {
+        let Injection::Installed(evidence) = result(LinkCounts { lost: 1, ..met }) else {
             panic!("one was lost")
         };
         assert!(evidence.to_string().starts_with("of 3 packets on 1 of 2 links 1 were lost"), "{evidence:?}");

@@ -13,8 +13,7 @@ use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, TransitionKind};
 use cluster::{BoxFuture, MembershipController, MembershipInterface, MembershipStep};
-use history::internal::{Evidence, FaultResult};
-use history::{Fault, MembershipChange, NodeId, Time, fact};
+use history::{Evidence, Fault, Injection, MembershipChange, NodeId, Time, fact};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,11 +38,11 @@ pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
         let _in_progress = injector.cluster.members.in_progress.lock().await;
         let interface = match injector.cluster.system.membership_interface() {
             Ok(interface) => interface,
-            Err(why) => return FaultResult::Skipped(why),
+            Err(why) => return Injection::Skipped(why),
         };
         let Some(controller) = MembershipController::new(&fault, injector.cluster.members.size, Time::ZERO)
         else {
-            return FaultResult::Skipped("this fault does not change the members".to_owned());
+            return Injection::Skipped("this fault does not change the members".to_owned());
         };
         let mut change = ChangeInProgress {
             cluster: Arc::clone(&injector.cluster),
@@ -79,11 +78,11 @@ struct ChangeInProgress {
 
 impl ChangeInProgress {
     /// Takes the controller's steps until the change has a result, or a later change begins.
-    async fn complete(&mut self) -> FaultResult {
+    async fn complete(&mut self) -> Injection {
         loop {
             let is_known = self.read_members().await;
             if !is_known && self.is_over() {
-                return self.explain(FaultResult::Doubtful("the members could not be read".to_owned()));
+                return self.explain(Injection::Doubtful("the members could not be read".to_owned()));
             }
             if is_known && self.is_superseded() {
                 let unfinished =
@@ -136,8 +135,8 @@ impl ChangeInProgress {
     }
 
     /// Returns the result of the change; `None` while it is in progress.
-    fn result(&self) -> Option<FaultResult> {
-        let result = self.cluster.members.roster(|roster| self.controller.fault_result(roster, self.now()));
+    fn result(&self) -> Option<Injection> {
+        let result = self.cluster.members.roster(|roster| self.controller.result(roster, self.now()));
         result.map(|result| self.explain(result))
     }
 
@@ -264,7 +263,7 @@ impl ChangeInProgress {
         let mut serving = tokio::spawn(processes::start(&self.injector, &[node]).await);
         while !self.is_over() {
             let Ok(result) = timeout(POLL_INTERVAL, &mut serving).await else { continue };
-            if let Ok(FaultResult::Doubtful(why)) = result {
+            if let Ok(Injection::Doubtful(why)) = result {
                 self.problem = Some(why);
             }
             return;
@@ -324,19 +323,19 @@ impl ChangeInProgress {
 
     /// Adds to the result of the change which nodes had to be started again and, if it is not complete, the
     /// last problem.
-    fn explain(&self, result: FaultResult) -> FaultResult {
+    fn explain(&self, result: Injection) -> Injection {
         let restarts = self.restarts.iter();
         let restarts = restarts
             .map(|(node, how)| fact!("started", "{node} was started again, because it exited: {how}", node));
 
         match result {
-            FaultResult::Installed(seen) => {
-                FaultResult::Installed(Evidence::join([seen].into_iter().chain(restarts), "; "))
+            Injection::Installed(seen) => {
+                Injection::Installed(Evidence::join([seen].into_iter().chain(restarts), "; "))
             }
-            FaultResult::Doubtful(why) => {
+            Injection::Doubtful(why) => {
                 let restarts: String = restarts.map(|restart| format!("; {restart}")).collect();
                 let problem = self.problem.as_ref().map(|problem| format!("; last problem: {problem}"));
-                FaultResult::Doubtful(why + &restarts + &problem.unwrap_or_default())
+                Injection::Doubtful(why + &restarts + &problem.unwrap_or_default())
             }
             skipped => skipped,
         }

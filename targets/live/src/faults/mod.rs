@@ -39,8 +39,7 @@ pub use requests::failure_of;
 use crate::node::ProcessState;
 use crate::platform::Platform;
 use cluster::ClusterEvent;
-use history::internal::{Evidence, FaultResult};
-use history::{Fault, FaultKind, fact};
+use history::{Evidence, Fault, FaultKind, Injection, fact};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -52,7 +51,7 @@ use tracing::Instrument;
 
 /// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart
 /// from membership changes, the fault is already injected or repaired when a function returns this.
-type PendingResult = Pin<Box<dyn Future<Output = FaultResult> + Send>>;
+type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
 
 /// Checks what a kind of fault needs of a platform. The error says why it cannot have such faults, and what to
 /// do.
@@ -136,7 +135,7 @@ async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
         }
         Fault::Dns { variant, .. } => names::inject(injector, fault, *variant),
         Fault::Thread { nodes } => thread_pauses::inject(injector, nodes.clone()),
-        Fault::Hold { .. } => at_once(FaultResult::Skipped("a hold needs a place".to_owned())),
+        Fault::Hold { .. } => at_once(Injection::Skipped("a hold needs a place".to_owned())),
         Fault::Pod { nodes, variant } => pods::inject(injector, nodes.clone(), *variant),
         Fault::Custom { name, nodes } => own::apply(injector, (*name).to_owned(), Some(nodes.clone())),
         Fault::RepairOne { fault } => lasting::repair_alone(injector, fault, requests::WHAT_IS_HIT),
@@ -172,7 +171,7 @@ async fn repair(injector: &Arc<Injector>, kind: FaultKind) -> PendingResult {
         FaultKind::Connection | FaultKind::Request => lasting::repair(injector, kind, requests::WHAT_IS_HIT),
         FaultKind::Dns => lasting::repair(injector, kind, "lookups"),
         FaultKind::Thread => thread_pauses::repair(injector),
-        FaultKind::Hold => at_once(FaultResult::Installed(fact!("released", "each hold ends by itself"))),
+        FaultKind::Hold => at_once(Injection::Installed(fact!("released", "each hold ends by itself"))),
         FaultKind::Pod => pods::repair(injector),
         FaultKind::Custom(name) => own::apply(injector, name.to_owned(), None),
     }
@@ -186,8 +185,8 @@ pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let kill = if injector.cluster.hosts.orchestrator().is_none() { Some(FaultKind::Kill) } else { None };
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock].into_iter().chain(kill) {
         match repair(injector, kind).await.await {
-            FaultResult::Doubtful(why) => left.push(why),
-            FaultResult::Installed(_) | FaultResult::Skipped(_) => {}
+            Injection::Doubtful(why) => left.push(why),
+            Injection::Installed(_) | Injection::Skipped(_) => {}
         }
     }
     left
@@ -207,18 +206,18 @@ impl Watched {
 }
 
 /// Wraps a result that is already known.
-fn at_once(result: FaultResult) -> PendingResult {
+fn at_once(result: Injection) -> PendingResult {
     Box::pin(std::future::ready(result))
 }
 
 /// Returns the result of a repair that has found nothing to undo.
 fn nothing_to_do(why: &str) -> PendingResult {
-    at_once(FaultResult::Installed(Evidence::of("nothing-to-do", why.to_owned())))
+    at_once(Injection::Installed(Evidence::of("nothing-to-do", why.to_owned())))
 }
 
 /// Returns the result of a fault: installed with the evidence `seen`, or doubtful if there are any `doubts`.
-fn conclusion(seen: Vec<Evidence>, doubts: Vec<String>) -> FaultResult {
-    FaultResult::conclude(seen, doubts, "; ")
+fn conclusion(seen: Vec<Evidence>, doubts: Vec<String>) -> Injection {
+    Injection::conclude(seen, doubts, "; ")
 }
 
 /// Makes the reasons why nodes were left out a part of the evidence.

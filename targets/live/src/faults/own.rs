@@ -10,8 +10,7 @@
 use super::{Injector, PendingResult, at_once, processes};
 use crate::node::ProcessState;
 use cluster::{OwnRestart, OwnStep};
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, fact};
+use history::{Evidence, Injection, NodeId, fact};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
@@ -35,7 +34,7 @@ fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
 /// other kinds do not wait for it.
 pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
     if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
-        return at_once(FaultResult::Skipped(format!("the last {name} is still in progress")));
+        return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
     }
 
     let injector = Arc::clone(injector);
@@ -58,10 +57,10 @@ pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>)
         };
         match seen {
             Ok(seen) if seen.is_empty() => {
-                FaultResult::Installed(fact!("nothing-to-do", "there was nothing to do"))
+                Injection::Installed(fact!("nothing-to-do", "there was nothing to do"))
             }
-            Ok(seen) => FaultResult::Installed(Evidence::join(seen, "; ")),
-            Err(why) => FaultResult::Doubtful(why),
+            Ok(seen) => Injection::Installed(Evidence::join(seen, "; ")),
+            Err(why) => Injection::Doubtful(why),
         }
     })
 }
@@ -138,8 +137,8 @@ async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resu
     let _stopped = stopping.await;
     let changed = steps(injector, name, OwnStep::Reconfigure, nodes).await;
     match processes::start(injector, nodes).await.await {
-        FaultResult::Installed(started) => Ok([changed?, vec![started]].concat()),
-        FaultResult::Skipped(why) | FaultResult::Doubtful(why) => Err(why),
+        Injection::Installed(started) => Ok([changed?, vec![started]].concat()),
+        Injection::Skipped(why) | Injection::Doubtful(why) => Err(why),
     }
 }
 

@@ -7,8 +7,7 @@
 use super::{Injector, PendingResult, at_once, conclusion};
 use crate::node::ProcessState;
 use crate::platform::Orchestrator;
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, PodFault, fact};
+use history::{Evidence, Injection, NodeId, PodFault, fact};
 use nix::unistd::Pid;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -34,7 +33,7 @@ pub struct Turns {
 pub fn too_early(injector: &Injector) -> Option<PendingResult> {
     let why = "Kubernetes has not yet brought back the nodes of the last fault";
     if Arc::strong_count(&injector.pod_turns.settling) > 1 {
-        Some(at_once(FaultResult::Skipped(why.to_owned())))
+        Some(at_once(Injection::Skipped(why.to_owned())))
     } else {
         None
     }
@@ -46,7 +45,7 @@ pub fn inject(injector: &Arc<Injector>, nodes: Vec<NodeId>, variant: PodFault) -
     Box::pin(async move {
         let _turn = turn.await;
         let result = on_thread(&injector, move |pods| pods.disrupt(variant, &nodes)).await;
-        result.unwrap_or_else(|| FaultResult::Skipped("the nodes are no pods".to_owned()))
+        result.unwrap_or_else(|| Injection::Skipped("the nodes are no pods".to_owned()))
     })
 }
 
@@ -58,9 +57,9 @@ pub fn repair(injector: &Arc<Injector>) -> PendingResult {
     Box::pin(async move {
         let _held = (turn.await, settling);
         match on_thread(&injector, |pods| pods.settle()).await.unwrap_or(Ok(Vec::new())) {
-            Err(why) => FaultResult::Doubtful(why),
+            Err(why) => Injection::Doubtful(why),
             Ok(seen) if seen.is_empty() => {
-                FaultResult::Installed(fact!("nothing-to-do", "no pod was being replaced"))
+                Injection::Installed(fact!("nothing-to-do", "no pod was being replaced"))
             }
             Ok(seen) => {
                 // Killed nodes are not awaited here, but by the repair of the kill.

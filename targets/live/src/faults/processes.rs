@@ -5,8 +5,7 @@ use super::client_links::AllLinks;
 use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, pods, resource_limits, silence};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, ProcessState, exited_on_sigterm, was_killed};
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, fact};
+use history::{Evidence, Injection, NodeId, fact};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::os::unix::process::ExitStatusExt;
@@ -33,7 +32,7 @@ pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     }
     let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "already down", |node| node.kill());
     if signalled.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     Box::pin(async move {
         let mut seen = notes(skipped);
@@ -61,7 +60,7 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let (signalled, skipped) =
         signal_nodes(&injector.cluster, nodes, "paused or already down", |node| node.terminate());
     if signalled.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     let sent = Instant::now();
     let hosts = Arc::clone(&injector.cluster.hosts);
@@ -142,7 +141,7 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
         }
     }
     if started.is_empty() && doubts.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
@@ -224,7 +223,7 @@ fn last_process_failed(state: &ProcessState) -> Option<bool> {
 async fn take_over(injector: Arc<Injector>, node: Arc<Node>) {
     let started = start_processes(&injector, &[node.id()]).await;
     let has_failed = node.state(|state| state.start_failed);
-    if let FaultResult::Doubtful(why) = started.await
+    if let Injection::Doubtful(why) = started.await
         && has_failed
     {
         tracing::warn!("{why}");
@@ -263,9 +262,9 @@ pub async fn start_after_repair(
     let started = start(injector, &nodes).await;
     Box::pin(async move {
         match started.await {
-            FaultResult::Installed(evidence) => seen.push(evidence),
-            FaultResult::Skipped(why) => seen.push(Evidence::note(why)),
-            FaultResult::Doubtful(why) => doubts.push(why),
+            Injection::Installed(evidence) => seen.push(evidence),
+            Injection::Skipped(why) => seen.push(Evidence::note(why)),
+            Injection::Doubtful(why) => doubts.push(why),
         }
         conclusion(seen, doubts)
     })
@@ -304,7 +303,7 @@ fn check_stopped(
     turn: OwnedMutexGuard<()>,
 ) -> PendingResult {
     if signalled.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     Box::pin(async move {
         let mut seen = notes(skipped);
@@ -398,7 +397,7 @@ mod tests {
         node.kill().unwrap();
         runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
         node.join_thread();
-        assert!(matches!(started, FaultResult::Doubtful(_)), "{started:?}");
+        assert!(matches!(started, Injection::Doubtful(_)), "{started:?}");
         assert!(served.is_ok(), "it was never contacted again");
     }
 }

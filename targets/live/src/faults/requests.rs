@@ -10,8 +10,7 @@ use super::tampering::{self, Scope};
 use super::{Injector, PendingResult, at_once};
 use crate::platform::Platform;
 use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
-use history::internal::{Evidence, FaultResult};
-use history::{Connections, Fault, NodeId, RequestFault, Requests, StatusReply, fact};
+use history::{Connections, Evidence, Fault, Injection, NodeId, RequestFault, Requests, StatusReply, fact};
 use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Status, Tampering};
 use std::error::Error;
 use std::net::Ipv4Addr;
@@ -74,10 +73,10 @@ pub fn inject(
 ) -> PendingResult {
     let (tampering, status) = match failure_of(variant) {
         Ok(failure) => failure,
-        Err(why) => return at_once(FaultResult::Skipped(why)),
+        Err(why) => return at_once(Injection::Skipped(why)),
     };
     begin(injector, fault, connections, requests, tampering, status)
-        .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+        .unwrap_or_else(|why| at_once(Injection::Doubtful(why.to_string())))
 }
 
 /// Installs a fault, which lasts until its repair. Its result is known at its first certain hit, or else at

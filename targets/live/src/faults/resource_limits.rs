@@ -8,8 +8,7 @@ use super::{Injector, PendingResult, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{Node, ProcessState};
 use crate::run_id::RunId;
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, Pressure, fact};
+use history::{Evidence, Injection, NodeId, Pressure, fact};
 use linux::cgroup::{self, CgroupStats, Limit};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -149,7 +148,7 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
         }
     }
     if limited.is_empty() {
-        return at_once(FaultResult::skipped(&skipped));
+        return at_once(Injection::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
@@ -258,7 +257,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let shared = Arc::clone(injector);
     let limited = match spawn_blocking(move || shared.resource_limits.remove_all()).await {
         Ok(limited) => limited,
-        Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
+        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
     };
     let mut seen = Vec::new();
     let mut doubts = Vec::new();

@@ -5,8 +5,7 @@
 
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes};
 use crate::platform::Platform;
-use history::internal::FaultResult;
-use history::{NodeId, fact};
+use history::{Injection, NodeId, fact};
 use linux::virtual_time::internal::PausedThread;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,5 +66,5 @@ fn paused_thread(injector: &Injector, node: NodeId) -> Option<PausedThread> {
 
 pub fn repair(injector: &Arc<Injector>) -> PendingResult {
     let count = injector.cluster.hosts.simulation().map_or(0, |simulation| simulation.resume_threads());
-    at_once(FaultResult::Installed(fact!("resumed", "no thread is paused any more; {count} went on", count)))
+    at_once(Injection::Installed(fact!("resumed", "no thread is paused any more; {count} went on", count)))
 }

@@ -225,7 +225,7 @@ pub fn processes(directory: &Path) -> usize {
 /// Returns the evidence of a fault, which must be installed.
 pub fn installed(result: Injection) -> String {
     match result {
-        Injection::Installed(evidence) => evidence.0,
+        Injection::Installed(evidence) => evidence.text,
         other => panic!("{other}"),
     }
 }

@@ -10,8 +10,7 @@ use super::lasting::{self, Hits};
 use super::namespaces::{in_namespaces, new_number};
 use super::{Injector, PendingResult, at_once};
 use crate::control::namespaces::NamespaceRequest;
-use history::internal::{Evidence, FaultResult};
-use history::{DnsFault, Fault, NodeId, fact};
+use history::{DnsFault, Evidence, Fault, Injection, NodeId, fact};
 use linux::net::internal::NameFault;
 use name_server::NameServer;
 use std::sync::{Arc, Mutex, Weak};
@@ -52,7 +51,7 @@ pub fn inject(injector: &Arc<Injector>, recorded: &Fault, variant: DnsFault) -> 
         Ok((lookups, server)) => lasting::begin(injector, recorded, server, |hits| {
             follow(Arc::clone(injector), lookups, fault, hits)
         }),
-        Err(why) => at_once(FaultResult::Skipped(why)),
+        Err(why) => at_once(Injection::Skipped(why)),
     }
 }
 

@@ -14,8 +14,7 @@ use super::roster::Roster;
 use super::watch::Watch;
 use crate::run_id::LABEL;
 use cluster::HarnessError;
-use history::internal::{Evidence, FaultResult};
-use history::{NodeId, PodFault, fact};
+use history::{Evidence, Injection, NodeId, PodFault, fact};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Once};
@@ -71,7 +70,7 @@ impl Disruptions {
     }
 
     /// Disrupts the pods of these nodes or their workloads, and waits until that shows.
-    pub fn inject(&self, kind: PodFault, nodes: &[NodeId]) -> FaultResult {
+    pub fn inject(&self, kind: PodFault, nodes: &[NodeId]) -> Injection {
         let mut skipped = Vec::new();
         let mut targets = Vec::<(NodeId, Pod)>::new();
         for node in nodes {
@@ -92,17 +91,17 @@ impl Disruptions {
         let mut doubts = Vec::new();
         for result in results {
             match result {
-                FaultResult::Installed(evidence) => seen.push(evidence),
-                FaultResult::Skipped(why) => skipped.push(why),
-                FaultResult::Doubtful(why) => doubts.push(why),
+                Injection::Installed(evidence) => seen.push(evidence),
+                Injection::Skipped(why) => skipped.push(why),
+                Injection::Doubtful(why) => doubts.push(why),
             }
         }
 
         if seen.is_empty() && doubts.is_empty() {
-            return FaultResult::skipped(&skipped);
+            return Injection::skipped(&skipped);
         }
         seen.extend(skipped.into_iter().map(Evidence::note));
-        FaultResult::conclude(seen, doubts, "; ")
+        Injection::conclude(seen, doubts, "; ")
     }
 
     /// Restores the replicas, and waits until all pods are replaced and ready. Returns the new pods.
@@ -149,7 +148,7 @@ impl Disruptions {
     }
 
     /// Sends the request for one pod or its workload, and waits until the watch shows its effect.
-    fn disrupt(&self, kind: PodFault, node: NodeId, pod: &Pod) -> FaultResult {
+    fn disrupt(&self, kind: PodFault, node: NodeId, pod: &Pod) -> Injection {
         let peers = {
             let roster = self.watch.roster();
             let nodes = roster.owners().filter(|(_, owner)| **owner == pod.owner);
@@ -162,7 +161,7 @@ impl Disruptions {
         };
         let Sent { what, doubt } = match requested {
             Ok(sent) => sent,
-            Err(error) => return FaultResult::Skipped(format!("{node} was skipped: {}", error.why)),
+            Err(error) => return Injection::Skipped(format!("{node} was skipped: {}", error.why)),
         };
 
         if pod.owner.kind == "StatefulSet" && !pod.keeps_data {
@@ -198,13 +197,13 @@ impl Disruptions {
                 Some(why) => format!("the request for {node} may have been executed ({why})"),
                 None => what,
             };
-            return FaultResult::Doubtful(format!(
+            return Injection::Doubtful(format!(
                 "{what}, but no pod was terminated within {} s",
                 limit.as_secs()
             ));
         };
         let state = if kind == PodFault::Force { "is gone" } else { "is terminating" };
-        FaultResult::Installed(fact!("terminating", "{what}: {node}, pod {pod}, {state}", node, pod, uid))
+        Injection::Installed(fact!("terminating", "{what}: {node}, pod {pod}, {state}", node, pod, uid))
     }
 
     /// Deletes or evicts exactly this pod, and no later one with its name.
@@ -315,7 +314,7 @@ mod tests {
 
     /// Injects a fault into the only pod of a Deployment. `server` are further branches of the script that
     /// stands for kubectl.
-    fn inject(directory: &tempfile::TempDir, kind: PodFault, server: &str) -> (FaultResult, Disruptions) {
+    fn inject(directory: &tempfile::TempDir, kind: PodFault, server: &str) -> (Injection, Disruptions) {
         let owner = json!({"kind": "Deployment", "name": "web", "controller": true});
         let pod = json!({"metadata": {"name": "web-1", "uid": "1", "ownerReferences": [owner]},
                          "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
@@ -347,9 +346,9 @@ mod tests {
             let (result, disruptions) =
                 inject(&directory, PodFault::Evict, &format!("create*) echo '{error}' >&2; exit 1;;"));
             match result {
-                FaultResult::Skipped(why) => assert!(is_skipped && why.contains(error), "{why}"),
-                FaultResult::Doubtful(why) => assert!(!is_skipped && why.contains(error), "{why}"),
-                FaultResult::Installed(_) => panic!("the pod stays"),
+                Injection::Skipped(why) => assert!(is_skipped && why.contains(error), "{why}"),
+                Injection::Doubtful(why) => assert!(!is_skipped && why.contains(error), "{why}"),
+                Injection::Installed(_) => panic!("the pod stays"),
             }
             assert!(disruptions.settle().is_ok());
         }

@@ -22,8 +22,7 @@ use crate::platform::{ChildProcess, Endpoint, Hosts, Orchestrator, PORTS, Placem
 use crate::platforms::containers::helper_link::{Helper, Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig, Orchestration};
-use history::NodeId;
-use history::internal::{Evidence, FaultResult};
+use history::{Evidence, Injection, NodeId};
 use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -454,7 +453,7 @@ impl Orchestrator for PodHosts {
         Orchestration { environment: self.environment.clone(), last_answer: self.relay.last_answer() }
     }
 
-    fn disrupt(&self, kind: history::PodFault, nodes: &[NodeId]) -> FaultResult {
+    fn disrupt(&self, kind: history::PodFault, nodes: &[NodeId]) -> Injection {
         self.disruptions.inject(kind, nodes)
     }
 

@@ -1,7 +1,7 @@
 //! What shows that a fault took effect: facts for programs, and the sentence in which a history records them.
 
-use crate::{Injection, NodeId};
-use serde::Serialize;
+use crate::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -21,12 +21,14 @@ pub struct Fact {
 }
 
 /// The observations that show the effect of a fault. [`fact!`](crate::fact) creates them.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Evidence {
-    /// The observations as data.
+    /// The observations as data. A history does not have them.
+    #[serde(skip)]
     pub facts: Vec<Fact>,
     /// The same observations as a sentence for people.
-    text: String,
+    pub text: String,
 }
 
 /// Creates the [`Evidence`] of one observation, from its name, its sentence and its values.
@@ -38,7 +40,7 @@ pub struct Evidence {
 macro_rules! fact {
     ($name:literal, $text:literal $(, $key:ident $(= $value:expr)?)* $(,)?) => {{
         $($(let $key = $value;)?)*
-        $crate::internal::Evidence::of($name, format!($text))$(.with(stringify!($key), &$key))*
+        $crate::Evidence::of($name, format!($text))$(.with(stringify!($key), &$key))*
     }};
 }
 
@@ -89,16 +91,23 @@ impl Evidence {
     }
 }
 
+/// Creates evidence that is only a sentence, as a history has it.
+impl From<String> for Evidence {
+    fn from(text: String) -> Evidence {
+        Evidence { facts: Vec::new(), text }
+    }
+}
+
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-/// The result of an attempt to inject or repair a fault. A history records it as an [`Injection`], which has
-/// only the words.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FaultResult {
+/// The result of an attempt to inject or repair a fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Injection {
     /// The fault took effect. That a command was sent is no evidence.
     Installed(Evidence),
     /// The fault was not injected, for this reason.
@@ -107,33 +116,33 @@ pub enum FaultResult {
     Doubtful(String),
 }
 
-impl FaultResult {
+impl Injection {
     /// Returns the result of a fault that was injected: doubtful if there are any `doubts`, else installed
     /// with what was `seen`.
-    pub fn conclude(seen: Vec<Evidence>, mut doubts: Vec<String>, separator: &str) -> FaultResult {
+    pub fn conclude(seen: Vec<Evidence>, mut doubts: Vec<String>, separator: &str) -> Injection {
         if doubts.is_empty() {
-            return FaultResult::Installed(Evidence::join(seen, separator));
+            return Injection::Installed(Evidence::join(seen, separator));
         }
         doubts.extend(seen.into_iter().map(|evidence| evidence.text));
-        FaultResult::Doubtful(doubts.join(separator))
+        Injection::Doubtful(doubts.join(separator))
     }
 
     /// Returns the result of a fault that affected no node, given a reason for each node that it names.
-    pub fn skipped(reasons: &[impl fmt::Display]) -> FaultResult {
+    pub fn skipped(reasons: &[impl fmt::Display]) -> Injection {
         if reasons.is_empty() {
-            return FaultResult::Skipped("the fault names no nodes".to_owned());
+            return Injection::Skipped("the fault names no nodes".to_owned());
         }
         let reasons: Vec<String> = reasons.iter().map(ToString::to_string).collect();
-        FaultResult::Skipped(reasons.join(", "))
+        Injection::Skipped(reasons.join(", "))
     }
 }
 
-impl From<FaultResult> for Injection {
-    fn from(result: FaultResult) -> Injection {
-        match result {
-            FaultResult::Installed(evidence) => Injection::Installed(crate::Evidence(evidence.text)),
-            FaultResult::Skipped(why) => Injection::Skipped(why),
-            FaultResult::Doubtful(why) => Injection::Doubtful(why),
+impl fmt::Display for Injection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Injection::Installed(seen) => write!(f, "installed: {seen}"),
+            Injection::Skipped(why) => write!(f, "skipped: {why}"),
+            Injection::Doubtful(why) => write!(f, "doubtful: {why}"),
         }
     }
 }
@@ -158,12 +167,12 @@ mod tests {
 
     #[test]
     fn one_doubt_makes_a_result_doubtful_and_comes_first() {
-        let conclude = |doubts| FaultResult::conclude(vec![fact!("paused", "n1 is paused")], doubts, ", ");
+        let conclude = |doubts| Injection::conclude(vec![fact!("paused", "n1 is paused")], doubts, ", ");
 
-        assert!(matches!(conclude(Vec::new()), FaultResult::Installed(_)));
+        assert!(matches!(conclude(Vec::new()), Injection::Installed(_)));
         assert_eq!(
             conclude(vec!["n2 has exited".to_owned()]),
-            FaultResult::Doubtful("n2 has exited, n1 is paused".to_owned())
+            Injection::Doubtful("n2 has exited, n1 is paused".to_owned())
         );
     }
 }
