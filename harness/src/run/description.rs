@@ -35,8 +35,12 @@ pub(super) fn test_file(context: &Context) -> TestFile {
 
     let [(missing, other_missing), (left_out, other_left_out)] =
         [&faults.missing, &faults.left_out].map(NamedFaults::split);
-    let planned =
-        faults.kinds.iter().filter(|kind| matches!(kind, Kind::Named(_))).map(Kind::to_string).collect();
+    let planned = faults
+        .kinds
+        .iter()
+        .filter(|kind| FaultKind::OF_SERVICES.contains(kind))
+        .map(FaultKind::to_string)
+        .collect();
 
     TestFile {
         seal: Some(seal::seal_of_run(
@@ -50,7 +54,7 @@ pub(super) fn test_file(context: &Context) -> TestFile {
         spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
         given: Some(context.resolved.given.clone()),
         application: ApplicationFacts {
-            faults: faults.required(Kind::is_own),
+            faults: faults.required(|kind| kind.is_custom()),
             ..context.resolved.application.clone()
         },
         started: context.files.started.clone(),

@@ -123,7 +123,7 @@ impl Reader<'_> {
             && typed::name(word) == REPAIR
         {
             match self.registry.kind(kind) {
-                Ok(kind) => return Ok(Step::repair(at, &kind)),
+                Ok(kind) => return Ok(Step::repair(at, kind)),
                 // A definition may have a fault that is called `repair`.
                 Err(_) if self.registry.kind(REPAIR).is_ok() => {}
                 Err(error) => return Err(format!("a repair names only a kind, as in repair:kill: {error}")),

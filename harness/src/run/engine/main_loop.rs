@@ -250,13 +250,13 @@ impl Engine<'_> {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
             ClusterEvent::Injected { fault, result, facts } => {
                 self.state.faults.in_progress = self.state.faults.in_progress.saturating_sub(1);
-                self.handle_fault_result(fault.into(), result, &facts)
+                self.handle_fault_result(fault, result, &facts)
             }
             ClusterEvent::Triggered { fault, result, facts } => {
                 // The engine has not requested this fault, so it records the request just before the result.
                 self.notify(&Notice::FaultBegins)?;
                 self.record(Event::Inject(Box::new(fault.clone())))?;
-                self.handle_fault_result(fault.into(), result, &facts)
+                self.handle_fault_result(fault, result, &facts)
             }
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             ClusterEvent::Violated(violation) => {

@@ -32,7 +32,7 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
     let node = NodeId(host);
     let milliseconds = ambush.held.as_millis() as u64;
     let there = if location.is_empty() { place.clone() } else { format!("{place} ({location})") };
-    let evidence = match milliseconds {
+    let mut evidence = match milliseconds {
         0 => fact!("place", "{node} has reached {there}", node, place, location),
         _ => fact!(
             "held",
@@ -44,10 +44,7 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
         ),
     };
 
-    let parameters =
-        [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
-    let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
-    let facts = evidence.facts.clone();
-    let result = Injection::Installed(evidence).into();
-    ClusterEvent::Triggered { fault: Fault::Open(fault).into(), result, facts }
+    let fault = Fault::Hold { nodes: vec![node], hit: Some(StrikeHit { place, strike: ambush.fault }) };
+    let facts = std::mem::take(&mut evidence.facts);
+    ClusterEvent::Triggered { fault, result: Injection::Installed(evidence), facts }
 }
