@@ -85,11 +85,12 @@ pub fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Test {
         | Bug::RemovedFollowerCounts
         | Bug::EvenMajorityTooSmall => membership_changes(test),
         Bug::SnapshotForgetsMembers => frequent_snapshots(membership_changes(test)),
-        Bug::CompactedLogHasNoTerm => test.snapshot_every(1),
-        Bug::SnapshotMissesLast
-        | Bug::SnapshotNotPersisted
-        | Bug::SnapshotSetsBack
-        | Bug::SnapshotKeepsConflicts => frequent_snapshots(test),
+        // Logs then keep no entry before their snapshot.
+        Bug::CompactedLogHasNoTerm | Bug::SnapshotSetsBack | Bug::SnapshotKeepsConflicts => {
+            test.snapshot_every(1)
+        }
+        Bug::SnapshotNotPersisted => test.snapshot_every(4).nemesis("partition,kill,crash").interval_ms(200),
+        Bug::SnapshotMissesLast => frequent_snapshots(test),
         Bug::SnapshotForgetsSessions => frequent_snapshots(test).workload("counter").retry(true),
         Bug::SnapshotForgetsTokens => frequent_snapshots(test).workload("lock"),
         // The guarantee holds only with accurate clocks.
@@ -118,7 +119,9 @@ fn late_replies(test: Test) -> Test {
 
 /// Isolates each new leader and loses messages, so that the logs of nodes often differ at the end.
 fn short_terms(test: Test) -> Test {
-    test.nemesis("partition@new-leader,packets:loss,kill").interval_ms(200).rate(300.0)
+    let faults = "partition@new-leader,packets:loss=30%:all,partition:isolate:primaries";
+    let test = test.nemesis(faults).interval_ms(60).timeout_ms(50).rate(1_000.0);
+    test.with(|spec| spec.set.push(Setting::new("election_timeout=30ms")))
 }
 
 /// Damages the logs of a minority, with kills and partitions, so that committed entries are on few nodes.
