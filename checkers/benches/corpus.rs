@@ -4,7 +4,7 @@
 //! `TRIBUNAL_CORPUS=DIR cargo bench -p tribunal-checkers --bench corpus`.
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use history::formats::{self, Format, Options};
+use formats::{Format, Options};
 use std::fs;
 use std::hint::black_box;
 use std::path::{Path, PathBuf};

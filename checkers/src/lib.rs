@@ -26,7 +26,7 @@
 //!
 //! In a test, a [`history::Recorder`] records what several threads do. `tests/concurrent_map.rs` checks a map
 //! this way. [`history::History::of_operations`] takes operations that any program logged with their start
-//! and end, as `examples/request_log.rs` does. The feature `formats` adds the readers for the histories of
+//! and end, as `examples/request_log.rs` does. The crate `tribunal-formats` reads the histories of
 //! Jepsen and other tools.
 //!
 //! # Your own operations

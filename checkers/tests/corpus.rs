@@ -4,7 +4,7 @@
 //! Jepsen, Knossos, Porcupine, Elle, PolySI and others, is not part of the repository. `corpus.tsv` lists its
 //! files, and `scripts/corpus` downloads them.
 
-use history::formats::{self, Format, Options};
+use formats::{Format, Options};
 use history::{Call, Event, Key, Mop, MopResult, Outcome, Reply, Rng, Sequence, TimedEvent, Value, jsonl};
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -3,9 +3,9 @@
 //! Every workload has a valid and an invalid history: `process type function value`, and more fields after a
 //! semicolon.
 
-use history::formats::{self, Format, Options, Scanned};
+use formats::{Format, Naming, Options, Scanned};
 use history::jsonl::ReadError;
-use history::{Event, History, Naming, Rng};
+use history::{Event, History, Rng};
 use std::sync::Arc;
 use tribunal_checkers::catalog::{self, Guess};
 use tribunal_checkers::{Budget, Checker, Log, Verdict};

@@ -1,7 +1,7 @@
 //! Reads random bytes as a history in the format `dbcop`.
 #![no_main]
 
-use history::formats::{Format, Options, scan};
+use formats::{Format, Options, scan};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = scan(Format::Dbcop, bytes, &Options::default(), |_, _| Ok(()));

@@ -1,7 +1,7 @@
 //! Reads random bytes as a table or as records, with a guessed mapping; also as the entries of a mapping.
 #![no_main]
 
-use history::formats::{Format, Mapping, Options, Reader, is_table};
+use formats::{Format, Mapping, Options, Reader, is_table};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = Mapping::default().add(&String::from_utf8_lossy(bytes));

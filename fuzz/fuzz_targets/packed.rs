@@ -1,7 +1,7 @@
 //! Decompresses random bytes, detects their format and reads them as a history.
 #![no_main]
 
-use history::formats::{Format, Options, open, scan};
+use formats::{Format, Options, open, scan};
 use std::io::Read;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,7 +1,7 @@
 //! Decodes random bytes as a small text file. Decoding the resulting UTF-8 again must not change it.
 #![no_main]
 
-use history::formats::decode_text;
+use formats::decode_text;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = decode_text(bytes)

@@ -67,4 +67,10 @@ pub use spec::{Faults, Target, TestSpec};
 pub use store::clocks::ClockRecord;
 pub use store::observations::Observations;
 pub use store::run_directory::{RunDirectory, TestFile};
-pub use {checkers, history, nemesis, protocols, workloads};
+pub use {checkers, nemesis, protocols, workloads};
+
+/// Calls, outcomes and histories, and in `formats` the files of other tools.
+pub mod history {
+    pub use ::history::*;
+    pub use formats;
+}

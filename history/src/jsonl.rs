@@ -17,9 +17,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
 
-pub use parallel::scan_parallel;
-#[cfg(feature = "formats")]
-pub(crate) use parallel::scan_pieces;
+pub use parallel::{scan_parallel, scan_pieces};
 
 /// The version of the file format that this crate writes, and the newest that it reads.
 pub const VERSION: u32 = 1;
@@ -184,10 +182,9 @@ pub enum ReadError {
     },
 }
 
-#[cfg(feature = "formats")]
 impl ReadError {
     /// Returns a function for `map_err` that turns a reason into the error for an invalid line.
-    pub(crate) fn garbled_at(line: usize) -> impl Fn(String) -> ReadError {
+    pub fn garbled_at(line: usize) -> impl Fn(String) -> ReadError {
         move |why| ReadError::Garbled { line, why }
     }
 }
@@ -257,16 +254,22 @@ pub fn scan(
 
 /// Why no event follows in a file.
 #[derive(Debug)]
-pub(crate) enum Stop {
-    /// The file ends inside a line, after this many bytes of it.
-    Torn { bytes: usize },
+pub enum Stop {
+    /// The file ends inside a line.
+    Torn {
+        /// The length of the incomplete line.
+        bytes: usize,
+    },
     /// A line is invalid.
-    Invalid { why: String },
+    Invalid {
+        /// What is wrong with the line.
+        why: String,
+    },
 }
 
 impl Stop {
     /// Returns the result of reading a file that stops at this line.
-    pub(crate) fn at(self, line: usize) -> Result<Option<Torn>, ReadError> {
+    pub fn at(self, line: usize) -> Result<Option<Torn>, ReadError> {
         match self {
             Stop::Torn { bytes } => Ok(Some(Torn { line, bytes })),
             Stop::Invalid { why } => Err(ReadError::Garbled { line, why }),
@@ -338,17 +341,14 @@ pub fn pick(
 }
 
 /// The maximum length of a line or record, in bytes. A longer one is rejected before it exhausts the memory.
-pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
+pub const MAX_LINE_BYTES: u64 = 16 << 20;
 
-pub(crate) const TOO_LONG: &str = "the line is longer than 16 MiB";
+/// The reason why a line of [`MAX_LINE_BYTES`] or more is rejected.
+pub const TOO_LONG: &str = "the line is longer than 16 MiB";
 
 /// Replaces `bytes` by the next line, with its line end, and returns its length: 0 at the end of the file.
 /// `line` is the number of the previous line. A line of [`MAX_LINE_BYTES`] or more is an error.
-pub(crate) fn read_line(
-    source: &mut impl BufRead,
-    line: usize,
-    bytes: &mut Vec<u8>,
-) -> Result<usize, ReadError> {
+pub fn read_line(source: &mut impl BufRead, line: usize, bytes: &mut Vec<u8>) -> Result<usize, ReadError> {
     bytes.clear();
     let read = source.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', bytes);
     let count = read.map_err(|source| ReadError::Io { line: line + 1, source })?;

@@ -9,24 +9,14 @@
 //! histories that are written by hand ([`text`]). A [`Recorder`] records the operations of other programs,
 //! and [`History::of_operations`] takes those that were logged with their start and end.
 //!
-//! # Features
-//!
-//! `formats`, on by default, adds the module `formats`: it reads the histories of Jepsen, Elle and other
-//! tools, compressed or not. A program that only records operations builds faster without it:
-//!
-//! ```toml
-//! [dependencies]
-//! tribunal-history = { path = "tribunal/history", default-features = false }
-//! ```
+//! The crate `tribunal-formats` reads the histories of Jepsen, Elle and other tools.
 
-#[cfg(feature = "formats")]
-pub mod formats;
 pub mod jsonl;
 pub mod ledger;
 mod model;
 pub mod naming;
 mod operation;
-mod pieces;
+pub mod pieces;
 mod quantile;
 mod recorder;
 mod rng;
@@ -37,8 +27,6 @@ pub mod typed;
 #[doc(hidden)]
 pub mod wildcards;
 
-#[cfg(feature = "formats")]
-pub use formats::Naming;
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
 pub use model::custom_call::{CustomCall, JsonText};

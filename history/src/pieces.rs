@@ -18,10 +18,10 @@ const PIECE: usize = 256 << 10;
 const MAX_PARSERS: usize = 4;
 
 /// The parsed pieces of a file, in order. After the last one, or after a read error, there are no more.
-pub(crate) type ParsedPieces<'p, P> = dyn Iterator<Item = io::Result<P>> + 'p;
+pub type ParsedPieces<'p, P> = dyn Iterator<Item = io::Result<P>> + 'p;
 
 /// A source that can be parsed in pieces.
-pub(crate) trait PieceSource {
+pub trait PieceSource {
     /// Returns the source itself, to read its beginning, or all of it if it cannot be parsed in pieces.
     fn reader(&mut self) -> &mut impl BufRead;
 
@@ -37,10 +37,8 @@ pub(crate) trait PieceSource {
 }
 
 /// A source that the calling thread parses.
-#[cfg(feature = "formats")]
-pub(crate) struct Sequential<S>(pub S);
+pub struct Sequential<S>(pub S);
 
-#[cfg(feature = "formats")]
 impl<S: BufRead> PieceSource for Sequential<S> {
     fn reader(&mut self) -> &mut impl BufRead {
         &mut self.0
@@ -60,7 +58,8 @@ impl<S: BufRead> PieceSource for Sequential<S> {
 }
 
 /// A source that other threads parse.
-pub(crate) struct Parallel<S> {
+pub struct Parallel<S> {
+    /// The text to parse.
     pub source: S,
     /// The number of threads that parse.
     pub parsers: usize,
@@ -221,7 +220,7 @@ impl<T> Lines<T> {
 /// Parses a file line by line. `parse` removes the first line from a text and returns its content; `None` if
 /// the line has none. `receive` gets the content of each line in order, with its number. `line` is the number
 /// of lines that were already read. Returns the incomplete last line, if `parse` found one.
-pub(crate) fn scan_lines<Parser: Default, T: Send>(
+pub fn scan_lines<Parser: Default, T: Send>(
     source: impl PieceSource,
     line: usize,
     parse: impl Fn(&mut Parser, &mut &[u8]) -> Result<Option<T>, Stop> + Sync,

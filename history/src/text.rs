@@ -99,7 +99,7 @@ fn unreadable(line: usize, op: &str, why: &'static str) -> (usize, TextError) {
 }
 
 /// Parses a history like [`parse`]. An error comes with the number of its line, from 1.
-pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
+pub fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
     // The text of each operation, with its line.
     let mut written = Vec::new();
     for (text, line) in text.lines().zip(1..) {

@@ -5,9 +5,9 @@
 //! verdict other than `valid` or `invalid` are ignored.
 
 use cluster::HarnessError;
-use history::formats::{self, Format, Options};
+use formats::{Format, Options, Scanned};
+use history::History;
 use history::jsonl::ReadError;
-use history::{History, formats::Scanned};
 use std::fs;
 use std::path::{Path, PathBuf};
 

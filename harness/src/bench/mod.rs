@@ -15,7 +15,7 @@ pub mod scratch;
 pub mod table;
 
 use cluster::HarnessError;
-use history::formats::{Edn, Format};
+use formats::{Edn, Format};
 use history::{TimedEvent, jsonl};
 use measure::CheckerMeasurement;
 use peer::PeerMeasurement;

@@ -8,7 +8,7 @@ use checkers::Verdict;
 use checkers::synthetic::registers::NEVER_ROTATE;
 use checkers::synthetic::transactions::{Database, Objects};
 use checkers::synthetic::{Listener, objects, registers, transactions};
-use history::formats::Format;
+use formats::Format;
 use history::{Call, Event, Key, Time, TimedEvent};
 
 /// One benchmark of a checker: a row in the table of `tribunal bench checkers`.

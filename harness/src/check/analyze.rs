@@ -17,7 +17,7 @@ use checkers::{
     Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
 };
 use cluster::HarnessError;
-use history::formats::{Format, Options, Reader};
+use formats::{Format, Options, Reader};
 use history::{Event, FaultKind, History, Rng, TimedEvent};
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -7,8 +7,8 @@
 use crate::check::read_ahead;
 use crate::check::read_history::{Cores, Timed, Unread, open, scan_until};
 use crate::store::history_file::HistoryFile;
+use formats::{Format, Interpreted, Reader};
 use history::TimedEvent;
-use history::formats::{Format, Interpreted, Reader};
 use history::jsonl::{self, ReadError};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;

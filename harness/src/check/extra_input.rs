@@ -4,7 +4,7 @@ use crate::check::read_history::Timed;
 use crate::store::files;
 use checkers::transactions::atomicity::Record;
 use cluster::HarnessError;
-use history::{NodeId, formats};
+use history::NodeId;
 use std::fs::File;
 use std::io::{self, BufRead, Read};
 use std::path::Path;

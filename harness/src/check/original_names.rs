@@ -1,7 +1,7 @@
 //! Maps the numbers of keys and values to their original names, for the field `names` of
 //! `tribunal check --json`.
 
-use history::formats::Names;
+use formats::Names;
 use history::{Call, Event, Key, Mop, MopResult, Outcome, Reply, Value};
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use crate::check::read_history::{self, FREE_BYTES, Timed, Unread};
 use crate::store::files;
 use crate::store::history_file::HistoryFile;
 use cluster::HarnessError;
-use history::formats::Format;
+use formats::Format;
 use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read};

@@ -1,8 +1,8 @@
 //! Parses a history in background threads while the calling thread handles the events. The events cross a
 //! bounded channel in batches, which limits both the memory and the cost of synchronisation.
 
+use formats::{Format, Interpreted, Reader};
 use history::TimedEvent;
-use history::formats::{Format, Interpreted, Reader};
 use history::jsonl::ReadError;
 use std::io::BufRead;
 use std::panic::resume_unwind;
@@ -97,7 +97,7 @@ mod tests {
                 false => Err(ReadError::Garbled { line, why: "enough".to_owned() }),
             }
         };
-        let reader = Reader::new(Format::Edn, history::formats::Options::default());
+        let reader = Reader::new(Format::Edn, formats::Options::default());
         let ends = [
             reader.scan(edn.as_bytes(), |line, entry| visit(&mut plain, line, entry)),
             scan(&reader, edn.as_bytes(), |line, entry| visit(&mut ahead, line, entry)),

@@ -5,7 +5,7 @@
 use crate::check::read_ahead;
 use crate::store::history_file::HistoryFile;
 use cluster::HarnessError;
-use history::formats::{self, Format, Interpreted, Options, Reader, Scanned};
+use formats::{Format, Interpreted, Options, Reader, Scanned};
 use history::jsonl::{ReadError, Torn};
 use history::{History, TimedEvent};
 use std::io::{self, BufRead, Read};

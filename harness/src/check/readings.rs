@@ -13,7 +13,7 @@ use crate::check::read_history::{Unread, check_options, open};
 use crate::store::history_file::HistoryFile;
 use checkers::{Isolation, Verdict, catalog};
 use cluster::HarnessError;
-use history::formats::{Interpreted, Reader, Suspicion};
+use formats::{Interpreted, Reader, Suspicion};
 use std::io::ErrorKind;
 
 /// Words in the names of anomalies that a write before the beginning of an excerpt can explain.

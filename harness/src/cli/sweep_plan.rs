@@ -10,7 +10,7 @@ use crate::recorded::trust;
 use crate::spec::command::{has_option, value_of};
 use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
 use cluster::HarnessError;
-use history::formats::read_text;
+use formats::read_text;
 use history::internal::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;

@@ -16,7 +16,7 @@ use crate::spec::rules::OF_COMMAND;
 use crate::store::observations::Observations;
 use crate::store::run_directory::TestFile;
 use checkers::{Anomaly, Report, Verdict, own_model};
-use history::formats::Format;
+use formats::Format;
 use history::{EventNumber, History};
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdout};

@@ -103,7 +103,7 @@ fn read_file(file: &Path) -> Result<String, String> {
         Ok(found) if found.len() > MAX_DOCUMENT as u64 => {
             Err(format!("it has more than {} MiB", MAX_DOCUMENT >> 20))
         }
-        _ => history::formats::read_text(file),
+        _ => formats::read_text(file),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::faults::{NEMESIS_FILE, PLAN_FILE};
 use super::{TestSpec, environment, operations, scenario};
 use cluster::HarnessError;
-use history::formats::decode_text;
+use formats::decode_text;
 use nemesis::{Plan, Step};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;

@@ -14,8 +14,7 @@ use std::path::{Path, PathBuf};
 /// Returns whether a YAML file contains Kubernetes objects. They have the key `apiVersion`, which a Compose
 /// file lacks.
 pub fn is_file(file: &Path) -> bool {
-    history::formats::read_text(file)
-        .is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
+    formats::read_text(file).is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
 }
 
 /// Returns whether a path is a directory of manifests, or a single manifest in JSON. A Helm chart counts too,
@@ -32,7 +31,7 @@ pub fn are_at(path: &Path) -> bool {
 
 fn is_json_manifest(file: &Path) -> bool {
     file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
-        && history::formats::read_text(file).is_ok_and(|text| text.contains("\"apiVersion\""))
+        && formats::read_text(file).is_ok_and(|text| text.contains("\"apiVersion\""))
 }
 
 /// What a definition needs to know about manifests, or about the pods of a namespace.

@@ -3,7 +3,7 @@
 
 use super::{Input, operations_file, secrets};
 use cluster::HarnessError;
-use history::formats::read_text;
+use formats::read_text;
 use history::{Event, History, NodeId, Op, Phase, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

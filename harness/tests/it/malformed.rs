@@ -1,6 +1,6 @@
 //! Malformed files of every format: an error with file, position and reason, no panic, limited memory.
 
-use history::formats::Format;
+use formats::Format;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;

@@ -15,7 +15,9 @@ use syn::visit::{self, Visit};
 /// listed.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-history", &[]),
-    ("tribunal-checkers", &["tribunal-history"]),
+    (FORMATS, &["tribunal-history"]),
+    // Only its tests and benchmarks read files.
+    ("tribunal-checkers", &["tribunal-history", FORMATS]),
     ("tribunal-cluster", &["tribunal-history"]),
     ("tribunal-protocols", &["tribunal-history"]),
     ("tribunal-workloads", &["tribunal-history", "tribunal-checkers"]),
@@ -23,9 +25,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-sim", &["tribunal-history", "tribunal-cluster", "tribunal-protocols"]),
     (
         "tribunal-systems",
-        &["tribunal-history", "tribunal-cluster", "tribunal-protocols", "tribunal-node", LINUX],
+        &["tribunal-history", "tribunal-cluster", "tribunal-protocols", "tribunal-node", FORMATS, LINUX],
     ),
-    ("tribunal-live", &["tribunal-history", "tribunal-cluster", "tribunal-agent", LINUX]),
+    ("tribunal-live", &["tribunal-history", "tribunal-cluster", "tribunal-agent", FORMATS, LINUX]),
     ("tribunal-agent", &["tribunal-history", LINUX]),
     ("tribunal-node", &["tribunal-history", "tribunal-protocols"]),
     ("tribunal-vm", &["tribunal-history", "tribunal-cluster", "tribunal-live", "tribunal-systems", LINUX]),
@@ -42,6 +44,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 
 /// The harness connects all crates, so it may depend on each.
 const HARNESS: &str = "tribunal";
+
+/// The readers of files, for which the crates that need none must not wait.
+const FORMATS: &str = "tribunal-formats";
 
 /// The tiers of the tests, which the tests of every crate may use.
 const TIERS: &str = "tribunal-tiers";

@@ -20,7 +20,7 @@ pub fn scan_parallel(
 }
 
 /// Reads a `history.jsonl` in pieces.
-pub(crate) fn scan_pieces(
+pub fn scan_pieces(
     mut source: impl PieceSource,
     mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {

@@ -1,7 +1,7 @@
 //! The options of `tribunal check` that say what the fields of a foreign history mean.
 
 use cluster::HarnessError;
-use history::formats::{Mapping, read_text};
+use formats::{Mapping, read_text};
 use std::path::PathBuf;
 
 // A doc comment here would replace the description of `check` in its help.

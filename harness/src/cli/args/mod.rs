@@ -92,7 +92,7 @@ pub struct CheckArgs {
 }
 
 /// The value of `--format`: the format of a history file, or `None` to detect it from the file.
-pub type FileFormat = Option<history::formats::Format>;
+pub type FileFormat = Option<formats::Format>;
 
 fn format(name: &str) -> Result<FileFormat, String> {
     match name {

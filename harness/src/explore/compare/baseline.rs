@@ -16,7 +16,7 @@ use crate::spec::environment::{Environment, ONE_ZONE, without_replaced};
 use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
-use history::formats::read_text;
+use formats::read_text;
 use std::path::Path;
 
 /// The share by which a value may be worse than the baseline before it counts.

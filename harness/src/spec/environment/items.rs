@@ -2,7 +2,7 @@
 
 use super::refused;
 use cluster::HarnessError;
-use history::formats::decode_text;
+use formats::decode_text;
 use history::suggest;
 use history::typed;
 use std::collections::BTreeMap;

@@ -18,7 +18,7 @@ pub use faults::{connection_faults, fault_step, with_nodes_and_times};
 pub use parse::is_free_name;
 
 use cluster::HarnessError;
-use history::formats::decode_text;
+use formats::decode_text;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::Read;

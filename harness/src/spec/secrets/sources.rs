@@ -243,7 +243,7 @@ fn free_variable(name: &str, secrets: &[Secret]) -> String {
 /// Reads a small regular file. `.env` may also be a named pipe, which would block.
 pub fn read(file: &Path) -> Option<String> {
     let found = file.metadata().ok()?;
-    if found.is_file() && found.len() <= MAX_FILE { history::formats::read_text(file).ok() } else { None }
+    if found.is_file() && found.len() <= MAX_FILE { formats::read_text(file).ok() } else { None }
 }
 
 /// Returns the names and values in the text of a file such as `.env`.

@@ -37,7 +37,7 @@ impl Definition {
             return Err(unreadable(path, "it is a directory".to_owned()).advise(advice));
         }
 
-        let text = history::formats::read_text(path).map_err(|why| unreadable(path, why))?;
+        let text = formats::read_text(path).map_err(|why| unreadable(path, why))?;
         let file = path.canonicalize().map_err(|error| unreadable(path, error.to_string()))?;
         let home = file.parent().map(Path::to_owned);
 

@@ -10,7 +10,7 @@ use crate::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family, is_exit};
 use crate::explore::Conclusion;
 use crate::explore::sweep::results::TestLine;
 use cluster::HarnessError;
-use history::formats::read_text;
+use formats::read_text;
 use history::wildcards::matches_pattern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -23,7 +23,7 @@ use super::{Limits, Outcome, Sweep};
 use crate::explore::Listener;
 use crate::store::seal::seal;
 use cluster::HarnessError;
-use history::formats::read_text;
+use formats::read_text;
 use inputs::Inputs;
 use live::kubernetes::kubectl::{Kubectl, may_not};
 use serde::{Deserialize, Serialize};

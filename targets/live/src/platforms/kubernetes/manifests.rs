@@ -164,7 +164,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
 
 fn parse(file: &Path) -> Result<Vec<Value>, HarnessError> {
     let doing = format!("read the manifests {}", file.display());
-    let source = history::formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
+    let source = formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
 
     // An empty local patch makes kubectl convert YAML to JSON without contacting a cluster.
     let arguments = ["patch", "--local", "--filename=-", "--type=merge", "--patch={}", "--output=json"];

@@ -42,7 +42,7 @@ impl HostLine {
     /// If it cannot be read, or a line is invalid: which one, and why.
     pub fn read(file: &Path) -> Result<Vec<HostLine>, HarnessError> {
         let doing = format!("read the hosts in {}", file.display());
-        let text = history::formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
+        let text = formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
         HostLine::parse(&text).map_err(|(line, why)| {
             HarnessError::new(doing, format!("line {line}: {why}")).advise(
                 "a line is: NAME, NAME ADDRESS or ADDRESS NAME, then [data=IP] [user=USER] [port=PORT]",

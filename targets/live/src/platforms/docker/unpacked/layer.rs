@@ -37,7 +37,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
 
-pub use history::formats::decompressed;
+pub use formats::decompressed;
 
 fn leads_outside(path: &Path) -> io::Error {
     io::Error::other(format!("{path:?} leads outside the image"))
