@@ -374,8 +374,6 @@ fn read_header(source: &mut impl BufRead) -> Result<usize, ReadError> {
 
 /// Checks that a line is the header of a supported version of the format.
 fn header(line: &[u8]) -> Result<(), ReadError> {
-    // Some editors put a byte order mark before the first line.
-    let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
     if line.is_empty() {
         return Err(ReadError::Alien { found: "the file is empty".to_owned() });
     }

@@ -1,6 +1,7 @@
 //! Escapes text for XML and HTML, and fills the templates of small pages.
 
 use minijinja::Environment;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
 /// Returns a page with this title, whose body is a template of minijinja filled with `values`. These are
@@ -32,10 +33,9 @@ pub fn framed(title: &str, body: &str) -> String {
 
 /// Returns a path as a part of an address.
 pub fn address(path: &str) -> String {
-    let parts: Vec<String> =
-        path.split('/').map(|name| form_urlencoded::byte_serialize(name.as_bytes()).collect()).collect();
-    // Only in forms, `+` is a space.
-    parts.join("/").replace('+', "%20")
+    const ENCODED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'/').remove(b'*').remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(path, ENCODED).to_string()
 }
 
 /// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML

@@ -72,7 +72,7 @@ fn describe_binary(head: &[u8]) -> Option<&'static str> {
     if find(head, b"history").is_some() || find(head, b"jepsen").is_some() {
         return Some("a binary file; of a Jepsen test (test.fressian), check the history.edn beside it");
     }
-    Some("a binary file")
+    Some("a binary file; if it is a text, save it as UTF-8")
 }
 
 fn has(keys: &[&[u8]], key: &str) -> bool {

@@ -127,9 +127,8 @@ impl Format {
     }
 
     /// Returns the format of a file from its first bytes, if it can be detected. A few thousand bytes are
-    /// enough. Comments, blank lines and a byte order mark may precede the data.
+    /// enough, as [`open`] returns them. Comments and blank lines may precede the data.
     pub fn detect(head: &[u8]) -> Option<Format> {
-        let head = head.strip_prefix(encoding::BYTE_ORDER_MARK).unwrap_or(head);
         if dbcop::is_binary(head) {
             return Some(Format::Dbcop);
         }

@@ -1,5 +1,6 @@
 //! The response that a caller gets in place of the server's. It ends its connection, as a gateway may.
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 const REASON: &str = "Injected by Tribunal";
@@ -101,15 +102,8 @@ impl Status {
 
 /// Encodes a text as the header `grpc-message` needs it.
 fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if matches!(byte, b' '..=b'~') && byte != b'%' {
-            encoded.push(char::from(byte));
-        } else {
-            encoded += &format!("%{byte:02X}");
-        }
-    }
-    encoded
+    const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(text, ENCODED).to_string()
 }
 
 /// Returns a frame of HTTP/2.

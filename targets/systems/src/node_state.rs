@@ -7,6 +7,7 @@ use crate::drivers::excerpt;
 use crate::variables::NodeVariables;
 use history::ledger::{LogPage, Record, Step};
 use history::{Call, NodeId, Reply, Value};
+use http::Uri;
 use serde_json::Value as Json;
 
 const STEPS: &str = "use \"voted_yes\", \"voted_no\", \"pre_committed\", \"committed\", \"aborted\", \
@@ -124,8 +125,8 @@ impl Reporter<'_> {
 
 /// Returns the node with this name or address, which may have a scheme and a port.
 pub fn node_named(address: &str, nodes: &[NodeVariables]) -> Option<NodeId> {
-    let address = address.split_once("://").map_or(address, |(_, rest)| rest);
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let address: Uri = address.parse().ok()?;
+    let host = address.host()?;
     let node = nodes.iter().find(|node| node.name == host || node.ip.to_string() == host)?;
     Some(NodeId(node.id))
 }

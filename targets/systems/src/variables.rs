@@ -11,6 +11,7 @@ use crate::definition::sections::Process;
 use cluster::{NodeConfig, Roles};
 use history::NodeId;
 use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -375,6 +376,9 @@ fn defined(value: Value) -> Result<Value, minijinja::Error> {
     if value.is_undefined() { Err(ErrorKind::UndefinedError.into()) } else { Ok(value) }
 }
 
+/// All characters but letters, digits and `-._~`, which mean themselves in every part of a URL.
+pub const RESERVED_IN_URLS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// Returns a value as a segment of a path or a value of a query, and a map as a whole query. Only letters,
 /// digits and `-._~` stay.
 fn url_encoded(value: &Value) -> String {
@@ -387,15 +391,7 @@ fn url_encoded(value: &Value) -> String {
 
     // Servers expect `true` and `null`, not the words of templates.
     let text = value.as_str().map_or_else(|| serde_json::to_string(value).unwrap_or_default(), str::to_owned);
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded += &format!("%{byte:02X}");
-        }
-    }
-    encoded
+    utf8_percent_encode(&text, RESERVED_IN_URLS).to_string()
 }
 
 /// Returns an address for a node that shares this machine's loopback interface with others: unique to the

@@ -18,6 +18,7 @@ const OBJECT: usize = 640;
 const MAX_DEPTH: usize = 128;
 
 pub fn parse(text: &str) -> Result<Json, String> {
+    // A document that a server sends has not been decoded like a file.
     let text = text.trim_start_matches('\u{feff}');
     match text.trim_start().chars().next() {
         Some('{') if memory_of_json(text) > MAX_MEMORY => {

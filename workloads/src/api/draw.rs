@@ -15,6 +15,7 @@ use super::operation::{Encoding, Field, Operation, Part, Shape, is_idempotency_k
 use super::{ApiWorkload, Values};
 use checkers::own_model::BLANK;
 use history::Rng;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -505,10 +506,11 @@ fn encoded(value: &Json, encoding: Encoding) -> String {
 
 /// Escapes a text for a URL, except for its symbols.
 pub fn escaped(text: &str) -> String {
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
     if let Some((before, rest)) = text.split_once("${")
         && let Some((name, after)) = rest.split_once('}')
     {
         return format!("{}${{{name}}}{}", escaped(before), escaped(after));
     }
-    form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
+    utf8_percent_encode(text, ENCODED).to_string()
 }

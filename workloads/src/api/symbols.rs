@@ -3,6 +3,7 @@
 use super::{draw, ids};
 use checkers::own_model::values::{self, CSRF, LOCATION};
 use checkers::own_model::{Sent, Write, replace_symbols};
+use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
 
 /// The successful answers that a space can use, the oldest first.
@@ -82,7 +83,5 @@ fn escaped_for_body(text: &str) -> String {
 
 /// Decodes the percent signs in a part of a URL.
 pub fn url_decoded(text: &str) -> String {
-    // A form gives these characters other meanings.
-    let text = text.replace('+', "%2B").replace('=', "%3D").replace('&', "%26");
-    form_urlencoded::parse(text.as_bytes()).map(|(text, _)| text).collect()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

@@ -109,15 +109,16 @@ fn homes(definition: &Definition) -> Vec<PathBuf> {
 /// Makes the path of the program absolute, and also each argument that names a file in one of the `homes`.
 /// This is needed because the working directory of a node is its data directory.
 fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
-    let path: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
     for (index, word) in command.iter_mut().enumerate() {
         let is_program = index == 0;
         let searches_path = is_program && !word.contains('/');
-        let directories = if searches_path { &path } else { homes };
-        let mut files = directories.iter().map(|directory| directory.join(word.trim_start_matches("./")));
+        let file = if searches_path {
+            which::which(&word).ok()
+        } else {
+            homes.iter().map(|home| home.join(word.trim_start_matches("./"))).find(|file| file.is_file())
+        };
 
-        if let Some(file) = files.find(|file| file.is_file()).and_then(|file| std::path::absolute(file).ok())
-        {
+        if let Some(file) = file.and_then(|file| std::path::absolute(file).ok()) {
             *word = file.display().to_string();
         } else if is_program {
             return Err(match homes.last() {

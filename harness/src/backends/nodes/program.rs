@@ -83,15 +83,14 @@ fn search() -> Option<PathBuf> {
         return Some(named.into());
     }
 
-    let mut folders = Vec::new();
     // Cargo puts tests into `deps`, one level below the programs.
     if let Ok(test) = this_executable()
         && let Some(built) = test.parent().and_then(Path::parent)
+        && built.join("tribunal").is_file()
     {
-        folders.push(built.to_owned());
+        return Some(built.join("tribunal"));
     }
-    folders.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
-    folders.iter().map(|folder| folder.join("tribunal")).find(|file| file.is_file())
+    which::which("tribunal").ok()
 }
 
 /// Returns the absolute path of a file, if it is the program `tribunal` of this version.

@@ -68,7 +68,7 @@ impl Wrappers {
             if SHELLS.contains(&name) || name == "ls" || command.get_program() == name {
                 continue;
             }
-            if env::split_paths(&path).any(|folder| folder.join(name).is_file()) {
+            if which::which(name).is_ok() {
                 symlink(&wrapper, directory.path().join(name)).ok()?;
             }
         }

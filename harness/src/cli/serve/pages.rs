@@ -7,6 +7,7 @@ use crate::explore::sweep::{findings::Triage, report::Report, results};
 use crate::report::markup::{self, page};
 use crate::store::runs::ListedRun;
 use minijinja::context;
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{self, Path, PathBuf};
@@ -47,9 +48,7 @@ fn run_address(place: &str, site: &Site<'_>) -> String {
 
 /// Returns the path of an address without percent-encoding.
 pub fn decoded(path: &str) -> String {
-    // The decoder is that of forms, in which these three characters would have a meaning.
-    let field = path.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    form_urlencoded::parse(field.as_bytes()).map(|(name, _)| name.into_owned()).collect()
+    percent_decode_str(path).decode_utf8_lossy().into_owned()
 }
 
 /// Returns the address of the list with the runs in a directory: that of all runs, or that of a sweep.

@@ -47,11 +47,11 @@ pub fn read(corpus: &Path, warn: impl Fn(&str)) -> Result<Vec<Record>, HarnessEr
 
     let mut records = Vec::new();
     for name in names {
-        let text = match files::metadata(corpus, &name) {
+        let bytes = match files::metadata(corpus, &name) {
             Ok(file) if file.len() > MAX_BYTES => Err(format!("it has more than {} MiB", MAX_BYTES >> 20)),
-            _ => files::read_text(corpus, &name).map_err(|error| error.to_string()),
+            _ => files::read(corpus, &name).map_err(|error| error.to_string()),
         };
-        match text.and_then(|text| parse(&text)) {
+        match bytes.and_then(|bytes| formats::decode_text(&bytes)).and_then(|text| parse(&text)) {
             Ok(more) => records.extend(more),
             Err(why) => warn(&format!(
                 "{} is left out of the corpus: {why}; the search learns its part again, and the file can be deleted",
@@ -63,8 +63,7 @@ pub fn read(corpus: &Path, warn: impl Fn(&str)) -> Result<Vec<Record>, HarnessEr
 }
 
 pub(super) fn parse(text: &str) -> Result<Vec<Record>, String> {
-    let mut lines =
-        text.trim_start_matches('\u{feff}').lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let mut lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
     let header = lines
         .next()
         .and_then(|(line, _)| serde_json::from_str::<Header>(line).ok())

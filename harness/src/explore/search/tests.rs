@@ -217,7 +217,9 @@ fn a_corpus_is_read_whole_or_not_at_all() {
     let records = program.search(&[], 4);
     corpus::write(directory.path(), "a", &Vec::from_iter(&records)).unwrap();
     let text = crate::store::files::read_text(directory.path(), "a.corpus.jsonl").unwrap();
-    assert_eq!(corpus::parse(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap(), records);
+    let saved_on_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    std::fs::write(directory.path().join("a.corpus.jsonl"), saved_on_windows).unwrap();
+    assert_eq!(corpus::read(directory.path(), |warning| panic!("{warning}")).unwrap(), records);
     assert!((0..text.len() - 1).all(|end| corpus::parse(&text[..end]).is_err()));
 
     // Damage that leaves valid records must not end a search.

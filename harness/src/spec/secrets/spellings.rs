@@ -2,17 +2,22 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use percent_encoding::{AsciiSet, percent_decode_str, utf8_percent_encode};
+use systems::drivers::{ENCODED_IN_URLS, RESERVED_IN_URLS};
 
 /// The length of the shortest spelling in base64. Shorter ones occur by chance.
 const SHORTEST_BASE64: usize = 7;
+
+/// The characters that programs encode in the path of a URL.
+const ENCODED_IN_PATHS: &AsciiSet = &RESERVED_IN_URLS.remove(b'/');
 
 /// Returns what a secret may stand for where it was found: itself, and the text without the escapes of URLs,
 /// of libpq and `.env`, or of ODBC.
 pub fn readings(secret: &str) -> Vec<String> {
     let mut readings = vec![secret.to_owned()];
     for reading in [
-        url_decoded(&secret.replace('+', "%2B")),
         url_decoded(secret),
+        url_decoded(&secret.replace('+', " ")),
         secret.replace("\\'", "'").replace("\\\"", "\"").replace("\\\\", "\\"),
         secret.replace("}}", "}").replace("\"\"", "\"").replace("''", "'"),
     ] {
@@ -24,9 +29,7 @@ pub fn readings(secret: &str) -> Vec<String> {
 }
 
 fn url_decoded(text: &str) -> String {
-    // A form gives these characters other meanings.
-    let text = text.replace('=', "%3D").replace('&', "%26");
-    form_urlencoded::parse(text.as_bytes()).map(|(text, _)| text).collect()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Returns a secret as it is, and as it stands in JSON, in markup, in a shell's quotes and in URLs.
@@ -49,10 +52,10 @@ pub fn in_text(secret: &str) -> Vec<String> {
         markup.replace('"', "&quot;").replace('\'', "&#39;"),
         markup,
         secret.replace('\'', "'\\''"),
-        in_url(secret, "-._~"),
-        in_url(secret, "-._~/"),
-        in_url(secret, "-._~ ").replace(' ', "+"),
-        in_url(secret, systems::drivers::KEPT_IN_URLS),
+        utf8_percent_encode(secret, RESERVED_IN_URLS).to_string(),
+        utf8_percent_encode(secret, ENCODED_IN_PATHS).to_string(),
+        utf8_percent_encode(secret, RESERVED_IN_URLS).to_string().replace("%20", "+"),
+        utf8_percent_encode(secret, ENCODED_IN_URLS).to_string(),
     ]);
     all
 }
@@ -90,17 +93,4 @@ fn with_unicode_escapes(text: &str) -> String {
         }
     }
     ascii
-}
-
-/// Percent-encodes all of a text but letters, digits and the `kept` characters.
-fn in_url(text: &str, kept: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || kept.as_bytes().contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded += &format!("%{byte:02X}");
-        }
-    }
-    encoded
 }

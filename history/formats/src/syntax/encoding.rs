@@ -1,19 +1,17 @@
 //! Decodes text files from editors, shells and other systems into UTF-8 with lines that end in `\n`.
 //!
-//! A byte order mark is dropped, UTF-16 is decoded, a lone `\r` ends a line, and the `^Z` at the end of DOS
-//! files is dropped. `\r\n` stays, because every reader treats `\r` as white space. The beginning of the file
-//! decides what is necessary, so that a plain UTF-8 file is passed on without inspecting its bytes.
+//! A byte order mark decides the encoding, and is dropped. Without one, a text is UTF-8. A lone `\r` ends a
+//! line, and the `^Z` at the end of DOS files is dropped. `\r\n` stays, because every reader treats `\r` as
+//! white space.
 
 use super::compressed::{CHUNK, buffer_head};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 /// The end-of-file character of DOS and old Windows editors.
 const END_OF_TEXT: u8 = 0x1a;
-
-/// The UTF-8 byte order mark.
-pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The error for text in a legacy code page.
 pub(crate) const NOT_UTF8: &str = "not UTF-8: save the file as UTF-8 (iconv -f WINDOWS-1252 -t UTF-8)";
@@ -44,13 +42,13 @@ pub fn read_text(path: &Path) -> Result<String, String> {
 }
 
 /// Decodes a small text file, such as a plan, a hosts file or a list of records: UTF-8 with or without a byte
-/// order mark, or UTF-16. Lines of the result end in `\n` or `\r\n`.
+/// order mark, or UTF-16 with one. Lines of the result end in `\n` or `\r\n`.
 ///
 /// # Errors
 /// If the text has another encoding, with the line and what to do.
 pub fn decode_text(bytes: &[u8]) -> Result<String, String> {
     let mut decoded = Vec::with_capacity(bytes.len());
-    let read = buffer_head(bytes).and_then(decode).and_then(|mut source| source.read_to_end(&mut decoded));
+    let read = decode(bytes).and_then(|mut source| source.read_to_end(&mut decoded));
     read.map_err(|error| error.to_string())?;
     String::from_utf8(decoded).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
@@ -60,160 +58,48 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, String> {
 
 /// Decodes a source into UTF-8 with lines that end in `\n` or `\r\n`. A binary history is passed on
 /// unchanged.
-pub(crate) fn decode<'s>(mut source: impl BufRead + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
+pub(crate) fn decode<'s>(source: impl Read + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
+    let decoder = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
+    let mut source = buffer_head(decoder)?;
     let head = source.fill_buf()?;
-    // These are the byte order marks of UTF-32, little-endian and big-endian.
-    if head.starts_with(&[0xff, 0xfe, 0, 0]) || head.starts_with(&[0, 0, 0xfe, 0xff]) {
-        return Err(invalid("the text is UTF-32: save the file as UTF-8"));
+    if has_wide_characters(head) {
+        let why = "the text is UTF-32, or UTF-16 without a byte order mark: save the file as UTF-8";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
-    if let Some(order) = utf16(head) {
-        // The buffer always offers the room that the decoder needs.
-        return lines(buffer_head(BufReader::with_capacity(CHUNK, Utf16 { source, order, offset: 0 }))?);
-    }
-    if head.starts_with(BYTE_ORDER_MARK) {
-        source.consume(BYTE_ORDER_MARK.len());
-    }
-    lines(source)
+
+    // A binary format contains zeros, and has no lines.
+    let ends_lines_with_cr = head.contains(&b'\r') && !head.contains(&b'\n') && !head.contains(&0);
+    Ok(Box::new(BufReader::with_capacity(CHUNK, Lines { source, ends_lines_with_cr })))
 }
 
-fn invalid(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
+/// Whether a text begins with four ASCII characters that have zeros between them, or with the big-endian byte
+/// order mark of UTF-32. Readers would report such a text as invalid without naming the cause.
+fn has_wide_characters(head: &[u8]) -> bool {
+    matches!(
+        head,
+        [1..=127, 0, 1..=127, 0, 1..=127, 0, 1..=127, 0, ..]
+            | [0, 1..=127, 0, 1..=127, 0, 1..=127, 0, 1..=127, ..]
+            | [0, 0, 0xfe, 0xff, ..]
+    )
 }
 
-/// The two byte orders of UTF-16.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ByteOrder {
-    Little,
-    Big,
-}
-
-/// Returns the byte order of a UTF-16 text: from its byte order mark, or because its first four characters
-/// are ASCII.
-fn utf16(head: &[u8]) -> Option<ByteOrder> {
-    match head {
-        [0xff, 0xfe, ..] => Some(ByteOrder::Little),
-        [0xfe, 0xff, ..] => Some(ByteOrder::Big),
-        [1..=127, 0, 1..=127, 0, 1..=127, 0, 1..=127, 0, ..] => Some(ByteOrder::Little),
-        [0, 1..=127, 0, 1..=127, 0, 1..=127, 0, 1..=127, ..] => Some(ByteOrder::Big),
-        _ => None,
-    }
-}
-
-/// Decodes UTF-16 to UTF-8.
-struct Utf16<S> {
+/// A source with `\n` in place of the `\r` of classic Mac OS and some spreadsheets, and without an
+/// end-of-file character as its last byte.
+struct Lines<S> {
     source: S,
-    order: ByteOrder,
-    /// The number of bytes that were read from the source.
-    offset: u64,
+    ends_lines_with_cr: bool,
 }
 
-impl<S: BufRead> Utf16<S> {
-    /// Returns the next UTF-16 code unit; `None` at the end.
-    fn unit(&mut self) -> io::Result<Option<u16>> {
-        if self.source.fill_buf()?.is_empty() {
-            return Ok(None);
-        }
-        let mut bytes = [0; 2];
-        self.source.read_exact(&mut bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => invalid("the UTF-16 text ends inside a character"),
-            _ => error,
-        })?;
-        self.offset += 2;
-        Ok(Some(match self.order {
-            ByteOrder::Little => u16::from_le_bytes(bytes),
-            ByteOrder::Big => u16::from_be_bytes(bytes),
-        }))
-    }
-
-    fn character(&mut self) -> io::Result<Option<char>> {
-        let Some(unit) = self.unit()? else { return Ok(None) };
-        if let Some(character) = char::from_u32(u32::from(unit)) {
-            return Ok(Some(character));
-        }
-        let pair = [unit, self.unit()?.unwrap_or_default()];
-        match char::decode_utf16(pair).next() {
-            Some(Ok(character)) => Ok(Some(character)),
-            _ => Err(invalid(&format!("unpaired surrogate before byte {} of the UTF-16 text", self.offset))),
-        }
-    }
-}
-
-impl<S: BufRead> Read for Utf16<S> {
-    /// Needs room for four bytes, which every buffer here has.
+impl<S: BufRead> Read for Lines<S> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let mut length = 0;
-        while into.len() - length >= 4 {
-            match self.character()? {
-                // Drop the byte order mark at the beginning.
-                Some('\u{feff}') if self.offset == 2 => {}
-                Some(character) => length += character.encode_utf8(&mut into[length..]).len(),
-                None => break,
+        let count = self.source.read(into)?;
+        let bytes = &mut into[..count];
+        if self.ends_lines_with_cr {
+            for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
+                *byte = b'\n';
             }
         }
-        Ok(length)
-    }
-}
-
-/// Converts lone `\r` into `\n`, and drops the end-of-file character.
-fn lines<'s>(mut source: impl BufRead + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
-    let head = source.fill_buf()?;
-    // A binary format contains zeros, and has no lines.
-    let classic = head.contains(&b'\r') && !head.contains(&b'\n') && !head.contains(&0);
-    let source = WithoutEndOfFile { source, pending: false };
-    Ok(if classic { Box::new(BufReader::with_capacity(CHUNK, Classic(source))) } else { Box::new(source) })
-}
-
-/// Converts the `\r` line ends of classic Mac OS and some spreadsheets.
-struct Classic<S>(S);
-
-impl<S: Read> Read for Classic<S> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let count = self.0.read(into)?;
-        for byte in into[..count].iter_mut().filter(|byte| **byte == b'\r') {
-            *byte = b'\n';
-        }
-        Ok(count)
-    }
-}
-
-/// Drops an end-of-file character that is the last byte of a source.
-struct WithoutEndOfFile<S> {
-    source: S,
-    /// Whether an end-of-file character was read that is passed on if more data follows.
-    pending: bool,
-}
-
-impl<S: BufRead> Read for WithoutEndOfFile<S> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.pending && !into.is_empty() {
-            self.pending = false;
-            into[0] = END_OF_TEXT;
-            return Ok(1);
-        }
-        let count = self.source.read(into)?;
-        let last = into[..count].last() == Some(&END_OF_TEXT) && self.source.fill_buf()?.is_empty();
-        Ok(count - usize::from(last))
-    }
-}
-
-impl<S: BufRead> BufRead for WithoutEndOfFile<S> {
-    fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if !self.pending && self.source.fill_buf()? == [END_OF_TEXT] {
-            self.source.consume(1);
-            self.pending = !self.source.fill_buf()?.is_empty();
-        }
-        if self.pending {
-            return Ok(&[END_OF_TEXT]);
-        }
-        let chunk = self.source.fill_buf()?;
-        Ok(chunk.strip_suffix(&[END_OF_TEXT]).unwrap_or(chunk))
-    }
-
-    fn consume(&mut self, count: usize) {
-        if self.pending {
-            self.pending = count == 0;
-        } else {
-            self.source.consume(count);
-        }
+        let ends_with_marker = bytes.last() == Some(&END_OF_TEXT) && self.source.fill_buf()?.is_empty();
+        Ok(count - usize::from(ends_with_marker))
     }
 }

@@ -50,7 +50,6 @@ fn every_encoding_of_a_text_gives_the_same_history() {
             ("a mark, CRLF and ^Z", format!("\u{feff}{windows}\u{1a}").into_bytes()),
             ("UTF-16 LE", utf16(&marked, u16::to_le_bytes)),
             ("UTF-16 BE", utf16(&marked, u16::to_be_bytes)),
-            ("UTF-16 LE without a mark", utf16(&windows, u16::to_le_bytes)),
         ] {
             assert_eq!(opened(&bytes), right, "{format} with {name}");
             assert_eq!(opened(&packed(&bytes)), right, "{format} with {name}, packed");
@@ -85,14 +84,29 @@ fn utf16_is_decoded_from_chunks_of_any_size() {
             assert_eq!(decode_text(&bytes).unwrap(), read);
         }
     }
-    for (invalid, why) in [
-        (&b"\xff\xfea\0b"[..], "ends inside a character"),
-        (b"\xff\xfe\0\xd8a\0", "unpaired surrogate"),
-        (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-    ] {
-        let error = decode_text(invalid).unwrap_err();
-        assert!(error.contains(why), "{error}");
+}
+
+#[test]
+fn other_wide_encodings_are_refused_with_the_remedy() {
+    for (format, sample) in samples().into_iter().filter(|(format, _)| *format != Format::Dbcop) {
+        let text = String::from_utf8(sample).unwrap();
+        let marked: Vec<u32> = format!("\u{feff}{text}").chars().map(u32::from).collect();
+        for bytes in [
+            utf16(&text, u16::to_le_bytes),
+            utf16(&text, u16::to_be_bytes),
+            marked.iter().flat_map(|unit| unit.to_le_bytes()).collect(),
+            marked.iter().flat_map(|unit| unit.to_be_bytes()).collect(),
+        ] {
+            assert!(opened(&bytes).ends_with("save the file as UTF-8"), "{format}");
+            assert!(decode_text(&bytes).unwrap_err().ends_with("save the file as UTF-8"), "{format}");
+        }
     }
+}
+
+#[test]
+fn damage_in_utf16_stays_visible() {
+    assert_eq!(decode_text(b"\xff\xfea\0b").unwrap(), "a\u{fffd}");
+    assert_eq!(decode_text(b"\xff\xfe\0\xd8a\0").unwrap(), "\u{fffd}a");
 }
 
 #[test]

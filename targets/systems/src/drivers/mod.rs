@@ -24,8 +24,8 @@ mod tls;
 mod value_size;
 mod zookeeper;
 
-#[doc(hidden)]
-pub use http::escaping::KEPT_IN_URLS;
+pub use crate::variables::RESERVED_IN_URLS;
+pub use http::escaping::ENCODED_IN_URLS;
 
 use crate::application::Application;
 use crate::definition::Definition;

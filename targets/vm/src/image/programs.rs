@@ -23,15 +23,14 @@ pub fn is_executable(path: &Path) -> bool {
 /// Returns the executable file that a shell would run for this name in every directory; `None` if there is
 /// none.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let candidates = if name.contains('/') {
-        vec![PathBuf::from(name)]
-    } else {
-        let of_user = std::env::var("PATH").unwrap_or_default();
-        // Users often lack the directories of system programs, such as /usr/sbin.
-        of_user.split(':').chain(SEARCH_PATH.split(':')).map(|folder| Path::new(folder).join(name)).collect()
-    };
+    if name.contains('/') && !name.starts_with('/') {
+        return None;
+    }
+
+    // Users often lack the directories of system programs, such as /usr/sbin.
+    let folders = format!("{}:{SEARCH_PATH}", std::env::var("PATH").unwrap_or_default());
     // `PATH` may contain relative paths.
-    candidates.into_iter().find(|path| path.is_absolute() && is_executable(path))
+    which::which_in_global(name, Some(folders)).ok()?.find(|path| path.is_absolute())
 }
 
 /// Returns the error for a file or directory of the host that cannot be copied into the virtual machine.

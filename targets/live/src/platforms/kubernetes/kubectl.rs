@@ -7,6 +7,7 @@
 use super::lock::locked;
 use super::objects::{list, text};
 use cluster::HarnessError;
+use http::Uri;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -126,12 +127,14 @@ impl Kubectl {
         // The URL of a server behind a proxy may have a path prefix. Only newer versions of kubectl put that
         // prefix before the path of `--raw`. So it is moved from the server to the path here.
         let cluster = &self.configuration()["clusters"][0]["cluster"];
-        let (scheme, address) =
-            text(&cluster["server"]).trim_end_matches('/').split_once("://").unwrap_or_default();
-        let (host, prefix) = address.split_at(address.find('/').unwrap_or(address.len()));
+        let server: Uri = text(&cluster["server"]).parse().unwrap_or_default();
+        let prefix = server.path().trim_end_matches('/');
 
         let mut options = Vec::new();
-        if !prefix.is_empty() {
+        if !prefix.is_empty()
+            && let Some(scheme) = server.scheme()
+            && let Some(host) = server.authority()
+        {
             options.push(format!("--server={scheme}://{host}"));
             if let Some(name) = cluster["tls-server-name"].as_str() {
                 options.push(format!("--tls-server-name={name}"));

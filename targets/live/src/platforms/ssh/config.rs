@@ -7,6 +7,7 @@ use super::pattern::{matches, matches_any};
 use cluster::HarnessError;
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// How deeply `Include` may be nested, as in ssh.
@@ -105,7 +106,11 @@ impl Reader<'_> {
             ));
         }
         // As in ssh, a missing file has no settings.
-        let text = fs::read(file).unwrap_or_default();
+        let bytes = fs::read(file).unwrap_or_default();
+        let mut text = Vec::new();
+        formats::open(&bytes[..])
+            .and_then(|mut source| source.read_to_end(&mut text))
+            .map_err(|error| format!("{}: {error}", file.display()))?;
         let mut applies = true;
         for (index, line) in String::from_utf8_lossy(&text).lines().enumerate() {
             let place = format!("{} line {}", file.display(), index + 1);
@@ -208,7 +213,7 @@ pub fn home() -> PathBuf {
 
 /// Splits a line into its keyword, in lower case, and its arguments.
 fn split(line: &str) -> Result<Option<(String, Vec<String>)>, &'static str> {
-    let line = line.trim_start_matches('\u{feff}').trim();
+    let line = line.trim();
     let end = line.find(|letter: char| letter.is_whitespace() || letter == '=').unwrap_or(line.len());
     let (keyword, rest) = line.split_at(end);
     if keyword.is_empty() || keyword.starts_with('#') {

@@ -56,8 +56,7 @@ impl HostLine {
     /// The number of the first invalid line, and why it is invalid.
     pub fn parse(text: &str) -> Result<Vec<HostLine>, (usize, String)> {
         let mut hosts: Vec<(usize, HostLine)> = Vec::new();
-        // Editors on Windows write a byte order mark at the beginning.
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (index, line) in text.lines().enumerate() {
             let line = line.split('#').next().unwrap_or_default();
             if line.trim().is_empty() {
                 continue;
@@ -227,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_line_may_be_a_name_alone() {
-        for text in ["n1\nn2.example\n10.0.0.3\n", "\u{feff}n1\r\nn2.example\r\n\r\n\t10.0.0.3 # three\r\n"] {
+        for text in ["n1\nn2.example\n10.0.0.3\n", "n1\r\nn2.example\r\n\r\n\t10.0.0.3 # three\r\n"] {
             let hosts = HostLine::parse(text).unwrap();
             let places: Vec<_> =
                 hosts.iter().map(|host| (host.name.as_str(), host.control.as_str())).collect();

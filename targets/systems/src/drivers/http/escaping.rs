@@ -5,11 +5,23 @@
 //! first rendered with the character [`EDGE`] around each value. Then each marked value is escaped according
 //! to the text around it.
 
+use crate::variables::RESERVED_IN_URLS;
 use minijinja::{Environment, Error, Output, State, Value};
+use percent_encoding::{AsciiSet, utf8_percent_encode};
 
-/// The characters besides letters and digits that mean themselves in a path and in a query. A slash stays, so
-/// that an argument can be a part of a path.
-pub const KEPT_IN_URLS: &str = "-._~/:@,!$'()*";
+/// The characters that do not mean themselves in a path or in a query. A slash is not among them, so that an
+/// argument can be a part of a path.
+pub const ENCODED_IN_URLS: &AsciiSet = &RESERVED_IN_URLS
+    .remove(b'/')
+    .remove(b':')
+    .remove(b'@')
+    .remove(b',')
+    .remove(b'!')
+    .remove(b'$')
+    .remove(b'\'')
+    .remove(b'(')
+    .remove(b')')
+    .remove(b'*');
 
 /// Stands before and after each value in a rendered template. It is a noncharacter of Unicode, which no text
 /// contains.
@@ -41,16 +53,7 @@ pub fn in_url(marked: &str) -> String {
         if is_whole_target || is_whole_parameter {
             return value.to_owned();
         }
-
-        let mut encoded = String::new();
-        for byte in value.bytes() {
-            if byte.is_ascii_alphanumeric() || KEPT_IN_URLS.as_bytes().contains(&byte) {
-                encoded.push(char::from(byte));
-            } else {
-                encoded += &format!("%{byte:02X}");
-            }
-        }
-        encoded
+        utf8_percent_encode(value, ENCODED_IN_URLS).to_string()
     })
 }
 
