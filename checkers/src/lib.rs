@@ -73,6 +73,7 @@ mod checker_set;
 mod consistency;
 mod explanation;
 mod faults;
+pub mod markup;
 pub mod objects;
 #[doc(hidden)]
 pub mod own_model;

@@ -26,6 +26,7 @@ pub mod text;
 pub mod typed;
 #[doc(hidden)]
 pub mod wildcards;
+pub mod wording;
 
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};

@@ -1,5 +1,6 @@
 //! Names operations and lists in words, for explanations.
 
+use history::wording::joined;
 use history::{Call, EventNumber, FailReason, Key, Mop, MopResult, Op, Outcome, Reply, Value};
 
 /// The most elements of a list that are written out.
@@ -24,13 +25,13 @@ pub(crate) fn checked(keys: usize, ops: usize) -> String {
 /// Formats a list, without its middle if it is long.
 pub(crate) fn list(values: &[Value]) -> String {
     match values.len() {
-        0..=LISTED => format!("[{}]", joined(values)),
-        count => format!("[{} … {}] ({count} elements)", joined(&values[..2]), joined(&values[count - 4..])),
+        0..=LISTED => format!("[{}]", joined(values, " ")),
+        count => format!(
+            "[{} … {}] ({count} elements)",
+            joined(&values[..2], " "),
+            joined(&values[count - 4..], " ")
+        ),
     }
-}
-
-fn joined(values: &[Value]) -> String {
-    values.iter().map(Value::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// Names an operation by its call and its result: `read of 5`. `object` is the object to name as well, or

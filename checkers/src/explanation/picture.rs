@@ -5,6 +5,7 @@
 //! estimated from the number of letters. All coordinates are in pixels.
 
 use crate::Anomaly;
+use crate::markup::escaped;
 use history::History;
 use std::fmt::Write;
 
@@ -188,11 +189,6 @@ pub(crate) fn folded(text: &str, letters: usize) -> Vec<String> {
     let words: Vec<_> = text.split_whitespace().map(|word| fitted(word, letters.max(2))).collect();
     let options = textwrap::Options::new(letters).word_splitter(textwrap::WordSplitter::NoHyphenation);
     textwrap::fill(&words.join(" "), options.break_words(false)).lines().map(str::to_owned).collect()
-}
-
-/// Replaces the characters that have a meaning in SVG.
-pub(crate) fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

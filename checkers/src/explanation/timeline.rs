@@ -7,8 +7,9 @@
 
 use crate::Anomaly;
 use crate::explanation::phrase;
-use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
+use crate::explanation::picture::{LETTER, LINE, begin, fitted, folded, write_lines};
 use crate::faults::fault_requests;
+use crate::markup::escaped;
 use history::{Call, EventNumber, FaultKind, History, Op, Outcome, ProcessId, Reply};
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,6 +1,7 @@
 //! Times in explanations.
 
 use history::Time;
+use history::wording::joined;
 
 /// Returns one time or the two ends of a span, after a comma. Returns nothing if even `late`, a time near the
 /// end of the history, would be shown as zero, as in a file without times.
@@ -8,5 +9,5 @@ pub(crate) fn shown_times(times: &[Time], late: Time) -> String {
     if late.to_string() == Time::ZERO.to_string() {
         return String::new();
     }
-    format!(", {}", times.iter().map(Time::to_string).collect::<Vec<_>>().join(" to "))
+    format!(", {}", joined(times.iter(), " to "))
 }

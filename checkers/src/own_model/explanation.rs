@@ -9,6 +9,7 @@ use super::pairs::Order;
 use super::space::Look;
 use super::{Evidence, Sent, Space, Write, answers, script};
 use crate::Anomaly;
+use history::wording::shortened;
 use std::fmt::Write as _;
 
 /// How many fields are shown, and how many characters of their values.
@@ -18,10 +19,7 @@ const LONGEST_VALUE: usize = 160;
 /// Returns the beginning of a text, on one line.
 pub fn excerpt(text: &str) -> String {
     let line = text.split_whitespace().take(LONGEST_VALUE).collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(LONGEST_VALUE) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line,
-    }
+    shortened(line, LONGEST_VALUE)
 }
 
 fn shown(values: &[String]) -> String {

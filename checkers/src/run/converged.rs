@@ -19,6 +19,7 @@ use crate::checker::early_end::ended_early;
 use crate::explanation::hints;
 use crate::faults::settled;
 use crate::{Anomaly, Budget, Checker, Report};
+use history::wording::first_few;
 use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -170,13 +171,8 @@ fn last_reads(ops: &[Op<'_>]) -> Vec<FinalRead> {
 /// Names the elements that the second set does not contain, or the first ones if there are many. Both sets
 /// are ascending.
 fn only_in(one: &[Value], other: &[Value]) -> String {
-    let only: Vec<String> =
-        one.iter().filter(|value| other.binary_search(value).is_err()).map(ToString::to_string).collect();
-    match only.len() {
-        0 => "nothing".to_owned(),
-        1..=LISTED => only.join(", "),
-        count => format!("{} and {} more", only[..LISTED].join(", "), count - LISTED),
-    }
+    let only: Vec<&Value> = one.iter().filter(|value| other.binary_search(value).is_err()).collect();
+    if only.is_empty() { "nothing".to_owned() } else { first_few(only, LISTED) }
 }
 
 impl ObjectCheck<'_, '_> {

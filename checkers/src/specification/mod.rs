@@ -9,6 +9,7 @@ pub use log::{OpenCall, OperationLog};
 
 use crate::consistency::linearizable::{Linearized, NoOrder, linearize};
 use crate::{Anomaly, Budget, Item, Model, NEVER, Report};
+use history::wording::shortened;
 use log::LoggedOperation;
 use object::SpecifiedObject;
 use std::fmt::{self, Debug};
@@ -264,9 +265,5 @@ impl<I: Debug, O: Debug> fmt::Display for LoggedOperation<I, O> {
 
 /// Returns a state as text, without the end of a long one.
 fn short(state: &impl Debug) -> String {
-    let text = format!("{state:?}");
-    match text.char_indices().nth(MAX_STATE) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    shortened(format!("{state:?}"), MAX_STATE)
 }

@@ -32,6 +32,7 @@ use crate::explanation::hints;
 use crate::faults::{fault_spans, settled};
 use crate::{Anomaly, Budget, Checker, Report};
 pub use history::ledger::{Record, Step};
+use history::wording::listed;
 use history::{Call, Event, History, Key, Mop, NodeId, Outcome, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -213,7 +214,7 @@ impl Atomicity {
             (0, _) => Some(hints::too_little("no transaction was seen to commit")),
             _ if !unread.is_empty() => Some(hints::ends_early(format!(
                 "the transaction log of {} was not read to its end",
-                names(&unread)
+                listed(&unread)
             ))),
             (_, 0) => None,
             (_, open) => Some(hints::ends_early(format!(
@@ -453,7 +454,7 @@ impl Attempt<'_> {
         for record in &self.steps {
             let steps = match &record.step {
                 Step::Began(nodes) => {
-                    format!("began it as coordinator of {}", names(&nodes.iter().copied().collect()))
+                    format!("began it as coordinator of {}", listed(nodes.iter().collect::<BTreeSet<_>>()))
                 }
                 Step::VotedYes => "voted yes".to_owned(),
                 Step::VotedNo => "voted no".to_owned(),
@@ -482,13 +483,13 @@ impl Attempt<'_> {
             Some(true) if committed.is_empty() && !aborted.is_empty() && !self.other_attempt_committed => {
                 report(
                     "AC1",
-                    format!("its client got the result committed, but {} aborted.", names(&aborted)),
+                    format!("its client got the result committed, but {} aborted.", listed(&aborted)),
                 );
             }
             Some(false) if !committed.is_empty() => {
                 report(
                     "AC1",
-                    format!("its client got the result aborted, but {} committed.", names(&committed)),
+                    format!("its client got the result aborted, but {} committed.", listed(&committed)),
                 );
             }
             _ => {}
@@ -500,8 +501,8 @@ impl Attempt<'_> {
                 "AC1",
                 format!(
                     "{} committed, and the log of {} does not contain it.",
-                    names(&committed),
-                    names(&forgot)
+                    listed(&committed),
+                    listed(&forgot)
                 ),
             );
         }
@@ -530,7 +531,7 @@ impl Attempt<'_> {
         if !missing.is_empty() {
             report(
                 "AC3",
-                format!("{} committed without a yes vote of {}.", names(&committed), names(&missing)),
+                format!("{} committed without a yes vote of {}.", listed(&committed), listed(&missing)),
             );
         }
         for node in committed.intersection(&voted) {
@@ -546,7 +547,7 @@ impl Attempt<'_> {
         let aborted = self.nodes(&Step::Aborted);
         let all_yes = !self.participants.is_empty() && self.participants.is_subset(&voted);
         if all_yes && !aborted.is_empty() && self.nodes(&Step::Committed).is_empty() {
-            let nodes = names(&aborted);
+            let nodes = listed(&aborted);
             report("AC4", format!("every participant voted yes and nothing failed, but {nodes} aborted."));
         }
     }
@@ -562,7 +563,7 @@ impl Attempt<'_> {
         let undecided: BTreeSet<NodeId> =
             self.undecided().into_iter().filter(|node| had_time(*node)).collect();
         if !undecided.is_empty() {
-            let nodes = names(&undecided);
+            let nodes = listed(&undecided);
             report(
                 "AC5",
                 format!("{nodes} voted yes and never decided, although all faults were repaired long ago."),
@@ -621,15 +622,6 @@ impl Attempt<'_> {
         let voted = self.steps[self.position(node, &Step::VotedYes)?].time?;
         let decided = self.first_decision(node)?.time?;
         Some(decided.0.saturating_sub(voted.0) / 1_000_000)
-    }
-}
-
-/// Lists nodes for a sentence, with commas and a final "and".
-fn names(nodes: &BTreeSet<NodeId>) -> String {
-    let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-    match names.split_last() {
-        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
-        _ => names.join(""),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
 use crate::stored;
 use checkers::{Anomaly, Report, Verdict, fault_spans};
+use history::wording;
 use history::{Event, History};
 use regex::{Captures, Regex};
 use serde::{Deserialize, Serialize};
@@ -282,16 +283,7 @@ fn masked_exit(message: &str) -> String {
 }
 
 pub fn shortened(text: &str) -> String {
-    cut(text.replace('\n', " "), LONGEST_TEXT)
-}
-
-/// Truncates a text to `length` characters, and appends `…` if it was longer.
-pub fn cut(text: impl std::fmt::Display, length: usize) -> String {
-    let text = text.to_string();
-    match text.char_indices().nth(length) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    wording::shortened(text.replace('\n', " "), LONGEST_TEXT)
 }
 
 #[cfg(test)]

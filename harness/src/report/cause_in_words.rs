@@ -7,6 +7,7 @@ use super::count::counted;
 use super::course::{Course, GAP, Moment, Sources};
 use crate::check::fault_results::FaultAttempt;
 use checkers::Anomaly;
+use history::wording::listed;
 use history::{Event, Fault, FaultKind, Link, NodeId, Time};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -173,7 +174,7 @@ impl Past<'_> {
         let names = nodes.iter().map(|node| {
             if self.has_led_until(*node, time) { format!("the leader {node}") } else { node.to_string() }
         });
-        listed(names.collect())
+        listed(names)
     }
 
     fn of_fault(&self, attempt: &FaultAttempt, moment: &Moment, election: Option<Time>) -> String {
@@ -238,7 +239,7 @@ impl Past<'_> {
         match (&senders[..], stale) {
             ([only], Some(_)) => format!("{only} was cut off from {others} {period} and still led"),
             (_, Some(leader)) => {
-                let names = listed(senders.iter().map(NodeId::to_string).collect());
+                let names = listed(&senders);
                 format!("{names} were cut off from {others} {period}, and {leader} still led")
             }
             (_, None) => {
@@ -297,12 +298,6 @@ impl Sides {
 
 fn was_or_were(nodes: &[NodeId]) -> &'static str {
     if nodes.len() == 1 { "was" } else { "were" }
-}
-
-/// Joins words as in `a, b and c`.
-fn listed(mut words: Vec<String>) -> String {
-    let last = words.pop().unwrap_or_default();
-    if words.is_empty() { last } else { format!("{} and {last}", words.join(", ")) }
 }
 
 #[cfg(test)]

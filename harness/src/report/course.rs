@@ -15,6 +15,7 @@ use crate::store::needed_faults::NeededFaults;
 use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
+use history::wording::shortened;
 use history::{Call, Event, FaultKind, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -303,9 +304,8 @@ impl<'s> Sources<'s> {
 
     fn of_op(self, op: &Op<'_>) -> Moment {
         let call = op.call.to_string();
-        let outcome = op.outcome.to_string();
-        let ellipsis = if outcome.chars().count() > 60 { "…" } else { "" };
-        let text = format!("{} → {}: {call:.120}: {outcome:.60}{ellipsis}", op.process, op.node);
+        let outcome = shortened(op.outcome, 60);
+        let text = format!("{} → {}: {call:.120}: {outcome}", op.process, op.node);
 
         // A timeout says nothing about the moment of the effect. What matters is whether a fault came after
         // the call.

@@ -1,6 +1,6 @@
 //! Writes JUnit's XML format, which CI systems display.
 
-use crate::report::markup::escaped;
+use checkers::markup::escaped;
 use std::fmt::Write;
 
 /// A `<testsuite>`. Its counts follow from its cases.

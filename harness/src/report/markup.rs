@@ -1,5 +1,6 @@
-//! Escapes text for XML and HTML, and fills the templates of small pages.
+//! Fills the templates of small pages.
 
+use checkers::markup::escaped;
 use minijinja::Environment;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
@@ -36,23 +37,4 @@ pub fn address(path: &str) -> String {
     const ENCODED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'/').remove(b'*').remove(b'-').remove(b'.').remove(b'_');
     utf8_percent_encode(path, ENCODED).to_string()
-}
-
-/// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML
-/// forbids even escaped, are replaced by U+FFFD.
-pub fn escaped(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '"' => safe.push_str("&quot;"),
-            '\n' | '\t' => safe.push(letter),
-            '\u{fffe}' | '\u{ffff}' => safe.push('\u{fffd}'),
-            _ if letter.is_control() => safe.push('\u{fffd}'),
-            _ => safe.push(letter),
-        }
-    }
-    safe
 }

@@ -2,10 +2,10 @@
 
 use super::count::counted;
 use super::course::Sources;
-use crate::check::signs::cut;
 use crate::store::node_logs::{self, panics};
 use checkers::Verdict;
 use history::Time;
+use history::wording::shortened;
 use serde::Serialize;
 use std::fmt::Write;
 
@@ -63,7 +63,7 @@ impl Panics {
     pub fn text(&self, verdict: Verdict) -> String {
         let Some(first) = self.shown.first() else { return String::new() };
         if verdict == Verdict::Valid {
-            let message = cut(&first.message, LONGEST_MESSAGE);
+            let message = shortened(&first.message, LONGEST_MESSAGE);
             let others = match self.shown.len() + self.more - 1 {
                 0 => String::new(),
                 count => format!(" and {}", counted(count, "other", "others")),

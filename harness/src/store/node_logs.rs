@@ -12,6 +12,7 @@ pub(crate) mod stack_traces;
 
 use super::files;
 use cluster::internal::without_colours;
+use history::wording::shortened;
 use history::{NodeId, Time};
 use jiff::civil;
 use jiff::tz::{Offset, TimeZone};
@@ -69,12 +70,7 @@ impl Line {
     /// Returns its text without control characters, and shortened if it is very long.
     fn shown(&self) -> String {
         let printable = self.text.chars().filter(|character| *character == '\t' || !character.is_control());
-        let mut shown: String = printable.take(MAX_CHARACTERS + 1).collect();
-        if shown.chars().count() > MAX_CHARACTERS {
-            shown.pop();
-            shown.push('…');
-        }
-        shown
+        shortened(printable.take(MAX_CHARACTERS + 1).collect::<String>(), MAX_CHARACTERS)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::faults::resource_limit;
 use crate::node::LOG;
 use crate::protocol::LOCK_TIMEOUT;
 use crate::{service, systemd};
+use history::wording::joined;
 use linux::process;
 use nix::errno::Errno;
 use nix::sys::prctl::set_child_subreaper;
@@ -137,8 +138,7 @@ fn kill_orphans() -> Result<(), String> {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            let pids: Vec<String> = left.iter().map(Pid::to_string).collect();
-            let pids = pids.join(", ");
+            let pids = joined(left.iter(), ", ");
             return Err(format!("processes of the node still run {KILL_TIMEOUT:?} after SIGKILL: {pids}"));
         }
         for child in left {

@@ -1,6 +1,7 @@
 //! Messages, and the names of their senders and receivers.
 
 use crate::services::SERVICES;
+use history::wording::shortened;
 use history::{MessageKind, NodeId};
 use serde::Deserialize;
 use serde_json::Value;
@@ -82,11 +83,7 @@ impl Breach {
 
 /// Returns the beginning of a line, for an error.
 pub fn quote(line: &str) -> String {
-    let line = line.trim_end();
-    match line.char_indices().nth(QUOTED) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    }
+    shortened(line.trim_end(), QUOTED)
 }
 
 impl Address {

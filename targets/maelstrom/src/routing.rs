@@ -10,6 +10,7 @@ use crate::message::{Address, Message};
 use crate::nodes::Stage;
 use crate::programs::{Event, Programs};
 use cluster::{Cluster, SentMessage};
+use history::wording::joined;
 use history::{Link, MessageKind, NodeId, Rng, Time};
 use serde_json::Value;
 use sim::{DelaySeed, Environment, Network};
@@ -141,7 +142,7 @@ impl Programs {
         let sent: BTreeSet<MessageKind> =
             self.routes.recorded.as_ref()?.iter().map(|message| message.kind).collect();
         let unsent = self.routes.named.difference(&sent).next()?;
-        let known = sent.iter().map(MessageKind::to_string).collect::<Vec<_>>().join(", ");
+        let known = joined(sent.iter(), ", ");
         Some(format!("a fault names the message {unsent}, but the nodes sent each other only these: {known}"))
     }
 

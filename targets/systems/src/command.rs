@@ -1,6 +1,7 @@
 //! Runs a short command of a definition, such as a probe or a check, and collects its output.
 
 use history::typed::shell_word;
+use history::wording::shortened;
 use linux::process;
 use linux::tether::Tether;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -46,10 +47,7 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
 /// Returns a command with its working directory as one line, for an error.
 pub(crate) fn shown(words: &[String], directory: &Path) -> String {
     let words: Vec<String> = words.iter().map(|word| shown_word(word)).collect();
-    let mut line = words.join(" ");
-    if let Some((end, _)) = line.char_indices().nth(MAX_SHOWN) {
-        line.replace_range(end.., "…");
-    }
+    let line = shortened(words.join(" "), MAX_SHOWN);
     format!("cd {} && {line}", shown_word(&directory.display().to_string()))
 }
 

@@ -8,6 +8,7 @@ use crate::variables::Variables;
 use crate::{command, typed};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use history::wording::joined;
 use serde::{Deserialize, Serialize};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -74,10 +75,9 @@ impl TryFrom<ProbeSection> for Probe {
     fn try_from(section: ProbeSection) -> Result<Probe, &'static str> {
         let ProbeSection { tcp, send, mut http, status, command, contains } = section;
         if !status.is_empty() {
-            let statuses: Vec<String> = status.iter().map(u16::to_string).collect();
             let url = http.as_mut().ok_or("`status` needs `http`, the URL to request")?;
             url.push_str(STATUSES);
-            url.push_str(&statuses.join(","));
+            url.push_str(&joined(status.iter(), ","));
         }
         Ok(Probe { tcp, send, http, command, contains })
     }

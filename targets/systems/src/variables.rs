@@ -10,6 +10,7 @@ use crate::definition::Definition;
 use crate::definition::sections::Process;
 use cluster::{NodeConfig, Roles};
 use history::NodeId;
+use history::wording::shortened;
 use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
@@ -249,7 +250,9 @@ impl Variables {
             if rendered.contains(SEPARATOR) {
                 let listed = listed_words(&rendered);
                 words.extend(
-                    listed.ok_or_else(|| format!("{:?}: args(…) must stand alone", shortened(text)))?,
+                    listed.ok_or_else(|| {
+                        format!("{:?}: args(…) must stand alone", shortened(text, MAX_SHOWN))
+                    })?,
                 );
             } else if !has_no_words {
                 words.push(rendered);
@@ -318,7 +321,7 @@ impl Variables {
             None => error.kind().to_string(),
         };
 
-        let mut message = format!("{:?}: {line}{why}; variables are {NAMES}", shortened(text));
+        let mut message = format!("{:?}: {line}{why}; variables are {NAMES}", shortened(text, MAX_SHOWN));
         if text.contains("settings.") {
             let settings: Vec<_> = self.settings.keys().map(String::as_str).collect();
             message += &format!("; settings are: {}", settings.join(", "));
@@ -376,6 +379,9 @@ fn defined(value: Value) -> Result<Value, minijinja::Error> {
     if value.is_undefined() { Err(ErrorKind::UndefinedError.into()) } else { Ok(value) }
 }
 
+/// The number of characters of a template that an error shows.
+const MAX_SHOWN: usize = 60;
+
 /// All characters but letters, digits and `-._~`, which mean themselves in every part of a URL.
 pub const RESERVED_IN_URLS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -400,11 +406,6 @@ fn loopback(run: u32, node: u16) -> IpAddr {
     // The address is 127.X.Y.NODE. X is from 1 to 254, which avoids the commonly used 127.0.0.0/16.
     let [.., high, low] = run.to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 1 + high % 254, low, node as u8))
-}
-
-fn shortened(text: &str) -> String {
-    let short: String = text.chars().take(60).collect();
-    if short.len() < text.len() { short + "…" } else { short }
 }
 
 impl Variables {

@@ -3,7 +3,8 @@
 //! The author of a system writes the code that returns its records. A mistake in that code must not look like
 //! a violation, and too few records must not look like a pass.
 
-use super::{Attempt, AttemptId, NodeLogs, Step, names};
+use super::{Attempt, AttemptId, NodeLogs, Step};
+use history::wording::listed;
 use history::{Call, History, NodeId, Outcome, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +30,7 @@ pub(super) fn misnamed_transaction(
             return Some(format!(
                 "{} each have a record `began` of transaction {txn}; only its coordinator may have one, a \
                  retry needs another `attempt`, and {NAMING}",
-                names(&coordinators)
+                listed(&coordinators)
             ));
         }
     }

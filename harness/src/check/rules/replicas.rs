@@ -12,6 +12,7 @@ use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
 use cluster::{Cluster, HarnessError};
+use history::wording::joined;
 use history::{History, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -213,7 +214,7 @@ fn differences(states: &BTreeMap<String, Vec<NodeId>>) -> Vec<(NodeId, String)> 
     let Some((usual, majority)) = states.iter().max_by_key(|(_, nodes)| nodes.len()) else {
         return Vec::new();
     };
-    let others = majority.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    let others = joined(majority.iter(), ", ");
 
     let mut found = Vec::new();
     for (output, nodes) in states {

@@ -6,6 +6,7 @@ use crate::cli::runs::{count_states, megabytes};
 use crate::explore::sweep::{findings::Triage, report::Report, results};
 use crate::report::markup::{self, page};
 use crate::store::runs::ListedRun;
+use checkers::markup::escaped;
 use minijinja::context;
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
@@ -130,7 +131,7 @@ pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
             let report = Report::new(&results, &triage);
             report.html(&|run: &Path| Some(run_address(&place(run, site.args), site)), &triage.places)
         }
-        Err(error) => markup::escaped(&error.to_string()),
+        Err(error) => escaped(&error.to_string()),
     };
     findings + "<h2>Runs</h2>"
 }

@@ -6,6 +6,7 @@
 
 use crate::store::observations::Message;
 use checkers::{Anomaly, Report};
+use history::wording::shortened;
 use history::{EventNumber, History, MessageKind, NodeId, Op, Outcome, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -264,11 +265,7 @@ impl Columns {
 
 /// Returns the beginning of the text, with spaces instead of line breaks and tabs.
 fn one_line(text: &str) -> String {
-    match text.char_indices().nth(MAX_CHARACTERS) {
-        Some((end, _)) => text[..end].replace(char::is_control, " ") + "…",
-        None if text.contains(char::is_control) => text.replace(char::is_control, " "),
-        None => text.to_owned(),
-    }
+    shortened(text, MAX_CHARACTERS).replace(char::is_control, " ")
 }
 
 #[cfg(test)]

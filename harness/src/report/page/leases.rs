@@ -4,8 +4,8 @@
 //! two bars. The solid bar is the time in which the client could rely on the lock: from the response to the
 //! earliest end. The pale bar runs from the request to the latest end. A release ends both.
 
-use crate::report::markup::escaped;
 use checkers::Anomaly;
+use checkers::markup::escaped;
 use history::{Call, EventNumber, History, Key, Op, Outcome, ProcessId, Reply, Time};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -5,11 +5,11 @@
 //! heartbeats of a long pause take one row, and the few lines during an operation all stay.
 
 use super::seconds;
-use crate::check::signs::cut;
 use crate::report::course::{Course, Sources};
 use crate::report::fault_words;
 use crate::store::node_logs::{self, LogLine};
 use checkers::Anomaly;
+use history::wording::shortened;
 use history::{NodeId, Time};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ fn marks(sources: Sources<'_>, anomaly: &Anomaly, course: Option<&Course>) -> Ve
     let mut marks = Vec::new();
     for event in sources.analysis.anomaly_events.iter().filter(|event| events.contains(&event.index)) {
         if let Some(entry) = sources.history.entries().get(event.index) {
-            let text = cut(fault_words::of_event(&event.event), node_logs::MAX_CHARACTERS);
+            let text = shortened(fault_words::of_event(&event.event), node_logs::MAX_CHARACTERS);
             marks.push(Mark { time: entry.time, text });
         }
     }

@@ -13,7 +13,6 @@ mod svg;
 pub use servers::{Traffic, is_about_nodes, readable};
 
 use super::course::Sources;
-use crate::check::signs::cut;
 use crate::store::files;
 use checkers::Anomaly;
 use cluster::internal::Traced;

@@ -6,11 +6,12 @@
 //! nodes that the anomaly does not involve (the *bystanders*), and at last the rows in the middle.
 
 use super::subject::{Served, Subject};
-use super::{CLIENTS, Row, RowKind, cut};
+use super::{CLIENTS, Row, RowKind};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::course::Sources;
 use crate::report::fault_words;
 use cluster::internal::{Activity, Traced};
+use history::wording::shortened;
 use history::{FaultKind, NodeId, Time};
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -101,12 +102,12 @@ fn request(Served { op, node, period }: &Served<'_>) -> Row {
     // Explanations name the node that the client has asked first.
     let first =
         if op.node.to_string() == *node { String::new() } else { format!(" (redirected by {})", op.node) };
-    message(*period.start(), CLIENTS, node, format!("{}: {}{first}", op.process, cut(op.call, 80)))
+    message(*period.start(), CLIENTS, node, format!("{}: {}{first}", op.process, shortened(op.call, 80)))
 }
 
 fn response(Served { op, node, period }: &Served<'_>) -> Option<Row> {
     op.completed?;
-    let text = format!("{}: {}", op.process, cut(op.outcome, 80));
+    let text = format!("{}: {}", op.process, shortened(op.outcome, 80));
     if op.outcome.is_unknown() {
         Some(Row::new(*period.end(), RowKind::Note, vec![CLIENTS.to_owned()], text))
     } else {
@@ -226,7 +227,7 @@ fn rows_of_faults(
             || subject.is_of_servers && rows.iter().any(|row| (fault.at..until).contains(&row.time))
         {
             let end = fault.until.map(|until| format!(", until {until}")).unwrap_or_default();
-            let text = format!("{}{end}", cut(fault_words::of_fault(&fault.fault), 110));
+            let text = format!("{}{end}", shortened(fault_words::of_fault(&fault.fault), 110));
             added.push(Row::new(fault.at, RowKind::Fault, Vec::new(), text));
         }
     }

@@ -11,6 +11,7 @@
 use super::subject::{Subject, Topic};
 use cluster::internal::{Activity, Traced};
 use history::Time;
+use history::wording;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -270,7 +271,7 @@ fn shortened(text: &str, topics: &[Topic]) -> String {
         rest = tail;
     }
     short += rest;
-    super::cut(short, LONGEST)
+    wording::shortened(short, LONGEST)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! however long it is.
 
 use super::{CLIENTS, Row, RowKind, Sequence};
-use crate::report::markup::escaped;
+use checkers::markup::escaped;
 use std::collections::BTreeSet;
 
 /// The height of a row, in pixels like all sizes here.

@@ -1,6 +1,7 @@
 //! The files that nodes write outside their data directories, where no power cut or disk fault tests them.
 
 use super::faults::PowerCut;
+use history::wording::first_few;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -125,11 +126,7 @@ pub fn holds_files(directory: &Path) -> bool {
 
 /// Returns the first of these paths as a list for a message.
 fn list<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
-    let names: Vec<String> = paths.into_iter().map(|path| path.display().to_string()).collect();
-    if names.len() <= SHOWN {
-        return names.join(", ");
-    }
-    format!("{} and {} more", names[..SHOWN].join(", "), names.len() - SHOWN)
+    first_few(paths.into_iter().map(|path| path.display()), SHOWN)
 }
 
 /// Returns the warnings of a run in which these files were written.

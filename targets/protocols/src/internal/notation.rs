@@ -5,6 +5,7 @@
 use crate::raft::{Command, LogEntry, LogPosition, Message, Record};
 use crate::sharded;
 use history::Call;
+use history::wording::shortened;
 use std::any::Any;
 use std::fmt::Debug;
 
@@ -16,13 +17,8 @@ pub type CallText = fn(&Call) -> String;
 
 /// Returns a message or a record of any protocol as one line.
 pub fn label<T: Debug + 'static>(item: &T) -> String {
-    let mut text = of_raft(item).unwrap_or_else(|| format!("{item:?}"));
-    if text.len() > LONGEST_LABEL
-        && let Some((end, _)) = text.char_indices().nth(LONGEST_LABEL)
-    {
-        text.replace_range(end.., "…");
-    }
-    text
+    let text = of_raft(item).unwrap_or_else(|| format!("{item:?}"));
+    shortened(text, LONGEST_LABEL)
 }
 
 fn of_raft(item: &dyn Any) -> Option<String> {

@@ -1,6 +1,7 @@
 //! Cluster configurations (thesis, chapter 4).
 
 use crate::majority;
+use history::wording::joined;
 use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -85,14 +86,14 @@ impl Members {
     }
 }
 
-fn names(nodes: &[NodeId]) -> String {
-    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
-}
-
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&names(&self.voters))?;
-        if self.learners.is_empty() { Ok(()) } else { write!(f, ", learning {}", names(&self.learners)) }
+        f.write_str(&joined(&self.voters, " "))?;
+        if self.learners.is_empty() {
+            Ok(())
+        } else {
+            write!(f, ", learning {}", joined(&self.learners, " "))
+        }
     }
 }
 

@@ -32,6 +32,7 @@ use crate::definition::Definition;
 use crate::definition::sections::ClientDefinition;
 use crate::variables::Variables;
 use cluster::{BoxFuture, Connecting};
+use history::wording::shortened;
 use history::{CallKind, FailReason, NodeId, ProcessId};
 use nix::libc::POLLRDHUP;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -219,11 +220,7 @@ fn connection_failure(error: &io::Error) -> FailReason {
 
 /// Returns the beginning of a response, for an error message.
 pub(crate) fn excerpt(response: &str) -> String {
-    let response = response.trim();
-    match response.char_indices().nth(MAX_EXCERPT) {
-        Some((end, _)) => format!("{}…", &response[..end]),
-        None => response.to_owned(),
-    }
+    shortened(response.trim(), MAX_EXCERPT)
 }
 
 /// Returns the error of a connection on which the server has refused the login. The history quotes it.

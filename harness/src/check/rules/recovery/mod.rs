@@ -15,6 +15,7 @@ use super::finding;
 use crate::store::node_logs::{self, panics};
 use checkers::{Anomaly, Report};
 use cluster::Cluster;
+use history::wording::joined;
 use history::{Event, History, NodeId, Phase};
 use linux::virtual_time::internal::{Answer, Request, is_inside};
 use logs::{Log, TellingLine};
@@ -166,8 +167,11 @@ impl RecoveryCheck<'_> {
             story += &self.evidence(*node, preferred);
         }
         if !others.is_empty() {
-            let names: Vec<String> = others.iter().map(NodeId::to_string).collect();
-            let _ = write!(story, "\nNot shown: {}. See the logs in the run directory.", names.join(", "));
+            let _ = write!(
+                story,
+                "\nNot shown: {}. See the logs in the run directory.",
+                joined(others.iter(), ", ")
+            );
         }
         finding::anomaly(&name, story, events)
     }

@@ -6,6 +6,7 @@
 //! new values, to see whether the service works again. These calls are not part of the history.
 
 use cluster::{Cluster, ClusterEvent};
+use history::wording::joined;
 use history::{
     Call, Event, FailReason, History, Key, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value,
 };
@@ -61,7 +62,7 @@ impl Service {
 
 impl Display for Service {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let nodes = self.nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+        let nodes = joined(&self.nodes, ", ");
         let call = self.call.to_string();
         let outcome = self.outcome.to_string();
         write!(f, "{} through {nodes} still fail: \"{call:.100}\" ends with \"{outcome:.300}\"", self.class)

@@ -2,7 +2,7 @@
 //!
 //! Coordinates are SVG user units, and y grows downwards.
 
-use crate::report::markup::escaped;
+use checkers::markup::escaped;
 
 /// The palette of Okabe and Ito, which readers with colour blindness can tell apart, with a darker yellow.
 const COLOURS: [&str; 8] =

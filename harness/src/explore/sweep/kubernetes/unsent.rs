@@ -1,6 +1,7 @@
 //! Names the files beside a definition that its tests have here and lack in a pod. A test without them may
 //! fail, or test something else.
 
+use history::wording::first_few;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -42,13 +43,13 @@ pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<Strin
     let home = home.display();
     let mut remarks = Vec::new();
     if !missing.is_empty() {
-        let names = listed(&missing);
+        let names = first_few(&missing, SHOWN);
         remarks.push(format!(
             "from {home}, the pods do not get {names}; docs/guides/kubernetes.md says what is sent"
         ));
     }
     if !links.is_empty() {
-        let links = listed(&links);
+        let links = first_few(&links, SHOWN);
         remarks.push(format!(
             "these links in {home} work in the pods only if the image has their targets: {links}"
         ));
@@ -60,15 +61,6 @@ pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<Strin
 fn is_partly_sent(path: &Path, sent: &BTreeSet<PathBuf>) -> bool {
     // Paths are ordered by their components, so what is below a path follows it directly.
     sent.range(path.to_owned()..).next().is_some_and(|next| next.starts_with(path))
-}
-
-/// Returns the first names, and the number of the others.
-fn listed(names: &BTreeSet<String>) -> String {
-    let mut shown: Vec<_> = names.iter().take(SHOWN).cloned().collect();
-    if names.len() > SHOWN {
-        shown.push(format!("and {} more", names.len() - SHOWN));
-    }
-    shown.join(", ")
 }
 
 #[cfg(test)]

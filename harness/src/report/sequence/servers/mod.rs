@@ -13,10 +13,11 @@ pub use text::readable;
 pub use traffic::Traffic;
 
 use super::subject::{Served, Subject, written_values};
-use super::{CLIENTS, Row, RowKind, cut, rows};
+use super::{CLIENTS, Row, RowKind, rows};
 use crate::report::course::Sources;
 use checkers::Anomaly;
 use cluster::internal::{Activity, Traced};
+use history::wording::shortened;
 use history::{Event, Op, Time};
 use linux::virtual_time::internal::MAX_RECORDED;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +50,7 @@ pub fn is_about_nodes(anomaly: &Anomaly, sources: Sources<'_>) -> bool {
 fn exit_of(anomaly: &Anomaly, sources: Sources<'_>) -> Option<Row> {
     let last = sources.history.entries().get(*anomaly.events.last()?)?;
     let Event::Died { node, how } = &last.event else { return None };
-    let how = cut(how.lines().next().unwrap_or_default(), LONGEST);
+    let how = shortened(how.lines().next().unwrap_or_default(), LONGEST);
     Some(Row::new(last.time, RowKind::Down, vec![node.to_string()], format!("EXITS: {how}")))
 }
 
@@ -358,7 +359,7 @@ fn content(piece: &Piece) -> String {
         if quoted.is_empty() {
             format!("{} bytes", piece.bytes.len())
         } else {
-            format!("“{}”", cut(quoted, LONGEST))
+            format!("“{}”", shortened(quoted, LONGEST))
         },
     )
 }
@@ -366,15 +367,15 @@ fn content(piece: &Piece) -> String {
 /// Adds the name of its file or its request to the description of a piece.
 fn named(piece: &Piece, what: String) -> String {
     let message = match &piece.medium {
-        Medium::File(file) => return format!("{what} (file {})", cut(&file.name, LONGEST / 2)),
+        Medium::File(file) => return format!("{what} (file {})", shortened(&file.name, LONGEST / 2)),
         Medium::Message(message) => message,
     };
     match &message.request {
         Some(request) if message.flow.is_some_and(|flow| !flow.is_of_caller) => {
-            format!("reply to {}: {what}", cut(request, LONGEST / 2))
+            format!("reply to {}: {what}", shortened(request, LONGEST / 2))
         }
         Some(request) if !what.contains(&request.to_string()) => {
-            format!("{}: {what}", cut(request, LONGEST / 2))
+            format!("{}: {what}", shortened(request, LONGEST / 2))
         }
         _ => what,
     }

@@ -6,6 +6,7 @@ use super::agent_connection::AgentConnection;
 use agent::closed_ports;
 use agent::protocol::{Answer, ClosedPort, Request};
 use cluster::{HarnessError, Ports};
+use history::wording::joined;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -112,7 +113,7 @@ impl IdleHost<'_> {
             Answer::OtherAddresses(own) => {
                 let why = format!(
                     "the host does not have the address {address}, as happens behind NAT; its addresses are: {}",
-                    listed(own)
+                    joined(own, ", ")
                 );
                 Err(HarnessError::new(doing, why).advise(
                     "add data=IP to its line in the hosts file, with an address of the host that this machine and \
@@ -150,15 +151,11 @@ impl IdleHost<'_> {
         let first = failures.first()?;
         let addresses: BTreeSet<_> = failures.iter().map(|failure| failure.port.address).collect();
         let sources: BTreeSet<_> = failures.iter().map(|failure| failure.from).collect();
-        let doing = format!("reach {} at {} from {}", self.name, listed(addresses), listed(sources));
+        let doing =
+            format!("reach {} at {} from {}", self.name, joined(addresses, ", "), joined(sources, ", "));
         Some(HarnessError::new(doing, &first.port.why).advise(
             "a firewall or a missing route is in the way: name another address with data=IP in the hosts file, or \
              open these TCP ports",
         ))
     }
-}
-
-fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
-    let texts: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
-    texts.join(", ")
 }
