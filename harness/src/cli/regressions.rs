@@ -10,7 +10,7 @@ use crate::explore::replay::regression::{self, Regression, Status};
 use crate::recorded::code::Code;
 use crate::recorded::scenario_file::is_scenario;
 use crate::report::count::counted;
-use crate::report::junit::{self, Case, Layout, Suite};
+use crate::report::junit::{self, Case, Suite};
 use crate::report::results;
 use crate::run::RunResult;
 use crate::spec::TestSpec;
@@ -224,7 +224,7 @@ pub fn run_all(
     let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.combine(outcome.exit));
     let seconds = cases.iter().map(|case| case.seconds).sum();
     let suite = Suite { name: "regressions".to_owned(), seconds, cases };
-    let document = junit::document(&[suite], Layout::LinePerCase);
+    let document = junit::document(&[suite]);
     match ResultFolder::create(store, REGRESSIONS).and_then(|folder| folder.publish(&[document])) {
         Ok(()) => exit,
         Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),

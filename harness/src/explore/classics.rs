@@ -4,7 +4,7 @@ use super::parallel::{self, Workers};
 use super::sweep::one_test;
 use super::{Conclusion, Listener};
 use crate::check::scenario::NOT_TESTED;
-use crate::report::junit::{self, Case, Layout, Suite};
+use crate::report::junit::{self, Case, Suite};
 use crate::spec::scenario::Scenario;
 use crate::spec::scenario::classics::{self, Classic};
 use crate::spec::{TestSpec, command, passwords, setup};
@@ -209,7 +209,7 @@ impl Classics {
 
         let suite = Suite { name: "classic scenarios".to_owned(), seconds: None, cases };
         let path = self.directory.join(JUNIT_FILE);
-        files::replace(&self.directory, JUNIT_FILE, junit::document(&[suite], Layout::LinePerElement))
+        files::replace(&self.directory, JUNIT_FILE, junit::document(&[suite]))
             .map_err(|why| HarnessError::new(format!("write {}", path.display()), why))?;
         Ok(path)
     }

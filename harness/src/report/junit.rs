@@ -30,31 +30,18 @@ pub enum Outcome {
     Skipped { message: String },
 }
 
-/// Where a document breaks its lines.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Layout {
-    /// Each element begins a line, and the document ends with a line break.
-    LinePerElement,
-    /// A test case shares its line with its contents.
-    LinePerCase,
-}
-
 /// Returns the document with these suites.
-pub fn document(suites: &[Suite], layout: Layout) -> String {
+pub fn document(suites: &[Suite]) -> String {
     let mut xml =
         String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"tribunal\">\n");
     for suite in suites {
-        suite.write(&mut xml, layout);
+        suite.write(&mut xml);
     }
-    xml.push_str("</testsuites>");
-    if layout == Layout::LinePerElement {
-        xml.push('\n');
-    }
-    xml
+    xml + "</testsuites>\n"
 }
 
 impl Suite {
-    fn write(&self, xml: &mut String, layout: Layout) {
+    fn write(&self, xml: &mut String) {
         let name = escaped(&self.name);
         let tests = self.cases.len();
         let failures =
@@ -70,7 +57,7 @@ impl Suite {
         }
         xml.push_str(">\n");
         for case in &self.cases {
-            case.write(xml, layout);
+            case.write(xml);
         }
         xml.push_str("  </testsuite>\n");
     }
@@ -82,7 +69,7 @@ impl Case {
         Case { classname: classname.to_owned(), name: name.to_owned(), outcome, seconds: None, output: None }
     }
 
-    fn write(&self, xml: &mut String, layout: Layout) {
+    fn write(&self, xml: &mut String) {
         let mut children = Vec::new();
         match &self.outcome {
             Outcome::Passed => {}
@@ -107,13 +94,11 @@ impl Case {
         if let Some(seconds) = self.seconds {
             let _ = write!(xml, r#" time="{seconds:.3}""#);
         }
-        let _ = match layout {
-            Layout::LinePerCase => writeln!(xml, ">{}</testcase>", children.concat()),
-            Layout::LinePerElement if children.is_empty() => writeln!(xml, "/>"),
-            Layout::LinePerElement => {
-                writeln!(xml, ">\n      {}\n    </testcase>", children.join("\n      "))
-            }
-        };
+        if children.is_empty() {
+            xml.push_str("/>\n");
+        } else {
+            let _ = writeln!(xml, ">\n      {}\n    </testcase>", children.join("\n      "));
+        }
     }
 }
 
@@ -130,19 +115,19 @@ fn element(tag: &str, message: &str, details: Option<&str>) -> String {
 mod tests {
     use super::*;
 
-    fn suite(seconds: Option<f64>) -> Suite {
+    fn suite() -> Suite {
         let failure = Outcome::Failure { message: "a < b".to_owned(), details: Some("why".to_owned()) };
         let error = Outcome::Error { message: "late".to_owned(), details: None };
         let cases = vec![
             Case::new("c", "one", Outcome::Passed),
             Case::new("c", "two", failure),
-            Case::new("c", "three", error),
+            Case { output: Some("3 runs".to_owned()), ..Case::new("c", "three", error) },
         ];
-        Suite { name: "s".to_owned(), seconds, cases }
+        Suite { name: "s".to_owned(), seconds: Some(1.5), cases }
     }
 
     #[test]
-    fn each_element_can_begin_a_line() {
+    fn a_suite_counts_its_cases_and_shows_their_outcomes() {
         let expected = r#"<?xml version="1.0" encoding="UTF-8"?>
 <testsuites name="tribunal">
   <testsuite name="s" tests="3" failures="1" errors="1" time="1.500">
@@ -152,25 +137,11 @@ mod tests {
     </testcase>
     <testcase classname="c" name="three">
       <error message="late"/>
+      <system-out>3 runs</system-out>
     </testcase>
   </testsuite>
 </testsuites>
 "#;
-        assert_eq!(document(&[suite(Some(1.5))], Layout::LinePerElement), expected);
-    }
-
-    #[test]
-    fn a_case_can_share_its_line_with_its_contents() {
-        let mut suite = suite(None);
-        suite.cases[2].output = Some("3 runs".to_owned());
-        let expected = r#"<?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="tribunal">
-  <testsuite name="s" tests="3" failures="1" errors="1">
-    <testcase classname="c" name="one"></testcase>
-    <testcase classname="c" name="two"><failure message="a &lt; b">why</failure></testcase>
-    <testcase classname="c" name="three"><error message="late"/><system-out>3 runs</system-out></testcase>
-  </testsuite>
-</testsuites>"#;
-        assert_eq!(document(&[suite], Layout::LinePerCase), expected);
+        assert_eq!(document(&[suite()]), expected);
     }
 }

@@ -9,7 +9,7 @@
 //! [`delete_node_data`] frees the disk space of a run once its data is no longer needed.
 
 use crate::check::analyze::Analysis;
-use crate::report::junit::{self, Case, Layout, Outcome, Suite};
+use crate::report::junit::{self, Case, Outcome, Suite};
 use crate::report::page::ReportPage;
 use crate::report::text;
 use crate::spec::command;
@@ -36,7 +36,7 @@ pub fn write(
     history: &History,
 ) -> Result<(), HarnessError> {
     let verdict = run.write_json("verdict.json", analysis);
-    let suites = junit::document(&[suite_of_checkers(&suite_name(test), analysis)], Layout::LinePerElement);
+    let suites = junit::document(&[suite_of_checkers(&suite_name(test), analysis)]);
     let junit = run.write("junit.xml", suites.as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
@@ -54,7 +54,7 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     suites.push(suite_of_error(&name, error));
 
     // A failure to write is ignored, because the caller reports `error`, which came first.
-    let _ignored = run.write("junit.xml", junit::document(&suites, Layout::LinePerElement).as_bytes());
+    let _ignored = run.write("junit.xml", junit::document(&suites).as_bytes());
 }
 
 /// Returns the suite with a test case for each checker.

@@ -71,7 +71,7 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
         "{related}{known}"
     );
     project.expect(0, &format!("merge {}", verdicts(&project.path("known")).1.display()));
-    assert!(file("known", "findings.xml").contains("name=\"&lt;b&gt;\"><skipped"));
+    assert!(file("known", "findings.xml").contains("name=\"&lt;b&gt;\">\n      <skipped"));
 
     assert!(
         sweep(0, "unseen", "--bug stale-local-reads --workload set --seeds 1")

@@ -13,7 +13,7 @@ use crate::check::rules::SUITE_FOLDER;
 use crate::check::signs::{HOLD_AT, group_of};
 use crate::explore::Conclusion;
 use crate::report::count::counted;
-use crate::report::junit::{self, Case, Layout, Outcome, Suite};
+use crate::report::junit::{self, Case, Outcome, Suite};
 use crate::report::markup;
 use crate::store::portable;
 use minijinja::{Value, context};
@@ -319,7 +319,7 @@ impl<'r> Report<'r> {
             cases.push(Case::new("known", &entry.reason, outcome));
         }
 
-        junit::document(&[Suite { name: "findings".to_owned(), seconds: None, cases }], Layout::LinePerCase)
+        junit::document(&[Suite { name: "findings".to_owned(), seconds: None, cases }])
     }
 
     /// Returns the new findings, and the groups of runs without a verdict.
