@@ -1,5 +1,5 @@
-//! The throughput of the main loop: one simulated node, clients at full speed, and no checker of the workload.
-//! Elements are operations.
+//! The throughput of the main loop: one simulated node, clients at full speed, and no checker of the
+//! workload. Elements are operations.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use std::sync::atomic::AtomicBool;

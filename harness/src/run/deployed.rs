@@ -175,7 +175,7 @@ fn blame_full_disk(files: &mut RunFiles, recorded: &mut Result<Recorded, Harness
     }
 }
 
-/// Masks the secrets in the files of a run that has no result, and stores its error. Returns the masked error.
+/// Masks the secrets of a run that has no result, and stores its error. Returns the masked error.
 fn store_error(files: &mut RunFiles, error: HarnessError, reporter: &mut dyn Reporter) -> HarnessError {
     if let Ok((history, _)) = files.read_history() {
         files.add_tokens(&history);

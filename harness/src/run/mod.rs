@@ -2,9 +2,9 @@
 //!
 //! 1. A [`Test`] is what the user has described.
 //! 2. `Resolved` is that test without open options, with its workload and its requested faults.
-//! 3. `Deployed` adds a run directory, nodes that have not started, and a plan of the faults that they support.
-//! 4. `Recorded` is a run that has ended. `engine/` has its main loop and its phases, and `parts/` the features
-//!    that hook into them.
+//! 3. `Deployed` adds a run directory, nodes that have not started, and the plan of faults.
+//! 4. `Recorded` is a run that has ended. `engine/` has its main loop and its phases, and `parts/` the
+//!    features that hook into them.
 //! 5. [`RunResult`] has the verdict.
 //!
 //! A run without files goes from `Resolved` straight to [`Simulated`].

@@ -1,5 +1,5 @@
-//! Records a run on a cluster of this process: starts the cluster, runs the engine and the checks that need the
-//! running system, and stops the cluster. `enclosed.rs` does the same for an enclosure.
+//! Records a run on a cluster of this process: starts the cluster, runs the engine and the checks that need
+//! the running system, and stops the cluster. `enclosed.rs` does the same for an enclosure.
 
 use super::Reporter;
 use super::by_hand::{ByHand, Session};

@@ -35,8 +35,8 @@ pub trait Part {
     /// calls.
     fn adjust_plan(&mut self, _executor: &mut Executor, _now: Time, _state: &mut State<'_>) {}
 
-    /// Returns whether it waits for something that can trigger a step, so that [`Part::trigger_steps`] must be
-    /// called although no step is due.
+    /// Returns whether it waits for something that can trigger a step, so that [`Part::trigger_steps`] must
+    /// be called although no step is due.
     fn is_watching(&self) -> bool {
         false
     }
@@ -44,8 +44,8 @@ pub trait Part {
     /// May tell the executor that what a step waits for has happened.
     fn trigger_steps(&mut self, _executor: &mut Executor, _view: &ClusterView) {}
 
-    /// Begins to watch for what the steps of the executor now wait for. Returns the kinds of messages that the
-    /// cluster must report for that.
+    /// Begins to watch for what the steps of the executor now wait for. Returns the kinds of messages that
+    /// the cluster must report for that.
     fn watch(&mut self, _executor: &Executor, _now: Time) -> Result<Vec<MessageKind>, HarnessError> {
         Ok(Vec::new())
     }
