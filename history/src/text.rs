@@ -49,7 +49,7 @@
 //!         | "guard" key value "@" token                      write with a fencing token
 //!         | "id" key (value | "?")                           next id
 //!         | "move" key key number                            transfer from the first key to the second
-//!         | "balances" ("{" key ":" number, … "}" | "?")
+//!         | "balances" ("{" key ":" (number | "nil"), … "}" | "?")
 //!         | "leader " (node "@" term | "nil" | "?")
 //!         | "watch" key "@" revision ("{" revision ":" value, … "}" | "?")
 //!         | ("assign" | "subscribe") "[" key, … "]"
