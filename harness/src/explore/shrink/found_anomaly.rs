@@ -6,7 +6,7 @@
 
 use super::candidate::Candidate;
 use crate::spec::operations::Operations;
-use checkers::Anomaly;
+use checkers::{Anomaly, Report};
 use history::{History, Key, Op, Phase, Time};
 use std::collections::BTreeSet;
 use std::time::Duration;
