@@ -96,7 +96,7 @@ impl Schedule {
 
     /// Draws the faults that come again and again, but no further one once the plan has more than `most`
     /// steps.
-    fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
+    pub fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
         let stop = self.timing.stop.unwrap_or(time_limit).min(time_limit);
 
         // Shorten the interval until every fault fits into the time once. At most 1.5 intervals pass from one
