@@ -484,14 +484,15 @@ fn packets(machines: &Path) {
     let links = [1, 2].iter().flat_map(|from| [3, 4, 5].map(|to| link(*from, to))).collect();
     let evidence = installed(bench.inject(Fault::Impair { links, trouble }));
     assert!(evidence.contains("on 6 of 6 links"), "{evidence}");
+    let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
+    assert!(evidence.starts_with("7 links were repaired"), "{evidence}");
 
     // A connection that this fault affected would never be made.
     let trouble = LinkFault { hold: true, ..LinkFault::default() };
     installed(bench.inject(Fault::Impair { links: vec![link(1, 2)], trouble }));
     round_trip("10.56.0.3");
     round_trip("10.55.0.2");
-    let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
-    assert!(evidence.starts_with("7 links were repaired"), "{evidence}");
+    installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
     round_trip("10.56.0.2");
     bench.stop();
 }
