@@ -239,7 +239,7 @@ impl Past<'_> {
         match (&senders[..], stale) {
             ([only], Some(_)) => format!("{only} was cut off from {others} {period} and still led"),
             (_, Some(leader)) => {
-                let names = listed(&senders);
+                let names = listed(senders);
                 format!("{names} were cut off from {others} {period}, and {leader} still led")
             }
             (_, None) => {

@@ -15,7 +15,7 @@ use crate::store::needed_faults::NeededFaults;
 use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
-use history::wording::shortened;
+use history::wording;
 use history::{Call, Event, FaultKind, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -304,7 +304,7 @@ impl<'s> Sources<'s> {
 
     fn of_op(self, op: &Op<'_>) -> Moment {
         let call = op.call.to_string();
-        let outcome = shortened(op.outcome, 60);
+        let outcome = wording::shortened(op.outcome, 60);
         let text = format!("{} → {}: {call:.120}: {outcome}", op.process, op.node);
 
         // A timeout says nothing about the moment of the effect. What matters is whether a fault came after
