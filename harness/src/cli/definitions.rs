@@ -8,7 +8,8 @@ use crate::cli::args::{InitArgs, ShowArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::spec::command::quote_for_shell;
-use crate::spec::{EngineOptions, KubernetesOptions, Target, compose, manifests};
+use crate::spec::secrets::Secrets;
+use crate::spec::{EngineOptions, KubernetesOptions, Target, TestSpec, compose, manifests};
 use cluster::HarnessError;
 use history::suggest;
 use std::fs;
@@ -54,6 +55,11 @@ pub fn show(args: &ShowArgs) -> Exit {
     }
     let names: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
     let why = match compose::find(name, &Target::Auto) {
+        Ok(ref system @ SystemSpec::Defined(ref definition)) if systems::names_file(name) => {
+            let secrets = Secrets::of(&TestSpec::new(name), system);
+            terminal::print(&secrets.hidden_in_definition(&definition.source));
+            return Exit::Valid;
+        }
         Ok(SystemSpec::Defined(definition)) => {
             terminal::print(&definition.source);
             return Exit::Valid;

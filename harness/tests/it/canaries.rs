@@ -117,6 +117,7 @@ fn single_runs_and_their_errors_leak_no_canary() {
 
     let mut doctor = project.new_test("doctor kv.toml --on sim", "");
     project.run("doctor", 0, &mut doctor);
+    project.run("show", 0, &mut project.command("show kv.toml"));
 
     // Only real nodes inherit the environment.
     project.export("VAULT_TOKEN", "<environment>");
