@@ -36,6 +36,7 @@ mod without_faults;
 
 pub(crate) use crate::backends::nodes::program;
 pub(crate) use deployed::Deployed;
+#[cfg(feature = "cli")]
 pub(crate) use engine::RunConfig;
 pub(crate) use executor::Executor;
 pub(crate) use parts::{by_hand, extension, places};
@@ -44,4 +45,5 @@ pub use result::{Reporter, RunResult, Silent};
 pub use simulated::Simulated;
 pub use test::Test;
 pub(crate) use trace::NO_RECORDING;
+#[cfg(feature = "cli")]
 pub(crate) use without_faults::run_without_faults;

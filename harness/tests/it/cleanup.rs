@@ -204,7 +204,8 @@ fn a_panic_leaves_nothing_behind() {
         panic.downcast_ref::<String>().is_some_and(|text| text.contains("planted"))
             || panic.downcast_ref::<&str>().is_some_and(|text| text.contains("planted"))
     );
-    assert_eq!(inventory.take(), before);
+    // The warden of the run ends by itself, a little later.
+    wait_until("nothing is left", || inventory.take() == before);
 }
 
 #[test]
