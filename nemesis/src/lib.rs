@@ -23,6 +23,7 @@ mod random;
 mod request;
 mod schedule;
 mod stored;
+mod toml_values;
 
 // From a plan to faults.
 mod corrupted_logs;

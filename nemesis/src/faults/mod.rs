@@ -13,7 +13,6 @@ pub(crate) mod resources;
 
 use crate::Selector;
 use crate::description::{Effect, FaultType};
-
 use crate::parameters::{Parameter, Unit};
 use history::{Fault, FaultKind};
 

@@ -3,4 +3,3 @@
 
 pub(crate) mod nemesis_file;
 mod plan_file;
-pub(crate) mod toml_values;

@@ -3,12 +3,12 @@
 //! The key `faults` has the same notation as `--nemesis`, as in `faults = ["kill", "partition:ring"]`. A file
 //! with `[[fault]]` tables in its place is upgraded by `stored`.
 
-use super::toml_values::Notation;
 use crate::DurationRange;
 use crate::notation::{FaultList, Registry, Selection};
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, Timing};
 use crate::stored::tables::Table;
+use crate::toml_values::Notation;
 use serde::Deserialize;
 use std::time::Duration;
 use toml::{Spanned, Value};

@@ -17,7 +17,6 @@ mod words;
 pub use list::{AT_END, FaultList, Selection};
 
 use crate::Selector;
-
 use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;

@@ -2,10 +2,10 @@
 
 use super::{Grudge, check_grudge, check_link_fault, impairment, links_of, normalized};
 use crate::faults::{clock, partition, processes, resources};
-use crate::files::toml_values::{Notation, ReadNotation, low_and_high, text};
 use crate::intent::Intent;
 use crate::parameters::Setting;
 use crate::request::Request;
+use crate::toml_values::{Notation, ReadNotation, low_and_high, text};
 use crate::{DurationRange, NumberRange, Selector};
 use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId, typed};
 use serde::de::{Deserialize, Deserializer, Error as _};
