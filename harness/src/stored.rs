@@ -9,6 +9,7 @@
 //! * In the reports of 417a6f0d, each failure of a suite has the name of its check.
 
 use crate::backends::Disks;
+use crate::backends::ssh::REMOTE_DIR;
 use crate::check::{panic_places, rules, signs};
 use crate::report::results::variant;
 use crate::spec::{TestSpec, command, environment};
@@ -27,17 +28,10 @@ use std::path::Path;
 /// The options that name a program or file of this machine, for a `test.json` that has only its arguments.
 pub const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
-/// The options that count only with `--on ssh` and take a value.
-const SSH_OPTIONS: [&str; 8] = [
-    "--hosts",
-    "--nodes-file",
-    "--ssh-user",
-    "--ssh-port",
-    "--key",
-    "--password",
-    "--known-hosts",
-    "--remote-dir",
-];
+/// The options that count only with `--on ssh`, take a value and have no default. A stored `--password` is
+/// that of the environment, which every target accepts.
+const SSH_OPTIONS: [&str; 6] =
+    ["--hosts", "--nodes-file", "--ssh-user", "--ssh-port", "--key", "--known-hosts"];
 
 /// The options that count only with `--on ssh` and take no value.
 const SSH_FLAGS: [&str; 2] = ["--accept-new-hosts", "--sudo"];
@@ -65,21 +59,26 @@ pub fn arguments(words: &[String]) -> Vec<String> {
     upgraded
 }
 
-/// Returns the flags that a test with these options has ignored.
+/// Returns the flags that a test with these options has ignored, and would refuse today. Others must stay,
+/// because a sweep finds its tests by their arguments.
 fn ignored_options(options: &[String]) -> Vec<&'static str> {
     let on = command::value_of(options, "--on");
     let mut ignored = Vec::new();
     if on != Some("ssh") {
         ignored.extend(SSH_OPTIONS);
         ignored.extend(SSH_FLAGS);
+        if command::value_of(options, "--remote-dir") != Some(REMOTE_DIR) {
+            ignored.push("--remote-dir");
+        }
     }
     let unpacks_image = on == Some("vm") && command::value_of(options, "--image").is_some();
-    if on != Some("docker") && !unpacks_image {
+    let has_usual_engine = command::value_of(options, "--docker-command") == Some("docker");
+    if on != Some("docker") && !unpacks_image && !has_usual_engine {
         ignored.push("--docker-command");
     }
-    if let Some(containers) = command::value_of(options, "--containers")
-        && command::value_of(options, "--nodes") != Some(&containers.split(',').count().to_string())
-    {
+    let lists = command::values_of(options, "--containers");
+    let containers = lists.iter().flat_map(|list| list.split(',')).count();
+    if containers > 0 && command::value_of(options, "--nodes") != Some(containers.to_string().as_str()) {
         ignored.push("--nodes");
     }
     if command::value_of(options, "--plan").is_some() {
@@ -267,6 +266,7 @@ mod tests {
             ("kv --on=vm --image i --docker-command podman", "kv --on=vm --image i --docker-command podman"),
             ("raft --on docker --nodes 3 --containers a,b", "raft --on docker --containers a,b"),
             ("raft --on docker --nodes 2 --containers a,b", "raft --on docker --nodes 2 --containers a,b"),
+            ("raft --password … --docker-command docker", "raft --password … --docker-command docker"),
             ("raft --nemesis-interval 2s --plan p", "raft --plan p"),
         ] {
             let words: Vec<String> = stored.split(' ').map(str::to_owned).collect();

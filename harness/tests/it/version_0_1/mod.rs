@@ -55,12 +55,17 @@ fn stored_command_lines_repeat_the_runs() {
         let test = json(&stored(name).join("test.json"));
         let argument = |value: &Value| match value.as_str().expect("it is text") {
             "nemesis.toml" => stored(name).join("nemesis.toml").to_str().unwrap().to_owned(),
+            // The upgrade step for a line that is typed.
+            "--flaw" => "--bug".to_owned(),
             other => other.to_owned(),
         };
         let args: Vec<String> = test["again"].as_array().unwrap().iter().map(argument).collect();
         let again = run(&args.iter().map(String::as_str).collect::<Vec<_>>(), directory.path());
         let code = if name == "invalid" { 1 } else { 0 };
         assert_eq!(again.code, Some(code), "{name}: {}", again.transcript());
+
+        let replayed = run(&["replay", stored(name).to_str().unwrap()], directory.path());
+        assert_eq!(replayed.code, Some(code), "{name}: {}", replayed.transcript());
     }
 }
 
