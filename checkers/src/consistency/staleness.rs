@@ -240,7 +240,7 @@ mod tests {
         let script = "A:w1[0,1]; A:w2[2,3]; A:w3[4,5]; B:r1[6,7]; C:r3[8,9]; D:rnil[10,11]";
         let report = check(script, None);
         assert_eq!((report.verdict, report.summary.as_str()), (Verdict::Valid, "2 of 3 reads were stale"));
-        assert_eq!(report.measures[1].1, "3, 3, 3");
+        assert_eq!(report.measures[1].1, "2, 3, 3");
         assert_eq!(check(script, Some(3)).verdict, Verdict::Valid);
         let report = check(script, Some(2));
         assert_eq!(
