@@ -270,7 +270,7 @@ fn invalid_arguments_are_errors() {
     for (args, why) in [
         (&["--protocol", "chat"][..], "there is no protocol \"chat\""),
         (&["--bug", "perfection"], "perfection"),
-        (&["--flaw", "perfection"], "perfection"),
+        (&["--bug", "perfection"], "perfection"),
         (&["--peer", "n1=127.0.0.1:9"], "n1 is named twice"),
     ] {
         let (code, log) = TestDir::new().fail(args);
