@@ -88,6 +88,8 @@ fn simulated_containers_see_what_those_of_an_engine_see() {
     assert!(!project.path("store/latest/nodes/volumes").exists(), "a valid run keeps no data");
 
     let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");
+    // The bound file is a secret of the project too. Only its text becomes stars.
+    let real = real.replace("mine", "****");
     let simulated = fs::read_to_string(project.path("store/latest/nodes/service-view-1/output.log")).unwrap();
     assert!(
         real.contains("uid=999") && real.ends_with("end\n") && simulated.contains(&real),
@@ -157,7 +159,9 @@ fn the_habits_of_teams_work_in_simulated_containers_as_with_an_engine() {
 
     let compose = ". ./.env; docker compose -f habits.yaml -p $IMAGE";
     services.shell(&format!("{compose} up -d app hooked"));
-    let real = || services.shell(&format!("{compose} logs | grep -o 'saw .*' | sort -u"));
+    // Tribunal masks the secret in the logs that it stores.
+    let real =
+        || services.shell(&format!("{compose} logs | grep -o 'saw .*' | sed 's/sesame/******/' | sort -u"));
     wait_until("the services have printed all", || real().lines().count() == 4);
     assert_eq!(simulated, real());
 }

@@ -160,7 +160,7 @@ impl Candidate {
 
         let merged = [(index, next), (next, index)].map(|(kept, removed)| {
             let mut merged = self.clone();
-            merged.faults[kept].action = Action::Exact(both.clone().into());
+            merged.faults[kept].action = Action::Exact(both.clone());
             merged.faults.remove(removed);
             merged.without_idle_repairs()
         });

@@ -134,7 +134,7 @@ fn as_substitute(
     let plan = scenario.sample_plan(system, needed).ok()?;
     let has_known_faults = plan.0.iter().all(|step| {
         let kind = step.action.kind();
-        DELAYS.iter().any(|delay| kind == *delay) || signs.had(kind.name())
+        DELAYS.contains(&kind) || signs.had(kind.name())
     });
     if scenario.has_load || needed > nodes || !has_known_faults {
         return None;

@@ -49,7 +49,7 @@ fn is_promised(span: &FaultSpan<'_>, all: &[FaultSpan<'_>], promised: &[Request]
     if kind == FaultKind::Hold {
         return true;
     }
-    if LASTING.iter().any(|lasting| kind == *lasting) {
+    if LASTING.contains(&kind) {
         return false;
     }
     let down = stopped_with(span, all);

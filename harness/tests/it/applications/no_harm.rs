@@ -222,8 +222,10 @@ fn a_violation_is_reported_and_kept_if_the_store_fills_up_or_vanishes() {
 
         // If no event was lost, the room that the run has held back is enough for the rest.
         let rescued = ended.out.split("the whole history is in ").nth(1).and_then(|rest| rest.lines().next());
-        assert!(rescued.is_some() || damage.ends_with("filler; true"), "{}", ended.transcript());
+        assert!(rescued.is_some() || !ended.err.contains("history.jsonl"), "{}", ended.transcript());
         let copy = rescued.unwrap_or("stored");
-        assert!(project.expect(1, &format!("check {copy}")).out.contains("oversold by 3"));
+        let checked = project.expect(1, &format!("check {copy}")).out;
+        let digest = ended.out.lines().find(|line| line.starts_with("history:")).expect("it is printed");
+        assert!(checked.contains("oversold by 3") && checked.contains(digest), "{checked}");
     }
 }
