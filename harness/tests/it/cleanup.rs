@@ -204,8 +204,11 @@ fn a_panic_leaves_nothing_behind() {
         panic.downcast_ref::<String>().is_some_and(|text| text.contains("planted"))
             || panic.downcast_ref::<&str>().is_some_and(|text| text.contains("planted"))
     );
-    // The warden of the run ends by itself, a little later.
-    wait_until("nothing is left", || inventory.take() == before);
+
+    // After a panic the warden stays, and acts only when this process has ended.
+    let mut left = inventory.take();
+    left.retain(|thing| !thing.contains(" warden --controller "));
+    assert_eq!(left, before);
 }
 
 #[test]
