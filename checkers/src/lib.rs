@@ -75,7 +75,6 @@ mod explanation;
 mod faults;
 pub mod markup;
 pub mod objects;
-#[doc(hidden)]
 pub mod own_model;
 mod run;
 pub(crate) mod sequential;
@@ -93,6 +92,7 @@ pub use checker_set::{CheckerSet, weight};
 pub use consistency::linearizable::Linearizable;
 pub use consistency::sessions::Sessions;
 pub use consistency::staleness::Staleness;
+pub use explanation::hints::blame_old_data;
 pub use explanation::picture::CycleStep;
 pub use faults::{FaultSpan, fault_spans};
 pub use history;
@@ -103,7 +103,6 @@ pub use objects::log::Log;
 pub use objects::model::Model;
 pub use objects::object::{FastPath, Interpretation, Item, NEVER, Object};
 pub use objects::queue::total::TotalQueue;
-#[doc(hidden)]
 pub use objects::set::bounded_loss::BoundedLoss;
 pub use objects::set::final_read::FinalSet;
 pub use objects::set::set_full::SetFull;
@@ -115,10 +114,10 @@ pub use run::converged::Converged;
 pub use run::coverage::{self, Coverage};
 pub use run::errors::Errors;
 pub use run::invariants::Invariants;
-pub use run::log_pattern::LogPattern;
+pub use run::log_pattern::{LogPattern, forbidden_line};
 pub use run::own_faults::OwnFaultCoverage;
 pub use run::stats::Stats;
-pub use run::unexpected_exits::UnexpectedExits;
+pub use run::unexpected_exits::{FAILED_SECOND_START, UnexpectedExits, message_of_exit};
 pub use sequential::Sequential;
 pub use specification::{OpenCall, OperationLog, Specification};
 pub use transactions::atomicity::Atomicity;
@@ -131,21 +130,11 @@ pub use transactions::rules::torn_commit::TornCommit;
 pub use transactions::{Isolation, ListAppend, RwRegister};
 pub use verdict::{Anomaly, Report, Verdict};
 
-/// What Tribunal's crates share about checkers. It may change in any version.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::explanation::hints::blame_old_data;
-    pub use crate::run::log_pattern::forbidden_line;
-    pub use crate::run::unexpected_exits::{FAILED_SECOND_START, message_of_exit};
-
-    /// Returns the checker of a model in the catalogue, at its default level. A crate that built a generic
-    /// checker itself would compile the whole search again.
-    ///
-    /// # Panics
-    /// If the catalogue has no such model.
-    pub fn checker_of(model: &'static str) -> Box<dyn crate::Checker> {
-        crate::catalog::lookup(model)
-            .and_then(|info| info.checker(None, true))
-            .expect("the model is in the catalogue")
-    }
+/// Returns the checker of a model in the catalogue, at its default level. A crate that built a generic
+/// checker itself would compile the whole search again.
+///
+/// # Panics
+/// If the catalogue has no such model.
+pub fn checker_of(model: &'static str) -> Box<dyn Checker> {
+    catalog::lookup(model).and_then(|info| info.checker(None, true)).expect("the model is in the catalogue")
 }

@@ -1,7 +1,7 @@
 //! Reads random bytes as a question to a name server, and answers it as each fault would.
 #![no_main]
 
-use linux::net::internal::{NameFault, Query};
+use linux::net::{NameFault, Query};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 

@@ -2,6 +2,6 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let (zones, values) = tribunal::internal::zones_and_values(text);
+    let (zones, values) = tribunal::fuzzing::zones_and_values(text);
     assert!(zones.len() <= 5 && values.len() <= 20, "{zones:?} and {values:?}");
 });

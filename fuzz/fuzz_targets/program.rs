@@ -7,5 +7,5 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut file = tempfile::tempfile().expect("there is a temporary directory");
     file.write_all(bytes).expect("it has room");
     #[cfg(target_arch = "x86_64")]
-    linux::virtual_time::internal::list_functions(&file);
+    linux::virtual_time::list_functions(&file);
 });

@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    systems::internal::read_node_state(text);
+    systems::read_node_state(text);
 });

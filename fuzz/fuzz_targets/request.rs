@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    let _ = linux::net::internal::recognise(bytes);
+    let _ = linux::net::recognise(bytes);
 });

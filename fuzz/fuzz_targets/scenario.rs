@@ -2,7 +2,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    if let Some(line) = tribunal::internal::line_of_mistake_in_scenario(text) {
+    if let Some(line) = tribunal::fuzzing::line_of_mistake_in_scenario(text) {
         assert!((1..=text.lines().count().max(1)).contains(&line), "the text has no line {line}");
     }
 });

@@ -2,7 +2,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|log: &[u8]| {
-    for message in tribunal::internal::messages_of_stack_traces(log) {
+    for message in tribunal::fuzzing::messages_of_stack_traces(log) {
         assert!(!message.contains('\x1b'), "a log must not control the terminal");
     }
 });

@@ -47,8 +47,7 @@ mod check;
 #[cfg(feature = "cli")]
 mod cli;
 mod explore;
-#[doc(hidden)]
-pub mod internal;
+pub mod fuzzing;
 mod recorded;
 mod report;
 pub mod run;

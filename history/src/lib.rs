@@ -24,31 +24,33 @@ mod stored;
 pub mod suggest;
 pub mod text;
 pub mod typed;
-#[doc(hidden)]
 pub mod wildcards;
 pub mod wording;
 
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
+pub use model::call_name::CallName;
 pub use model::custom_call::{CustomCall, JsonText};
-pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
-pub use model::evidence::{Evidence, Injection};
+pub use model::end::End;
+pub use model::event::{Event, InvariantViolation, LAST_LOG_LINE, Phase, Stamp, TimedEvent};
+pub use model::evidence::{Evidence, FIRST_START_LOSSES, Fact, Injection};
 pub use model::fault::{DiskFault, Fault, FileCorruption, Link, LinkFault, Pressure, Unsynced};
 pub use model::fault_kind::FaultKind;
 pub use model::history::{Digest, History, Malformed, Op};
 pub use model::id_info::{ClientProcesses, IdInfo};
 pub use model::ids::{CallId, Key, NodeId, ProcessId, Value};
-#[doc(hidden)]
-pub use model::internal;
 pub use model::logs::{PartialResults, Resume};
 pub use model::members::{Membership, MembershipChange};
 pub use model::message_kind::MessageKind;
-pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
+pub use model::outcome::{FailReason, MopResult, Outcome, PROGRAM_IS_STARTING, Reply, UnknownReason};
+pub use model::place::{ANY_PLACE, PLACES_IN_CODE, PLACES_OF_ROLES, PlaceTrigger, SYNC_BEGINS};
 pub use model::sequence::Sequence;
 pub use model::service_faults::{
     ConnectionFault, Connections, DnsFault, PodFault, RequestFault, Requests, StatusReply, StrikeHit,
 };
 pub use model::time::Time;
+pub use model::traffic::ServiceTraffic;
+pub use model::trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};
 pub use naming::EventNumber;
 pub use operation::{MalformedOperation, Operation};
 pub use quantile::quantile;

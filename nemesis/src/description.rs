@@ -11,8 +11,7 @@
 use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter};
 use crate::{ResolveContext, Selector};
-use history::internal::Trigger;
-use history::{Fault, FaultKind, NodeId, Rng};
+use history::{Fault, FaultKind, NodeId, Rng, Trigger};
 use std::fmt;
 use std::time::Duration;
 

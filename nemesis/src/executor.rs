@@ -18,8 +18,7 @@ use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::strike::Strike;
 use crate::{ResolveContext, Selector};
-use history::internal::{PlaceTrigger, Trigger};
-use history::{AwaitedEvent, Fault, FaultKind, MessageKind, NodeId, Rng, Time};
+use history::{AwaitedEvent, Fault, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Time, Trigger};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 

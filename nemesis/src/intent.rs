@@ -9,8 +9,7 @@ use crate::faults::describe;
 use crate::parameters::{Parameter, Parameters, Setting};
 use crate::selector::check_node;
 use crate::{ResolveContext, Selector};
-use history::internal::End;
-use history::{Fault, FaultKind, NodeId, Rng};
+use history::{End, Fault, FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 /// A fault as users write it, such as `kill:loop:primaries:times=3`. In a request, any part but the kind may

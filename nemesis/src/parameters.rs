@@ -4,8 +4,7 @@
 //! Numbers are always stored as ranges: the user may give a range such as `3..8`, and drawing the fault
 //! narrows it to a single number.
 
-use history::internal::End;
-use history::{MessageKind, Rng};
+use history::{End, MessageKind, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The description of a parameter of a kind of fault.

@@ -3,8 +3,7 @@
 use crate::description::Series;
 use crate::intent::Intent;
 use crate::{ResolveContext, Selector};
-use history::internal::Trigger;
-use history::{Fault, FaultKind, Rng, Time};
+use history::{Fault, FaultKind, Rng, Time, Trigger};
 use serde::Serialize;
 use std::time::Duration;
 

@@ -6,8 +6,7 @@
 use crate::intent::Intent;
 use crate::parameters::{Links, Setting, Unit};
 use crate::selector::{ResolveContext, Selector, minority};
-use history::NodeId;
-use history::internal::End;
+use history::{End, NodeId};
 use std::fmt;
 
 /// The id of the leader. Follower number `n` has the id `LEADER + n`.

@@ -3,8 +3,7 @@
 use crate::description::Draw;
 use crate::intent::Intent;
 use crate::{DurationRange, Selector};
-use history::internal::Trigger;
-use history::{FaultKind, MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng, Trigger};
 use std::time::Duration;
 
 /// The time for which a series is drawn if nothing says when it is repaired.

@@ -8,8 +8,7 @@
 use crate::notation::Registry;
 use crate::request::Request;
 use crate::{DurationRange, Selector};
-use history::internal::{ANY_PLACE, PlaceTrigger, Trigger};
-use history::{FaultKind, NodeId, Rng};
+use history::{ANY_PLACE, FaultKind, NodeId, PlaceTrigger, Rng, Trigger};
 use std::time::Duration;
 
 /// The times for which a thread is held, in milliseconds: from one preemption to several periods of a timer.

@@ -10,7 +10,7 @@ use crate::final_phase::read_each;
 use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Edge, Settings};
-use checkers::internal::checker_of;
+use checkers::checker_of;
 use history::{Call, CallKind, ProcessId, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {

@@ -6,8 +6,7 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, main_phase};
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
-use checkers::internal::checker_of;
-use checkers::{Checker, Converged};
+use checkers::{Checker, Converged, checker_of};
 use history::{Call, CallKind, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {

@@ -16,7 +16,6 @@ pub trait Generator: Send {
     }
 
     /// Makes this many of a thousand calls reads, if the generator is one that allows this.
-    #[doc(hidden)]
     fn set_share_of_reads(&mut self, _permille: u16) {}
 }
 

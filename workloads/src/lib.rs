@@ -3,7 +3,6 @@
 //! A workload consists of a generator of calls for the main phase, one for the final phase, and the checkers
 //! for the resulting history. It does not depend on clusters or faults and does no input or output.
 
-#[doc(hidden)]
 pub mod api;
 mod append;
 mod atomic;

@@ -6,9 +6,8 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::main_phase;
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
-use checkers::internal::checker_of;
 use checkers::objects::list::List;
-use checkers::{Checker, Sequential, Sessions};
+use checkers::{Checker, Sequential, Sessions, checker_of};
 use history::{Call, CallKind, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {

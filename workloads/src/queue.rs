@@ -8,10 +8,8 @@ use crate::combinators::{UntilOk, until_ok};
 use crate::keys::{KeyUse, Keys};
 use crate::main_phase::main_phase;
 use crate::mix::{Mix, WeightedCall};
-use crate::{Context, Generator, GeneratorStep};
-use crate::{Edge, Settings};
-use checkers::internal::checker_of;
-use checkers::{Checker, TotalQueue};
+use crate::{Context, Edge, Generator, GeneratorStep, Settings};
+use checkers::{Checker, TotalQueue, checker_of};
 use history::{Call, CallKind, Event, Key, Outcome, ProcessId, Reply, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 

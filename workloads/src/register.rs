@@ -6,8 +6,7 @@ use crate::final_phase::read_each;
 use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Edge, Settings};
-use checkers::internal::checker_of;
-use checkers::{Checker, Sessions};
+use checkers::{Checker, Sessions, checker_of};
 use history::{Call, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Rng, Value};
 use std::collections::BTreeMap;
 

@@ -98,14 +98,12 @@ impl Guess {
 
     /// Returns whether locks have leases. The model `lock` lets a lease end at any time; `leases` checks that
     /// it lasts.
-    #[doc(hidden)]
     pub fn has_leases(&self) -> bool {
         self.has_leases
     }
 
     /// Returns whether reads returned different balances although nothing was transferred, so that the
     /// history is not, or not all, that of a bank.
-    #[doc(hidden)]
     pub fn has_unexplained_balances(&self) -> bool {
         self.have_balances_changed && !self.calls.contains_key(&CallKind::Transfer)
     }
@@ -113,7 +111,6 @@ impl Guess {
     /// Returns what a guessed model does not check at its default level although the calls allow it, with the
     /// options that do. A stricter model would accuse systems that never promised as much, so it is named
     /// instead of chosen.
-    #[doc(hidden)]
     pub fn stricter_than(model: &str) -> Option<&'static str> {
         Some(match model {
             "counter" => "that the counter is linearizable; --model exact-counter checks that",

@@ -6,8 +6,7 @@
 
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
-use history::internal::CallName;
-use history::{Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
+use history::{CallName, Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

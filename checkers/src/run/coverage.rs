@@ -17,13 +17,10 @@
 use crate::faults::{FaultSpan, expected_exits, fault_spans};
 use crate::run::quiet_failures;
 use crate::{Budget, Checker, Report};
-use history::internal::CallName;
-use history::{Call, CallKind, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
+use history::{Call, CallKind, CallName, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
-#[doc(hidden)]
 pub use crate::checker::early_end::{ended_early, withhold};
-#[doc(hidden)]
 pub use crate::run::few_successes::{OutcomeCount, hardly_succeeded};
 
 /// How many calls must succeed in the main phase, in which clients operate while faults are injected. With

@@ -6,8 +6,7 @@
 //! that differ only in an address or an identifier are counted together.
 
 use crate::{Budget, Checker, Report};
-use history::internal::CallName;
-use history::{EventNumber, FailReason, History, Op, Outcome, UnknownReason};
+use history::{CallName, EventNumber, FailReason, History, Op, Outcome, UnknownReason};
 use std::collections::BTreeMap;
 
 /// Counts the errors that the client did not recognise, by kind of call and message. Never returns invalid.

@@ -6,8 +6,7 @@
 
 use super::coverage::commonest_failure;
 use super::quiet_failures::is_unanswered;
-use history::internal::CallName;
-use history::{History, Op, Outcome};
+use history::{CallName, History, Op, Outcome};
 use std::collections::BTreeMap;
 
 /// A kind with fewer successes than this was hardly tested, if they are less than a twentieth of its
@@ -17,7 +16,6 @@ const FEW: usize = 20;
 const MANY: usize = 200;
 
 /// How the operations of one kind have ended.
-#[doc(hidden)]
 #[derive(Debug, Default, Clone, Copy)]
 pub struct OutcomeCount {
     all: usize,
@@ -56,7 +54,6 @@ impl OutcomeCount {
 }
 
 /// Returns why a valid verdict would mean little, if a kind of operation succeeded, but hardly ever.
-#[doc(hidden)]
 pub fn hardly_succeeded(history: &History) -> Option<String> {
     let mut counts: BTreeMap<CallName, OutcomeCount> = BTreeMap::new();
     for Op { call, outcome, .. } in history.ops() {
@@ -105,7 +102,7 @@ mod tests {
         );
         assert!(reason(&buy, 50, 550, &lost).is_some());
         assert!(reason(&read, 12, 600, &lost).is_some());
-        let unsent = Outcome::Fail(FailReason::Other(history::internal::PROGRAM_IS_STARTING.into()));
+        let unsent = Outcome::Fail(FailReason::Other(history::PROGRAM_IS_STARTING.into()));
         assert!(reason(&read, 12, 600, &unsent).is_some());
 
         assert_eq!(reason(&buy, 32, 3000, &sold), None, "all seats are sold");

@@ -108,7 +108,6 @@ impl Checker for LogPattern {
 const OF_LOG: &str = " of the log of ";
 
 /// Returns the forbidden line from the explanation of its anomaly. Users' known findings contain it.
-#[doc(hidden)]
 pub fn forbidden_line(explanation: &str) -> Option<&str> {
     let (number, _) = explanation.strip_prefix("Line ")?.split_once(OF_LOG)?;
     let number: usize = number.parse().ok()?;

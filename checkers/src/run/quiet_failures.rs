@@ -88,7 +88,7 @@ pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Unknown(UnknownReason::Timeout | UnknownReason::Disconnected)
         | Outcome::Fail(FailReason::Unreachable | FailReason::Stopping) => true,
-        Outcome::Fail(FailReason::Other(why)) => why == history::internal::PROGRAM_IS_STARTING,
+        Outcome::Fail(FailReason::Other(why)) => why == history::PROGRAM_IS_STARTING,
         _ => false,
     }
 }

@@ -4,8 +4,7 @@
 //! returns invalid then, although its description says unknown; this one returns unknown.
 
 use crate::{Budget, Checker, Report};
-use history::internal::CallName;
-use history::{History, Outcome};
+use history::{CallName, History, Outcome};
 use std::collections::BTreeMap;
 
 /// Counts calls by kind and outcome. Returns unknown if some kind of call never succeeded, and never invalid.

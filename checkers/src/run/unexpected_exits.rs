@@ -149,10 +149,8 @@ const POWER_CUT: &str = " It had a power cut";
 
 /// Returns the last log line of a node from the explanation of its exit, or else its status. Users' known
 /// findings contain it.
-#[doc(hidden)]
 pub fn message_of_exit(explanation: &str) -> &str {
-    let parts =
-        explanation.split_once(history::internal::LAST_LOG_LINE).or(explanation.split_once(BEFORE_STATUS));
+    let parts = explanation.split_once(history::LAST_LOG_LINE).or(explanation.split_once(BEFORE_STATUS));
     let message = parts.map_or("", |(_, message)| message);
     message.split(POWER_CUT).next().unwrap_or(message).trim_end_matches('.')
 }

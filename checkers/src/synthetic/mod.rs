@@ -17,7 +17,6 @@
 
 pub mod objects;
 pub mod registers;
-#[doc(hidden)]
 pub mod replicated;
 pub mod transactions;
 

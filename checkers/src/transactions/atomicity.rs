@@ -241,7 +241,6 @@ impl Atomicity {
 
 /// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the
 /// history has no such votes.
-#[doc(hidden)]
 pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
     let attempts = attempts(&NodeLogs::collect(&[], history), history);
     let decided = attempts.values().flat_map(Attempt::times_in_doubt).map(Duration::from_millis);

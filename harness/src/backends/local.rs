@@ -40,8 +40,7 @@ mod tests {
     #[test]
     fn a_missing_run_directory_is_named() {
         program::use_own();
-        let request =
-            Request::new(systems::internal::find("raft").unwrap(), 3, 0, PathBuf::from("/nonexistent/run"));
+        let request = Request::new(systems::find("raft").unwrap(), 3, 0, PathBuf::from("/nonexistent/run"));
         let error = Local.create(&request).err().unwrap().to_string();
         assert!(error.starts_with("cannot find the directory /nonexistent/run: No such file"), "{error}");
     }

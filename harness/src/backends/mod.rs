@@ -20,7 +20,7 @@ pub(crate) use interface::{Backend, Cost, Created, Disks, Form, Properties, Requ
 
 use docker::EngineOptions;
 use serde::{Deserialize, Serialize};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Where a cluster runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,7 +35,6 @@ pub enum Target {
     Sim(sim::SimOptions),
     /// A deterministic simulation of a system with a definition. A test of such a system on [`Target::Sim`]
     /// gets this target.
-    #[doc(hidden)]
     #[serde(rename = "sim-servers")]
     SimulatedServers,
     /// Local processes; partitions and packet faults only for protocols of the reference node.

@@ -8,8 +8,8 @@ use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
 use protocols::{Compaction, Options};
 use serde::{Deserialize, Serialize};
-use sim::internal::{Setup, built_in};
-use systems::internal::SystemSpec;
+use sim::{Setup, built_in};
+use systems::SystemSpec;
 
 /// The options of the simulator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -104,7 +104,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
 
     let checker: Box<dyn Checker> = match row.checker {
         CheckerChoice::ReadOnly => return Ok(blank),
-        CheckerChoice::InMemory(model) => checkers::internal::checker_of(model),
+        CheckerChoice::InMemory(model) => checkers::checker_of(model),
         CheckerChoice::Model(model, level) => {
             let found = catalog::lookup(model).and_then(|entry| entry.checker(level, true));
             found.map_err(|error| HarnessError::new("find the checker", error))?

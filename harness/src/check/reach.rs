@@ -4,8 +4,7 @@
 //! names the situations that are missing.
 
 use cluster::Roles;
-use history::internal::CallTrigger;
-use history::{AwaitedEvent, Event, Fault, History, Injection, NodeId, Time};
+use history::{AwaitedEvent, CallTrigger, Event, Fault, History, Injection, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,9 +42,7 @@ pub struct Setting<'s> {
 fn trigger_of(event: &AwaitedEvent) -> String {
     match event {
         AwaitedEvent::Received(name) if CallTrigger::named(&name.to_string()).is_some() => format!("@{name}"),
-        AwaitedEvent::Received(name) if name.to_string() == history::internal::ANY_PLACE => {
-            "at a place".to_owned()
-        }
+        AwaitedEvent::Received(name) if name.to_string() == history::ANY_PLACE => "at a place".to_owned(),
         _ => format!("@{}", event.name()),
     }
 }

@@ -6,8 +6,7 @@
 
 use checkers::coverage::{Coverage, FaultCoverage};
 use checkers::{Anomaly, Budget, Checker, Report, Verdict};
-use history::internal::CallName;
-use history::{CallKind, Event, FaultKind, History, Key, Phase, Rng, TimedEvent};
+use history::{CallKind, CallName, Event, FaultKind, History, Key, Phase, Rng, TimedEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -13,8 +13,7 @@ use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
 use crate::stored;
 use checkers::{Anomaly, Report, Verdict, fault_spans};
-use history::wording;
-use history::{Event, History};
+use history::{Event, History, wording};
 use regex::{Captures, Regex};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,7 +189,7 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
     let mut messages = Vec::new();
     if is_exit(&plain) {
         let (story, place) = panic_places::split(story);
-        let message = masked_exit(checkers::internal::message_of_exit(story));
+        let message = masked_exit(checkers::message_of_exit(story));
         if let Some(place) = place {
             return vec![format!("{plain}: {} at {place}", shortened(&message))];
         }
@@ -205,7 +204,7 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
             // 0 and 1 are not masked: a count of none, one or many points to different bugs.
             messages.push(masked(last_line, &["0", "1"]));
         }
-    } else if let Some(line) = checkers::internal::forbidden_line(story) {
+    } else if let Some(line) = checkers::forbidden_line(story) {
         messages.push(masked(line, &[]));
     } else if story.lines().next().is_some_and(|heading| heading.contains(OF_OUTPUT))
         && let Some(printed) = story.lines().nth(1).and_then(sentence)

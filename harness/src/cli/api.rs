@@ -15,7 +15,7 @@ use history::Rng;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use systems::internal::Definition;
+use systems::Definition;
 use workloads::api::{ApiWorkload, Summary};
 
 /// Writes a first definition for the service that a document describes.

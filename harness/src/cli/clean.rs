@@ -46,7 +46,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     for container in live::clean_external_containers() {
         report.add(container.map(|name| format!("reverted the faults in the container {name}")));
     }
-    for step in live::internal::clean_images() {
+    for step in live::clean_images() {
         report.add(step);
     }
     for step in systems::repair_faults(Process::is_gone) {

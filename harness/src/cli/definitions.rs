@@ -16,8 +16,7 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use systems::SHIPPED_DEFINITIONS;
-use systems::internal::SystemSpec;
+use systems::{SHIPPED_DEFINITIONS, SystemSpec};
 
 /// The example that `tribunal init` writes: a working service, its definition and its client.
 const EXAMPLE: [(&str, &str); 3] = [

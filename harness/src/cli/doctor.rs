@@ -7,8 +7,7 @@ use crate::backends::interface::Support;
 use crate::backends::{Disks, Request, SPARES};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
-use crate::cli::system_check;
-use crate::cli::terminal;
+use crate::cli::{system_check, terminal};
 use crate::spec::Target;
 use cluster::HarnessError;
 use serde_json::json;
@@ -140,7 +139,7 @@ fn examine(target: &mut Target, nodes: Option<u16>) -> Result<Vec<Support>, Stri
     let is_here = target.properties().disks != Disks::Remote;
     let request = Request {
         lossy_disks: is_here && linux::disk::check_support_at(&store()).is_ok(),
-        ..Request::new(systems::internal::find("raft").expect("there is Raft"), 5, SPARES, store())
+        ..Request::new(systems::find("raft").expect("there is Raft"), 5, SPARES, store())
     };
     target.backend().examine(&request, nodes)
 }

@@ -50,11 +50,9 @@ pub fn list(what: Option<Topic>) -> Exit {
 
 fn rows(topic: Topic) -> Vec<Row> {
     match topic {
-        Topic::Systems => PROTOCOLS
-            .iter()
-            .map(protocol)
-            .chain(systems::internal::shipped_definitions().map(defined))
-            .collect(),
+        Topic::Systems => {
+            PROTOCOLS.iter().map(protocol).chain(systems::shipped_definitions().map(defined)).collect()
+        }
         Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
         Topic::Nemeses => history::FaultKind::built_in()
             .map(describe)
@@ -122,7 +120,7 @@ fn protocol(entry: &protocols::catalog::ProtocolInfo) -> Row {
 }
 
 /// Returns the row of a system that has a definition.
-fn defined(system: systems::internal::Definition) -> Row {
+fn defined(system: systems::Definition) -> Row {
     let guarantees: Vec<String> =
         system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}")).collect();
     let faults = under(&system.guarantees.faults.join(", "));

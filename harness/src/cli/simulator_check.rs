@@ -8,7 +8,7 @@ use crate::spec::{Faults, Target, TestSpec, api};
 use checkers::Verdict;
 use cluster::HarnessError;
 use std::time::{Duration, Instant};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The length and the rate of the two tests.
 const TIME: Duration = Duration::from_secs(5);

@@ -11,14 +11,14 @@ use crate::spec::command::{has_option, value_of};
 use crate::spec::{Target, TestSpec, compose, passwords, preset, programs};
 use cluster::HarnessError;
 use formats::read_text;
-use history::internal::{Access, CallTrigger};
+use history::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 const SWARM: &str = "--swarm";
 
@@ -334,7 +334,7 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
     let on = value_of(&all.options, "--on");
     let mut combinations = Vec::new();
     for system in std::mem::take(&mut all.systems) {
-        let scenarios = match systems::internal::find(&system) {
+        let scenarios = match systems::find(&system) {
             Ok(SystemSpec::Defined(definition)) => preset::for_sweep(&definition, on, is_search),
             _ => Vec::new(),
         };

@@ -21,8 +21,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
-use systems::NodeVariables;
-use systems::internal::SystemSpec;
+use systems::{NodeVariables, SystemSpec};
 
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the
 /// verdict, or `Exit::Invalid` if the command has failed. The code is never `Exit::Valid` if the command was

@@ -10,7 +10,7 @@ use checkers::{Budget, Report};
 use history::History;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 
 /// Returns the reports of the custom checks of a run. If the run was recorded in its directory or is
 /// `trusted`, the checks are repeated with the current definition. Otherwise the stored reports are returned,

@@ -20,7 +20,7 @@ use cluster::HarnessError;
 use history::History;
 use serde_json::Value;
 use std::path::Path;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use tempfile::TempDir;
 
 /// The files of a run that say what to repeat.

@@ -12,7 +12,7 @@ use cluster::HarnessError;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 
 /// The size of the largest definition that is shown, in bytes.
 const MAX_DEFINITION: u64 = 16 << 20;
@@ -69,7 +69,7 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
 fn is_inert(setting: &Setting, system: &str) -> bool {
     // A stranger's definition needs consent in any case, and must not be read before that.
-    !is_path(system) && systems::internal::find(system).is_ok_and(|system| is_inert_in(setting, &system))
+    !is_path(system) && systems::find(system).is_ok_and(|system| is_inert_in(setting, &system))
 }
 
 pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool {

@@ -161,7 +161,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
 /// node coordinates the requests of its clients, so every node reports to be leader.
 fn leader_name(system: &str) -> &'static str {
     match system {
-        _ if protocols::internal::is_leaderless(system) => "coordinator",
+        _ if protocols::is_leaderless(system) => "coordinator",
         "primary-backup" | "primary-backup-async" | "viewstamped" => "primary",
         "sharded" => "leader of a shard",
         _ => "leader",
@@ -186,7 +186,7 @@ fn format_start_time(started: &str) -> String {
 /// If a directory cannot be deleted.
 pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
     for node in files::list(&run.path, "nodes").into_iter().flatten() {
-        let trace = node.join(live::internal::TRACE_FILE);
+        let trace = node.join(live::TRACE_FILE);
         if files::metadata(&run.path, &trace).is_ok() {
             // A trace file that cannot be deleted only wastes space.
             let _ignored = fs::remove_file(run.path.join(trace));

@@ -17,7 +17,7 @@ use history::History;
 use history::naming::with_nodes;
 use std::fs;
 use std::sync::atomic::AtomicBool;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Returns the result of a run. It is an error if the harness failed before there was anything to check.
 pub(super) fn check(

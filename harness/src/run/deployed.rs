@@ -21,7 +21,7 @@ use history::{History, Time, jsonl};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// A test whose faults are planned, and whose run directory and nodes exist. The nodes have not started.
 pub(crate) struct Deployed {

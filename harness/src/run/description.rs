@@ -7,10 +7,10 @@ use crate::spec::{Faults, TestSpec, command, passwords};
 use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, NamedFaults, TestFile};
 use crate::store::{portable, seal};
 use history::FaultKind;
-use linux::virtual_time::internal::REVISION;
+use linux::virtual_time::REVISION;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Returns the configuration of the run, as in `test.json`.
 pub(super) fn test_file(context: &Context) -> TestFile {

@@ -21,8 +21,8 @@ use crate::store::observations::{self, Observations};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
 use history::{History, Time};
-use linux::virtual_time::internal::{Recording, Watch};
-use live::internal::FirstStart;
+use linux::virtual_time::{Recording, Watch};
+use live::FirstStart;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::ops::Range;
@@ -293,7 +293,7 @@ fn take_outcome(run: &std::path::Path) -> Result<GuestResult, String> {
 /// Returns whether this process is inside an enclosure, and its store is the run directory that the host has
 /// begun.
 pub(super) fn shares_run_directory() -> bool {
-    linux::virtual_time::internal::is_inside()
+    linux::virtual_time::is_inside()
 }
 
 /// Returns the test that the program in the enclosure runs.

@@ -22,7 +22,7 @@ use live::warden::Warden;
 use nemesis::Need;
 use std::fs;
 use std::path::Path;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The files of a run that has not been checked yet.
 pub(super) struct RunFiles {

@@ -9,12 +9,11 @@ use super::context::Context;
 use super::engine::EndReason;
 use super::{Executor, Reporter, Test};
 use crate::spec::{Faults, Operations, TestSpec};
-use checkers::internal::FAILED_SECOND_START;
+use checkers::FAILED_SECOND_START;
 use cluster::HarnessError;
-use history::internal::LAST_LOG_LINE;
-use history::{Event, NodeId, Phase, Time, jsonl};
-use linux::virtual_time::internal::Survey;
-use live::internal::FirstStart;
+use history::{Event, LAST_LOG_LINE, NodeId, Phase, Time, jsonl};
+use linux::virtual_time::Survey;
+use live::FirstStart;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -34,10 +33,7 @@ pub(super) fn judge_first_start(
     }
 
     let log = context.files.directory.path.join(format!("nodes/n{node}/node.log"));
-    let how = format!(
-        "{FAILED_SECOND_START}, before {call}; {LAST_LOG_LINE}{}",
-        live::internal::cause_in_log(&log)
-    );
+    let how = format!("{FAILED_SECOND_START}, before {call}; {LAST_LOG_LINE}{}", live::cause_in_log(&log));
     let mut text = Vec::new();
     let written = jsonl::Writer::new(&mut text).and_then(|mut writer| {
         writer.add(Time::ZERO, Event::Phase(Phase::Main))?;

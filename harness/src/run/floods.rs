@@ -2,7 +2,7 @@
 
 use crate::store::files;
 use crate::store::node_logs::{self, sizes};
-use cluster::internal::TOO_LARGE;
+use cluster::TOO_LARGE;
 use history::{Event, FailReason, History, Outcome, UnknownReason};
 use linux::log_file;
 use std::path::Path;

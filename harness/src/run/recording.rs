@@ -27,7 +27,7 @@ use nemesis::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// A run whose history is in its directory, and not yet checked.
 pub(super) struct Recorded {

@@ -30,7 +30,6 @@ pub trait Reporter {
     fn output(&mut self, _line: &str) {}
 
     /// Receives the environment variables with the addresses of Services, just before the nodes.
-    #[doc(hidden)]
     fn services(&mut self, _environment: &[(String, String)]) {}
 
     /// Receives the nodes of `tribunal up` when they are ready, and the network namespace from which they can

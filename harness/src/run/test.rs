@@ -5,7 +5,7 @@ use crate::spec::{DEFAULT_TIME_LIMIT, Faults, Target, TestSpec};
 use history::{Call, Outcome, Rng};
 use protocols::Protocol;
 use protocols::catalog::ProtocolInfo;
-use sim::internal::Simulator;
+use sim::Simulator;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct Test {
     /// Whether runs measure how much the nodes send to each other and how often they sync files to disk.
     pub(super) measures_resources: bool,
     /// Receives the trace of a simulated protocol.
-    pub(super) tracer: Option<sim::internal::Tracer>,
+    pub(super) tracer: Option<sim::Tracer>,
 }
 
 impl From<TestSpec> for Test {
@@ -56,7 +56,7 @@ impl Test {
 
     /// Creates a test of a protocol of your own in the simulator.
     pub fn of_protocol<P: Protocol>() -> Test {
-        let protocol: (_, Simulator) = (const { &P::INFO }, sim::internal::simulate::<P>);
+        let protocol: (_, Simulator) = (const { &P::INFO }, sim::simulate::<P>);
         Test { protocol: Some(protocol), ..Test::new(P::INFO.name).on(Target::sim()) }
     }
 

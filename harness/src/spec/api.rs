@@ -13,7 +13,7 @@ use nemesis::Step;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 use workloads::Workload;
 use workloads::api::{ApiWorkload, Conditions, MAX_DOCUMENT, bundled};
 

@@ -4,21 +4,19 @@
 //! generates the text of a definition in which each of these services is a role. That text is then parsed
 //! like any other definition. [`of_test`] also finds all other kinds of systems by their name or path.
 
-use super::TestSpec;
 use super::suite::InService;
 use super::toml_text::{key, quoted, relative_to};
-use super::{EngineOptions, Target, manifests, secrets};
+use super::{EngineOptions, Target, TestSpec, manifests, secrets};
 use crate::backends::Form;
 use crate::backends::sim_servers::compose as simulated;
 use cluster::HarnessError;
 use linux::virtual_time::containers::Restart;
-use linux::virtual_time::internal::{PROJECT, is_inside};
-use live::internal::Purpose;
-use live::{ComposeFile, ComposeService};
+use linux::virtual_time::{PROJECT, is_inside};
+use live::{ComposeFile, ComposeService, Purpose};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 
 /// Returns whether the name of a system is that of a Compose file, or a list of them with colons.
 fn is_file(system: &str) -> bool {
@@ -36,10 +34,10 @@ pub fn is_project(system: &str) -> bool {
         return true;
     }
     systems::names_file(system)
-        && systems::internal::find(system).is_ok_and(|found| found.application().compose.is_some())
+        && systems::find(system).is_ok_and(|found| found.application().compose.is_some())
 }
 
-/// Like [`systems::internal::find`], but also accepts Kubernetes manifests, and a Compose file, which the
+/// Like [`systems::find`], but also accepts Kubernetes manifests, and a Compose file, which the
 /// engine of the target reads.
 ///
 /// # Errors
@@ -74,7 +72,7 @@ fn read_system(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     }
     if !is_yaml(system) {
         // A directory with the name of a known system does not hide the system.
-        let found = systems::internal::find(system);
+        let found = systems::find(system);
         if found.is_ok() || !manifests::are_at(Path::new(system)) {
             return found;
         }

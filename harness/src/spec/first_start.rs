@@ -8,8 +8,8 @@ use super::faults::RequestedFaults;
 use super::{TestSpec, programs};
 use cluster::HarnessError;
 use history::Rng;
-use live::internal::FirstStart;
-use systems::internal::SystemSpec;
+use live::FirstStart;
+use systems::SystemSpec;
 
 /// One in so many seeds leaves the first start unsynced.
 const ONE_IN: u64 = 5;

@@ -3,11 +3,10 @@
 
 use crate::spec::rules::Rules;
 use cluster::HarnessError;
-use history::suggest;
-use history::{CallKind, Rng};
+use history::{CallKind, Rng, suggest};
 use std::path::Path;
+use systems::Definition;
 use systems::drivers::RunFacts;
-use systems::internal::Definition;
 use workloads::{SINGLE_LEVEL, Settings, WorkloadInfo};
 
 /// A workload, and the consistency level that a system documents for it.
@@ -87,7 +86,7 @@ pub fn calls_at(workload: &WorkloadInfo, level: &str) -> Vec<CallKind> {
 mod tests {
     #[test]
     fn the_shipped_definitions_are_valid() {
-        for definition in systems::internal::shipped_definitions() {
+        for definition in systems::shipped_definitions() {
             super::check(&definition).map(drop).unwrap();
         }
     }

@@ -50,9 +50,9 @@ pub use values::{Branch, TxnLength};
 use crate::backends::Disks;
 use cluster::HarnessError;
 use history::Rng;
-use linux::disk::internal::DiskModel;
-use linux::virtual_time::internal::Depth;
-use live::internal::FirstStart;
+use linux::disk::DiskModel;
+use linux::virtual_time::Depth;
+use live::FirstStart;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -143,19 +143,15 @@ pub struct TestSpec {
     /// The average duration of a fault, and of the pause before the next fault of its kind.
     pub nemesis_interval: Option<Duration>,
     /// What disks keep in a power cut; `None` for what the definition says, or else ext4.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_model: Option<DiskModel>,
     /// How many processors a server in the simulator sees; `None` if the seed draws that.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processors: Option<u32>,
     /// Whether the disks of servers are synced when the cluster is ready; `None` lets the seed choose.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_start: Option<FirstStart>,
     /// The single faults that are injected when a node reaches a place (`--strike`), in addition to `faults`.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
     /// The requests of the command that fail in its one run.
@@ -321,8 +317,7 @@ impl TestSpec {
     /// Returns the number of log entries between two snapshots, if this is a test of a simulated protocol.
     pub(crate) fn snapshot_every(&self) -> Option<u64> {
         let Target::Sim(options) = &self.on else { return None };
-        let is_protocol =
-            matches!(crate::spec::setup::system(self), Ok(systems::internal::SystemSpec::Protocol(_)));
+        let is_protocol = matches!(crate::spec::setup::system(self), Ok(systems::SystemSpec::Protocol(_)));
         if !is_protocol {
             return None;
         }

@@ -12,8 +12,7 @@ use linux::virtual_time::Supervisor;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::{Definition, SCENARIO_SETTING, Scenario, ScenarioFor, SystemSpec};
-use systems::{SettingRange, command};
+use systems::{Definition, SCENARIO_SETTING, Scenario, ScenarioFor, SettingRange, SystemSpec, command};
 
 /// The options of a test that a scenario can have.
 const OPTIONS: &str = "nodes, workload, expect, rate, concurrency, keys, ops_per_key, txn_length, timeout, time_limit, nemesis_interval, disk_model";

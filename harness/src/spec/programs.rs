@@ -9,7 +9,7 @@ use crate::backends::Form;
 use crate::backends::nodes::maelstrom_programs::options;
 use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 use workloads::WorkloadInfo;
 
 /// Returns the definition of a system if the system is a Maelstrom program.
@@ -22,8 +22,7 @@ pub fn definition(system: &SystemSpec) -> Option<&Definition> {
 
 /// Returns whether the system with this name is a Maelstrom program.
 pub fn is_program(system: &str) -> bool {
-    systems::names_file(system)
-        && systems::internal::find(system).is_ok_and(|system| definition(&system).is_some())
+    systems::names_file(system) && systems::find(system).is_ok_and(|system| definition(&system).is_some())
 }
 
 /// Returns whether the system with this name can run in the simulator on this machine, as a built-in protocol

@@ -2,11 +2,10 @@
 
 use super::{Setting, TestSpec, values};
 use cluster::HarnessError;
-use protocols::Timing;
-use protocols::Variant;
+use protocols::{Timing, Variant};
 use sim::Conditions;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The protocols with an elected leader whose elections can be changed.
 const WITH_PRE_VOTE: &[&str] = &["raft", "multipaxos", "sharded"];

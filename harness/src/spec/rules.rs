@@ -10,18 +10,16 @@
 
 use super::TestSpec;
 use super::suite::{InService, SuiteOptions};
-use history::suggest;
-use history::{NodeId, typed};
+use history::{NodeId, suggest, typed};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
-use systems::Variables;
-use systems::internal::{CheckSection, Definition, SystemSpec};
+use systems::{CheckSection, Definition, SystemSpec, Variables};
 use workloads::api::ApiWorkload;
 use workloads::own::{NONE, OwnWorkload};
 
-pub use systems::internal::When;
+pub use systems::When;
 
 /// The default of `within`.
 const WITHIN: Duration = Duration::from_secs(30);

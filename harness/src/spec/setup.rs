@@ -11,15 +11,13 @@ use super::rules::{Method, Rules};
 use super::secrets::{self, Secrets};
 use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs};
 use crate::backends::Disks;
-use cluster::internal::Retry;
-use cluster::{Abilities, HarnessError};
-use history::Rng;
-use history::suggest;
+use cluster::{Abilities, HarnessError, Retry};
+use history::{Rng, suggest};
 use nemesis::Need;
 use protocols::Bug;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// The largest number of nodes in a cluster.
@@ -520,8 +518,7 @@ mod tests {
     fn a_swarm_makes_no_cluster_of_a_single_server() {
         let given = |nodes: u16| {
             let text = format!("name = 'a'\nnodes = {nodes}\nprocess = [{{ name = 'a', start = ['a'] }}]");
-            let system =
-                SystemSpec::Defined(systems::internal::Definition::parse(&text, None).unwrap().into());
+            let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
             given_nodes(&TestSpec { swarm: true, ..TestSpec::new("a") }, &system).unwrap()
         };
         assert_eq!([1, 2, 3].map(given), [Some(1), Some(2), None]);

@@ -18,7 +18,7 @@ use super::{
 use history::Rng;
 use protocols::Timing;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The values to draw from. The usual values are listed several times, since most bugs need no others. `2n`
 /// means two clients for each node, and `None` leaves the default.

@@ -14,7 +14,7 @@ impl Target {
         if !matches!(self, Target::Sim(_)) {
             return self;
         }
-        match systems::internal::find(name) {
+        match systems::find(name) {
             Ok(system) => self.for_system(&system),
             Err(_) if self == Target::sim() && compose::is_project(name) => Target::SimulatedServers,
             Err(_) => self,

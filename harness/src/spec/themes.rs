@@ -8,7 +8,7 @@
 use super::{Faults, TestSpec};
 use history::CallKind;
 use protocols::catalog::ProtocolInfo;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Faults that belong together, with the cluster and the clients that make them most harmful.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,8 +4,7 @@
 //! digest.
 
 use super::files;
-use history::Fault;
-use history::internal::Fact;
+use history::{Fact, Fault};
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Write};

@@ -11,7 +11,7 @@ pub(crate) mod sizes;
 pub(crate) mod stack_traces;
 
 use super::files;
-use cluster::internal::without_colours;
+use cluster::without_colours;
 use history::wording::shortened;
 use history::{NodeId, Time};
 use jiff::civil;

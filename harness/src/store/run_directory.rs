@@ -11,7 +11,7 @@ use crate::spec::{TestSpec, TxnLength, command};
 use crate::stored;
 use cluster::HarnessError;
 use history::FaultKind;
-use linux::disk::internal::DiskModel;
+use linux::disk::DiskModel;
 use nemesis::Plan;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -16,7 +16,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use systems::internal::Definition;
+use systems::Definition;
 use tempfile::TempDir;
 
 /// The texts of files, by their paths below the directory of their definition.

@@ -1,7 +1,7 @@
 //! `traffic.json`: what the connections of a run have carried.
 
 use super::files;
-use history::internal::ServiceTraffic;
+use history::ServiceTraffic;
 use std::io;
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use history::{
     Call, DiskFault, Fault, FaultKind, FileCorruption, Injection, Key, NodeId, Outcome, ProcessId, Reply,
     Time, Unsynced, Value,
 };
-use linux::disk::internal::DiskModel;
+use linux::disk::DiskModel;
 use live::LocalCluster;
 use std::fs;
 use std::path::Path;

@@ -11,7 +11,7 @@ use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, Phase, ProcessId
 use nemesis::describe;
 use protocols::catalog::PROTOCOLS;
 use serde_json::Value;
-use sim::internal::{Setup, built_in};
+use sim::{Setup, built_in};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;

@@ -55,7 +55,6 @@ impl Mapping {
     }
 
     /// Whether the mapping says that the order of the file is the order of events.
-    #[doc(hidden)]
     pub fn keeps_order_of_file(&self) -> bool {
         self.order == Some(Order::File)
     }

@@ -61,15 +61,12 @@ pub struct Interpreted {
     /// Whether some reads are marked as final.
     pub has_final_reads: bool,
     /// Whether the file has only completions, so that it is unknown when calls began.
-    #[doc(hidden)]
     pub has_only_completions: bool,
     /// What the versions of registers show, if the file has some.
-    #[doc(hidden)]
     pub versions: Option<VersionCheck>,
 }
 
 /// The result of comparing the versions that operations on registers returned.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct VersionCheck {
@@ -106,11 +103,9 @@ pub struct Suspicion {
     /// Whether it combines several others, which come before it.
     pub is_compound: bool,
     /// Whether it is so likely that a history is not valid unless it is also valid with this mapping.
-    #[doc(hidden)]
     pub is_likely: bool,
     /// Whether it only leaves out what is in doubt, so that the anomalies that remain with it are the ones to
     /// show.
-    #[doc(hidden)]
     pub is_cautious: bool,
 }
 

@@ -146,3 +146,6 @@ impl fmt::Display for Event {
         }
     }
 }
+
+/// What precedes the last line of its log in the account of the exit of a node.
+pub const LAST_LOG_LINE: &str = "last log line: ";

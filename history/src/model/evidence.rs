@@ -35,7 +35,6 @@ pub struct Evidence {
 ///
 /// The sentence is a format string, which may use the values: `fact!("reset", "{node} lost {count}", node,
 /// count = 2)`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! fact {
     ($name:literal, $text:literal $(, $key:ident $(= $value:expr)?)* $(,)?) => {{

@@ -1,10 +1,9 @@
 //! Faults and their repairs.
 
 use super::interned;
-use crate::internal::End;
 use crate::{
-    ConnectionFault, Connections, DnsFault, FaultKind, MessageKind, NodeId, PodFault, RequestFault, Requests,
-    StrikeHit,
+    ConnectionFault, Connections, DnsFault, End, FaultKind, MessageKind, NodeId, PodFault, RequestFault,
+    Requests, StrikeHit,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Identifiers. Each is displayed in a short form such as `n1`.
 
-use crate::internal::End;
+use crate::End;
 use crate::naming::write_name;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -2,8 +2,10 @@
 
 pub(crate) mod awaited_event;
 pub(crate) mod call;
+pub(crate) mod call_name;
 pub(crate) mod compat;
 pub(crate) mod custom_call;
+pub(crate) mod end;
 pub(crate) mod event;
 pub(crate) mod evidence;
 mod exchange;
@@ -12,14 +14,16 @@ pub(crate) mod fault_kind;
 pub(crate) mod history;
 pub(crate) mod id_info;
 pub(crate) mod ids;
-pub mod internal;
 mod interned;
 pub(crate) mod logs;
 pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;
+pub(crate) mod place;
 pub(crate) mod sequence;
 pub(crate) mod service_faults;
 pub(crate) mod time;
+pub(crate) mod traffic;
+pub(crate) mod trigger;
 
 use interned::interned;

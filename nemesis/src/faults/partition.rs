@@ -5,8 +5,7 @@ use crate::intent::Intent;
 use crate::parameters::{NumberRange, Parameter, Unit};
 use crate::selector::majority;
 use crate::{ResolveContext, Selector};
-use history::internal::{End, Trigger};
-use history::{Fault, FaultKind, Link, NodeId, Rng};
+use history::{End, Fault, FaultKind, Link, NodeId, Rng, Trigger};
 use std::time::Duration;
 
 pub const PARTITION: FaultType = FaultType {

@@ -7,8 +7,7 @@ use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
 use crate::{ResolveContext, Selector};
-use history::internal::Trigger;
-use history::{Fault, FaultKind, NodeId, Rng, Unsynced};
+use history::{Fault, FaultKind, NodeId, Rng, Trigger, Unsynced};
 use std::time::Duration;
 
 pub const KILL: FaultType = FaultType {

@@ -9,10 +9,10 @@ use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
-use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
-use history::internal::End;
+use cluster::{GRPC_FAILURES, grpc_code, http_headers};
 use history::{
-    ConnectionFault, Connections, Fault, FaultKind, Link, NodeId, RequestFault, Requests, Rng, StatusReply,
+    ConnectionFault, Connections, End, Fault, FaultKind, Link, NodeId, RequestFault, Requests, Rng,
+    StatusReply,
 };
 use std::collections::BTreeSet;
 

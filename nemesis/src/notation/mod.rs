@@ -20,8 +20,10 @@ use crate::Selector;
 use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
-use history::internal::{ANY_PLACE, Access, CallTrigger, End, PLACES_IN_CODE, PlaceTrigger, Trigger};
-use history::{AwaitedEvent, FaultKind, typed};
+use history::{
+    ANY_PLACE, Access, AwaitedEvent, CallTrigger, End, FaultKind, PLACES_IN_CODE, PlaceTrigger, Trigger,
+    typed,
+};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use words::Words;

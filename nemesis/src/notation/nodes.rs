@@ -7,8 +7,7 @@
 use crate::parameters::{Links, Parameter};
 use crate::relative_nodes::RelativeNodes;
 use cluster::Roles;
-use history::NodeId;
-use history::internal::End;
+use history::{End, NodeId};
 use std::collections::BTreeSet;
 
 /// Returns the ends that a word such as `db+app1+n4` lists; `None` if it is something else.

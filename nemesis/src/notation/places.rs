@@ -7,8 +7,7 @@
 use super::values;
 use crate::DurationRange;
 use crate::request::Request;
-use history::internal::{ANY_PLACE, Trigger};
-use history::{FaultKind, typed};
+use history::{ANY_PLACE, FaultKind, Trigger, typed};
 use std::time::Duration;
 
 pub const WORDS: [&str; 4] = ["nth", "for", "held", "after"];

@@ -13,8 +13,7 @@ use crate::parameters::{Links, Parameter, Setting, Unit};
 use crate::relative_nodes::RelativeNodes;
 use crate::request::Request;
 use cluster::Roles;
-use history::internal::End;
-use history::{NodeId, typed};
+use history::{End, NodeId, typed};
 
 /// The parameters that every fault has.
 pub const WEIGHT: &str = "weight";

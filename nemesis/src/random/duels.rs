@@ -19,8 +19,7 @@ use crate::intent::Intent;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
-use history::internal::Trigger;
-use history::{FaultKind, MessageKind, Rng, Time};
+use history::{FaultKind, MessageKind, Rng, Time, Trigger};
 use std::time::Duration;
 
 /// The rates of the clock of a leader that is to miss its timeouts, in parts per million.

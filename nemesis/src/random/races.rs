@@ -23,8 +23,7 @@ use crate::intent::Intent;
 use crate::parameters::Setting;
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
-use history::internal::Trigger;
-use history::{FaultKind, MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng, Trigger};
 use std::time::Duration;
 
 /// A run with partitions is a storm if its fault interval is shorter than this. The faults of a storm serve

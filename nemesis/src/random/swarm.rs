@@ -9,8 +9,7 @@ use crate::faults::packets::ONLY;
 use crate::parameters::Setting;
 use crate::request::Request;
 use crate::schedule::{Schedule, normalized};
-use history::internal::Trigger;
-use history::{FaultKind, MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng, Trigger};
 use std::time::Duration;
 
 /// Cluster sizes to draw from: mostly odd, as in practice. In the smallest, one node's mistake decides a

@@ -11,8 +11,7 @@ mod shapes;
 mod swarms;
 
 use crate::*;
-use history::internal::Trigger;
-use history::{Fault, FaultKind, NodeId, Rng, Time};
+use history::{Fault, FaultKind, NodeId, Rng, Time, Trigger};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -7,8 +7,7 @@
 use history::{FaultKind, FileCorruption};
 use linux::cgroup::{self, Limit};
 use linux::clock::{ClockChange, ClockShifts};
-use linux::disk::internal::{DiskModel, PowerCut};
-use linux::disk::{DiskCounters, DiskFaults};
+use linux::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
 use linux::net::{FrameCounts, Impairment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

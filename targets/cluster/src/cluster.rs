@@ -6,9 +6,9 @@
 //! [`Cluster::next`]. Methods with a default body are optional features.
 
 use crate::{Abilities, HarnessError};
-use history::internal::{Fact, ServiceTraffic};
 use history::{
-    Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
+    Call, Fact, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng,
+    ServiceTraffic, Time,
 };
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};

@@ -4,24 +4,30 @@
 //! depend on this crate and not on each other.
 
 mod abilities;
+mod cache;
 mod cluster;
+mod colours;
 mod error;
-#[doc(hidden)]
-pub mod internal;
 mod membership;
 mod redirect;
+mod responses;
 mod roles;
 mod system;
+mod trace;
+mod zones;
 
 pub use abilities::Abilities;
+pub use cache::cache_folder;
 pub use cluster::{ClockReading, Cluster, ClusterEvent, Orchestration, Records, ResourceUsage, SentMessage};
+pub use colours::without_colours;
 pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
-pub use redirect::Redirect;
+pub use redirect::{Redirect, Retry};
+pub use responses::{CAS_MISMATCH, GRPC_FAILURES, TOO_LARGE, grpc_code, http_headers};
 pub use roles::Roles;
 pub use system::{
-    Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig,
-    NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports, System,
+    AFTER_INIT, Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, HOSTS_FILE,
+    NodeCommand, NodeConfig, NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports, RESOLVER_FILE, System,
 };
-#[doc(hidden)]
-pub use system::{HOSTS_FILE, RESOLVER_FILE};
+pub use trace::{Activity, Traced, mark_synced};
+pub use zones::{Layout, Zone, Zones};

@@ -1,8 +1,7 @@
 //! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to
 //! request from the system.
 
-use history::{Fault, FaultKind, fact};
-use history::{Injection, Membership, MembershipChange, NodeId, Time};
+use history::{Fault, FaultKind, Injection, Membership, MembershipChange, NodeId, Time, fact};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -279,7 +278,6 @@ impl MembershipController {
     }
 
     /// Like [`MembershipController::superseded`], in the type of [`MembershipController::fault_result`].
-    #[doc(hidden)]
     pub fn superseded_result(&self, roster: &Roster) -> Injection {
         self.unfinished(roster, "before the next change")
     }

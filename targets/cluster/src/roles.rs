@@ -1,7 +1,6 @@
 //! Roles: groups of nodes that run the same processes.
 
-use history::NodeId;
-use history::internal::End;
+use history::{End, NodeId};
 
 /// The roles of a cluster, such as `db` and `app`. Nodes are numbered in the order of their roles. Empty if
 /// all nodes are alike.

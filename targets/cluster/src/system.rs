@@ -24,9 +24,7 @@ pub const CLIENT_LOG: &str = "client.log";
 pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
 
 /// The files in the directory of a node that its processes see as `/etc/hosts` and `/etc/resolv.conf`.
-#[doc(hidden)]
 pub const HOSTS_FILE: &str = "etc-hosts";
-#[doc(hidden)]
 pub const RESOLVER_FILE: &str = "etc-resolv.conf";
 
 /// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and
@@ -168,38 +166,32 @@ pub trait System: Send + Sync {
 
     /// Returns lines that show the commands with which a node was last started, for the error of a failed
     /// start.
-    #[doc(hidden)]
     fn start_commands(&self, _: NodeId) -> Vec<String> {
         Vec::new()
     }
 
     /// Returns the command or the URL that checks whether a node is the leader, for an error.
-    #[doc(hidden)]
     fn leader_probe(&self, _: NodeId) -> Option<String> {
         None
     }
 
     /// Returns what the user calls a node.
-    #[doc(hidden)]
     fn node_name(&self, node: NodeId) -> String {
         node.to_string()
     }
 
     /// Returns the system calls for which a trigger waits; `None` if it waits for something else.
-    #[doc(hidden)]
-    fn crash_point(&self, _trigger: MessageKind) -> Option<history::internal::CrashPoint> {
+    fn crash_point(&self, _trigger: MessageKind) -> Option<history::CrashPoint> {
         None
     }
 
     /// Returns the files that a node is known to have written outside its data directory.
-    #[doc(hidden)]
     fn outside_files(&self, _: NodeId) -> Vec<PathBuf> {
         Vec::new()
     }
 
     /// Returns the warnings, at the end of a run, about files that nodes wrote outside their data
     /// directories.
-    #[doc(hidden)]
     fn outside_file_warnings(&self, _has_disk_faults: bool) -> Vec<String> {
         Vec::new()
     }
@@ -239,7 +231,6 @@ pub enum OwnStep {
     Repair,
     /// Observes the node before any node gets the fault, so that [`OwnStep::Observe`] can compare. An error
     /// is ignored.
-    #[doc(hidden)]
     Baseline,
 }
 
@@ -379,3 +370,7 @@ pub struct ClockTimes {
     /// The monotonic clock, which the node uses for its timeouts: time since an arbitrary moment.
     pub monotonic_ns: i64,
 }
+
+/// The lowest [stage](System::start_stage) that begins only after the cluster was
+/// [initialised](System::initialize).
+pub const AFTER_INIT: usize = 1 << 30;

@@ -45,7 +45,6 @@ pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
 ///
 /// An executable segment can also have constants, so sections are preferred. Only the tables are read, and
 /// the offset of the file stays as it is.
-#[doc(hidden)]
 pub fn code_ranges(file: &File) -> Vec<Range<u64>> {
     let Some(header) = table::<Header>(file, 0, 1).pop().filter(|header| is_64_bit(pod::bytes_of(header)))
     else {

@@ -11,18 +11,15 @@ pub mod cgroup;
 pub mod clock;
 pub mod disk;
 pub mod elf;
-#[doc(hidden)]
 pub mod lineage;
 pub mod log_file;
 pub mod net;
 pub mod pidfd;
-#[doc(hidden)]
 pub mod portable_program;
 pub mod preemption;
 pub mod proc;
 pub mod process;
 pub mod scheduling;
-#[doc(hidden)]
 pub mod seccomp;
 pub mod sync_counter;
 pub mod terminal;

@@ -13,8 +13,7 @@ use std::process::Command;
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 use std::{env, fs};
-use tribunal_linux::virtual_time::Output;
-use tribunal_linux::virtual_time::internal::{Layout, World};
+use tribunal_linux::virtual_time::{Layout, Output, World};
 
 const MODULES: &str = "\
     test_select test_poll test_epoll test_selectors test_fcntl test_mmap test_time test_posix test_os \

@@ -50,18 +50,19 @@ mod zones;
 
 pub use control::node_control::NodeControl;
 pub use earlier_runs::clean_groups;
+pub use faults::first_start::FirstStart;
+pub use faults::{failure_of, is_repaired_alone};
 pub use live_cluster::LiveCluster;
+pub use message_logs::{TRACE_FILE, read_traces};
+pub use node::cause_in_log;
 pub use platform::{Hosts, Platform};
 pub use platforms::docker::{
-    ComposeFile, ComposePlatform, ComposeService, ContainerizedSystem, DockerOptions, DockerPlatform,
-    ServiceNode,
+    ComposeFile, ComposePlatform, ComposeRun, ComposeService, ContainerizedSystem, DockerOptions,
+    DockerPlatform, FILE_FOR_SUITES, HELPER_COMMAND, Purpose, SUITE_DIRECTORY, ServiceNode, SimulatedProject,
+    cached_files, clean_images, compose_files, serve_as_helper, unpack_any,
 };
-#[doc(hidden)]
-pub use platforms::docker::{ComposeRun, HELPER_COMMAND, compose_files, serve_as_helper};
-#[doc(hidden)]
 pub use platforms::kubernetes;
 pub use platforms::netns::netns_ability;
-#[doc(hidden)]
 pub use platforms::simulated::SimulatedPlatform;
 #[cfg(feature = "ssh")]
 pub use platforms::ssh::{self, platform::SshPlatform};
@@ -84,7 +85,6 @@ pub type LocalCluster = LiveCluster<platforms::local::LocalPlatform>;
 pub type NetnsCluster = LiveCluster<platforms::netns::NetnsPlatform>;
 
 /// The cluster of `--on sim` for servers: machines in virtual time, of which this process is the controller.
-#[doc(hidden)]
 pub type SimulatedCluster = LiveCluster<SimulatedPlatform>;
 
 /// The cluster of `--on docker`: a container on this machine for every node.
@@ -93,15 +93,3 @@ pub type DockerCluster = LiveCluster<DockerPlatform>;
 /// The cluster of `--on ssh`: one node on each of several hosts that are reached over SSH.
 #[cfg(feature = "ssh")]
 pub type SshCluster = LiveCluster<SshPlatform>;
-
-/// What only the other crates of Tribunal use.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::faults::first_start::FirstStart;
-    pub use crate::faults::{failure_of, is_repaired_alone};
-    pub use crate::message_logs::{TRACE_FILE, read_traces};
-    pub use crate::node::cause_in_log;
-    pub use crate::platforms::docker::{
-        FILE_FOR_SUITES, Purpose, SUITE_DIRECTORY, SimulatedProject, cached_files, clean_images, unpack_any,
-    };
-}

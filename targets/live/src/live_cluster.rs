@@ -8,27 +8,23 @@
 //! Stopping goes on after errors, and reports everything that it could not remove or repair.
 
 use crate::cluster_state::ClusterState;
-use crate::earlier_runs;
 use crate::faults::first_start::FirstStart;
-use crate::faults::resource_limits;
 use crate::faults::thread_delays::ThreadDelays;
-use crate::faults::{self, Injector};
+use crate::faults::{self, Injector, resource_limits};
 use crate::lost_hosts::LostHosts;
-use crate::message_logs;
 use crate::node::EXIT_TIMEOUT;
 use crate::node::calm::CLOSE_INTERVAL;
 use crate::node::log_lines::LogLines;
 use crate::platform::Platform;
 use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
-use cluster::internal::{Retry, Zones};
+use crate::{earlier_runs, message_logs};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, Orchestration, Records, ResourceUsage,
-    SentMessage, System,
+    Retry, SentMessage, System, Zones,
 };
-use history::internal::End;
-use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
-use linux::disk::internal::DiskModel;
+use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
+use linux::disk::DiskModel;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -155,7 +151,6 @@ impl<G> LiveCluster<G> {
     }
 
     /// Selects what lossy disks keep in a power cut.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_disk_model(mut self, model: DiskModel) -> LiveCluster<G> {
         self.disk_model = model;
@@ -163,7 +158,6 @@ impl<G> LiveCluster<G> {
     }
 
     /// Selects whether lossy disks are synced when the cluster is ready.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_first_start(mut self, first_start: FirstStart) -> LiveCluster<G> {
         self.first_start = first_start;
@@ -171,7 +165,6 @@ impl<G> LiveCluster<G> {
     }
 
     /// Selects which calls the clients send again.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_retry(mut self, retry: Retry) -> LiveCluster<G> {
         self.client_options.retry = retry;
@@ -179,7 +172,6 @@ impl<G> LiveCluster<G> {
     }
 
     /// Delays the messages of nodes and clients between zones, once the cluster has started.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_zones(mut self, zones: Option<Arc<Zones>>) -> LiveCluster<G> {
         self.client_options.zones = zones;

@@ -14,8 +14,7 @@
 //! A message is identified by its sender, its receiver and the time at which it was sent. That joins the
 //! sender's line with the receiver's.
 
-use cluster::SentMessage;
-use cluster::internal::{Activity, Traced, mark_synced};
+use cluster::{Activity, SentMessage, Traced, mark_synced};
 use history::{NodeId, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::fs::{self, File};

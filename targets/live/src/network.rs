@@ -14,7 +14,6 @@ pub trait Network: Send + Sync {
     fn traffic_unit(&self) -> TrafficUnit;
 
     /// Whether it also has the links between clients and nodes.
-    #[doc(hidden)]
     fn has_client_links(&self) -> bool {
         false
     }

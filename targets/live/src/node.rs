@@ -23,8 +23,7 @@ use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
 use crate::platform::{ChildProcess, Hosts};
 use calm::Calm;
-use cluster::internal::without_colours;
-use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
+use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System, without_colours};
 use history::{Membership, NodeId};
 use linux::log_file;
 use nix::sys::signal::Signal;
@@ -763,7 +762,7 @@ fn describe_exit(state: &ProcessState, last_line: &str) -> String {
         (None, Some(_)) => "it runs".to_owned(),
         (None, None) => "its exit status is unknown".to_owned(),
     };
-    format!("{end}; {}{last_line}", history::internal::LAST_LOG_LINE)
+    format!("{end}; {}{last_line}", history::LAST_LOG_LINE)
 }
 
 /// Whether a process ended by an error of its code, which no change of members explains. `SIGABRT` does not

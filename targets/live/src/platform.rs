@@ -11,14 +11,12 @@ use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, ClockTimes, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
-use history::internal::{CrashPoint, End, ServiceTraffic};
-use history::{Evidence, FaultKind, Injection, NodeId, PodFault, Rng, Time};
-use linux::net::internal::{Hit, Rule};
-use linux::virtual_time::internal::{PausedThread, Reached};
+use history::{CrashPoint, End, Evidence, FaultKind, Injection, NodeId, PodFault, Rng, ServiceTraffic, Time};
+use linux::net::{Hit, Rule};
+use linux::virtual_time::{PausedThread, Reached};
 use nix::unistd::Pid;
 use std::io;
-use std::net::Ipv4Addr;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
@@ -74,7 +72,6 @@ pub trait Platform {
     ///
     /// # Errors
     /// If not: why, and what to do about it.
-    #[doc(hidden)]
     fn check_node_namespaces(&self) -> Result<(), String> {
         let has_own_networks = (self.is_local() && !self.uses_proxies()) || self.is_simulated();
         let advice = "it needs a network namespace for each node on this machine: use --on netns or docker";
@@ -85,19 +82,16 @@ pub trait Platform {
     ///
     /// # Errors
     /// If not: why, and what to do about it.
-    #[doc(hidden)]
     fn check_disruptions(&self) -> Result<(), String> {
         Err("it needs --on kubernetes".to_owned())
     }
 
     /// Returns where the nodes are, if the name of the target does not say that.
-    #[doc(hidden)]
     fn place(&self) -> Option<String> {
         None
     }
 
     /// Whether its hosts have a `Simulation`.
-    #[doc(hidden)]
     fn is_simulated(&self) -> bool {
         false
     }
@@ -212,7 +206,6 @@ pub trait Hosts: Send + Sync {
 
     /// Returns the signal that a node gets in place of SIGTERM, and how long it may take to exit, if its
     /// container defines them.
-    #[doc(hidden)]
     fn graceful_stop(&self, _: NodeId) -> Option<(nix::sys::signal::Signal, Duration)> {
         None
     }
@@ -221,7 +214,6 @@ pub trait Hosts: Send + Sync {
     ///
     /// # Errors
     /// If that is not possible: why, and what to do about it.
-    #[doc(hidden)]
     fn silence(&self, _: NodeId) -> Result<(), String> {
         Err("the node has no network of its own; use --on netns".to_owned())
     }
@@ -230,26 +222,22 @@ pub trait Hosts: Send + Sync {
     ///
     /// # Errors
     /// If the connections cannot be forgotten. The silence ends all the same.
-    #[doc(hidden)]
     fn end_silence(&self, _: NodeId) -> Result<(), String> {
         Ok(())
     }
 
     /// Returns the simulator that controls all threads and packets of the nodes; `None` for real hosts.
-    #[doc(hidden)]
     fn simulation(&self) -> Option<&dyn Simulation> {
         None
     }
 
     /// Returns how a helper that carries the connections of clients has failed, if one has. May block.
-    #[doc(hidden)]
     fn relay_failure(&self) -> Option<String> {
         None
     }
 
     /// Returns the orchestrator that starts and replaces the processes of the nodes; `None` if this program
     /// does that.
-    #[doc(hidden)]
     fn orchestrator(&self) -> Option<&dyn Orchestrator> {
         None
     }
@@ -261,27 +249,23 @@ pub trait Hosts: Send + Sync {
 
     /// Executes a request inside the network namespaces of the nodes; `None` if the caller is to open them by
     /// their processes.
-    #[doc(hidden)]
     fn in_namespaces(&self, _: &NamespaceRequest) -> Option<Result<serde_json::Value, String>> {
         None
     }
 
     /// Whether the nodes look names up at a name server, and not in a hosts file.
-    #[doc(hidden)]
     fn has_name_server(&self) -> bool {
         false
     }
 
     /// Returns what the clocks of a node's processes show, if the hosts observe that in place of the node.
     /// May block.
-    #[doc(hidden)]
     fn observe_clocks(&self, _: NodeId) -> Option<ClockTimes> {
         None
     }
 
     /// Returns the address at which commands of the user reach all ports of a node, if that is not the one of
     /// its endpoint.
-    #[doc(hidden)]
     fn address_for_commands(&self, _: NodeId) -> Option<IpAddr> {
         None
     }
@@ -294,7 +278,6 @@ pub trait Hosts: Send + Sync {
 
     /// Returns what the user must do so that a reference node starts on these hosts. The end of the node's
     /// log follows it.
-    #[doc(hidden)]
     fn reference_node_advice(&self) -> &'static str {
         ""
     }
@@ -438,7 +421,6 @@ pub trait ChildProcess {
     }
 
     /// Whether an orchestrator has ended the process in order to replace it. Such an exit is expected.
-    #[doc(hidden)]
     fn is_replaced(&self) -> bool {
         false
     }

@@ -60,7 +60,6 @@ pub fn watch(watch: &WatchedRun) -> Result<(), String> {
 ///
 /// # Errors
 /// The same as for [`watch`].
-#[doc(hidden)]
 pub fn watch_and_repair(
     watch: &WatchedRun,
     repair: impl FnOnce(Process) -> Vec<String> + Send,

@@ -6,8 +6,7 @@
 //! replaced when its node has a new process.
 
 use crate::cluster_state::ClusterState;
-use cluster::internal::{Retry, Zones};
-use cluster::{Client, ClusterEvent};
+use cluster::{Client, ClusterEvent, Retry, Zones};
 use history::{Call, CallId, FailReason, NodeId, Outcome, ProcessId, UnknownReason};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;

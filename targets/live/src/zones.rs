@@ -5,7 +5,7 @@
 
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use cluster::internal::Zones;
+use cluster::Zones;
 use history::{Link, NodeId};
 use std::collections::BTreeMap;
 

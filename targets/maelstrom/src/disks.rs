@@ -12,10 +12,9 @@ use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{
     DiskFault, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Rng, Time, Unsynced, fact,
 };
-use linux::disk::internal::{DiskModel, PowerCut};
 use linux::disk::outside::Reach;
-use linux::disk::{DiskCounters, DiskFaults};
-use linux::virtual_time::internal::{Answer, Disks, Request};
+use linux::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
+use linux::virtual_time::{Answer, Disks, Request};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

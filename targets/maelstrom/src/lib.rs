@@ -21,12 +21,10 @@ mod routing;
 mod services;
 mod topology;
 
-#[doc(hidden)]
 pub use environment::{
     ENVIRONMENT_FILE, environment_changes, inherited as inherited_environment, record as record_environment,
 };
 pub use journal::{EPOCH_NS, JOURNAL, Record};
-#[doc(hidden)]
 pub use message::relay;
 pub use options::{Limits, Options};
 pub use programs::{Config, Programs};

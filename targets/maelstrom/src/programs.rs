@@ -18,7 +18,7 @@ use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, Records, ResourceU
 use history::{
     Call, CallKind, Evidence, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time,
 };
-use linux::disk::internal::DiskModel;
+use linux::disk::DiskModel;
 use sim::EventQueue;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -120,7 +120,6 @@ impl Programs {
     }
 
     /// Gives the nodes disks that can lose data and fail, if time is virtual.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_lossy_disks(self, model: DiskModel) -> Programs {
         let disk_model = if self.config.is_simulated { Some(model) } else { None };

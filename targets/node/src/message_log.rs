@@ -11,9 +11,8 @@
 //! `synced TIME`.
 
 use crate::NodeError;
-use history::ProcessId;
-use history::{MessageKind, NodeId};
-use protocols::internal::notation::label;
+use history::{MessageKind, NodeId, ProcessId};
+use protocols::notation::label;
 use std::fmt::{Debug, Write as _};
 use std::fs::File;
 use std::io::Write;

@@ -11,9 +11,9 @@ pub mod commit;
 #[cfg(test)]
 mod commit_costs;
 pub mod gossip;
-#[doc(hidden)]
-pub mod internal;
 pub mod multipaxos;
+mod names;
+pub mod notation;
 pub mod paxos;
 pub mod paxos_commit;
 pub mod primary_backup;
@@ -32,8 +32,10 @@ pub mod wire;
 pub mod zab;
 
 pub use bug::Bug;
+pub use names::{commits_across_nodes, is_leaderless, name_in_catalog};
 pub use protocol::{
-    ClusterInvariants, Compaction, Effect, Input, Options, Protocol, RequestId, Role, Status, Timing,
+    ClusterInvariants, Compaction, Effect, Input, LockChange, Options, Protocol, RequestId, Role, Status,
+    Timing,
 };
 pub use quorum::majority;
 pub use store::{Bank, ClockReading, Store};

@@ -32,7 +32,6 @@ pub trait Protocol: Sized + Send + 'static {
 
     /// Returns the names of all kinds of messages. A protocol that wraps its messages in a struct names those
     /// inside it.
-    #[doc(hidden)]
     fn message_names() -> &'static [&'static str] {
         serde_aux::serde_introspection::serde_introspect::<Self::Message>()
     }
@@ -52,7 +51,6 @@ pub trait Protocol: Sized + Send + 'static {
 
     /// Returns the locks that the last input has taken or released; `None` unless the protocol commits
     /// transactions across groups of replicas.
-    #[doc(hidden)]
     fn lock_changes(&self) -> Option<&[LockChange]> {
         None
     }

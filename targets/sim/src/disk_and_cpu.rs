@@ -3,8 +3,9 @@
 use crate::Simulation;
 use crate::throttle::Throttle;
 use cluster::ClusterEvent;
-use history::internal::LAST_LOG_LINE;
-use history::{DiskFault, Evidence, Fault, FileCorruption, Injection, NodeId, Pressure, Time, fact};
+use history::{
+    DiskFault, Evidence, Fault, FileCorruption, Injection, LAST_LOG_LINE, NodeId, Pressure, Time, fact,
+};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {

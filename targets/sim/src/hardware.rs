@@ -6,8 +6,7 @@
 use crate::Environment;
 use crate::machine::Event;
 use crate::simulation::Simulation;
-use cluster::Cluster;
-use cluster::internal::{Zone, Zones};
+use cluster::{Cluster, Zone, Zones};
 use history::{Link, NodeId, Time};
 use protocols::Protocol;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! it. A replica that is cut off, or that reads its log again after a restart, blocks no client.
 
 use history::{CallId, Time};
-use protocols::internal::LockChange;
+use protocols::LockChange;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -17,16 +17,15 @@ use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::trace::Tracer;
 use crate::{Conditions, Environment};
-use cluster::internal::{Retry, Zone};
 use cluster::{
     Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Records, Redirect, ResourceUsage,
-    Roster,
+    Retry, Roster, Zone,
 };
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
     MessageKind, NodeId, Outcome, ProcessId, Rng, Time, UnknownReason,
 };
-use protocols::internal::notation::label;
+use protocols::notation::label;
 use protocols::{Bug, ClusterInvariants, Effect, Input, Options, Protocol, RequestId, wire};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -295,7 +294,7 @@ impl<P: Protocol> Simulation<P> {
             let takes = self.draw_sync_time();
             self.events.schedule(self.now + takes + slowness, Event::Synced { node, incarnation });
             if !self.awaited_messages.is_empty()
-                && let Ok(kind) = history::internal::SYNC_BEGINS.parse()
+                && let Ok(kind) = history::SYNC_BEGINS.parse()
                 && self.awaited_messages.contains(&kind)
             {
                 self.arrived_messages.push((kind, node));

@@ -1,7 +1,6 @@
 //! Records the contents of messages and records, for a sequence diagram.
 
-use cluster::SentMessage;
-use cluster::internal::{Activity, Traced, mark_synced};
+use cluster::{Activity, SentMessage, Traced, mark_synced};
 use history::{NodeId, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;

@@ -9,10 +9,9 @@ use crate::definition::Definition;
 use crate::definition::sections::{Files, Process};
 use crate::own_faults::OwnFaults;
 use crate::ranges::{self, SettingRange};
-use cluster::Roles;
-use cluster::internal::AFTER_INIT;
+use cluster::{AFTER_INIT, Roles};
 use history::NodeId;
-use linux::disk::internal::DiskModel;
+use linux::disk::DiskModel;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -38,7 +37,6 @@ pub struct Application {
     /// The operations of all workloads of the definition, each with the names of its arguments.
     pub operations: BTreeMap<String, BTreeSet<String>>,
     /// Whether a workload has no operations, and generates its requests.
-    #[doc(hidden)]
     pub has_api: bool,
     /// The faults and triggers of the definition.
     pub own: OwnFaults,
@@ -47,26 +45,19 @@ pub struct Application {
     /// The Compose file whose services are the roles, if they have no processes.
     pub compose: Option<PathBuf>,
     /// The files that override it.
-    #[doc(hidden)]
     pub compose_overrides: Vec<PathBuf>,
     /// The services that run, with their dependencies; empty for all.
-    #[doc(hidden)]
     pub services: Vec<String>,
     /// The manifests of Kubernetes whose workloads are the roles, if they have no processes; empty if they
     /// are deployed already.
-    #[doc(hidden)]
     pub manifests: Option<Vec<PathBuf>>,
     /// The Service of Kubernetes through which clients connect.
-    #[doc(hidden)]
     pub client_service: Option<String>,
     /// What the disks keep in a power cut, unless the test selects another model.
-    #[doc(hidden)]
     pub disk_model: DiskModel,
     /// The timeouts of the system, as they were written.
-    #[doc(hidden)]
     pub timeouts: Vec<String>,
     /// The image in which the processes run in the simulator.
-    #[doc(hidden)]
     pub simulated_image: Option<String>,
     /// The roles to which clients connect.
     client_roles: Vec<String>,

@@ -1,6 +1,6 @@
 //! The files to which the libraries of Antithesis write assertions.
 
-use linux::virtual_time::internal::ASSERTIONS_FOLDER;
+use linux::virtual_time::ASSERTIONS_FOLDER;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 

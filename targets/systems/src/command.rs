@@ -134,7 +134,6 @@ fn is_too_long(file: &File) -> bool {
 
 impl Finished {
     /// Describes a command that has run elsewhere, with both streams in one.
-    #[doc(hidden)]
     pub fn new(status: ExitStatus, output: String) -> Finished {
         Finished { status, output, errors: String::new() }
     }

@@ -22,7 +22,7 @@ use cluster::{
     NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
 };
 use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
-use linux::virtual_time::internal::is_inside;
+use linux::virtual_time::is_inside;
 use protocols::rpc::NodeAddresses;
 use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
@@ -117,7 +117,6 @@ impl DefinedSystem {
     }
 
     /// Leaves it to the hosts of external nodes to say when they are ready.
-    #[doc(hidden)]
     #[must_use]
     pub fn observed(self, is_observed: bool) -> DefinedSystem {
         DefinedSystem { is_observed: self.is_observed || is_observed, ..self }
@@ -125,7 +124,6 @@ impl DefinedSystem {
 
     /// Sets whether the nodes prepare for clock faults, which makes their waits for a time of day a little
     /// slower.
-    #[doc(hidden)]
     #[must_use]
     pub fn expecting_clock_faults(self, has_clock_faults: bool) -> DefinedSystem {
         DefinedSystem { has_clock_faults, ..self }
@@ -457,7 +455,7 @@ impl System for DefinedSystem {
         self.definition.application.roles.name(node)
     }
 
-    fn crash_point(&self, trigger: MessageKind) -> Option<history::internal::CrashPoint> {
+    fn crash_point(&self, trigger: MessageKind) -> Option<history::CrashPoint> {
         self.definition.application.own.crash_point(&trigger.to_string())
     }
 

@@ -5,7 +5,6 @@
 //! Nothing here depends on hosts or faults.
 
 mod application;
-#[doc(hidden)]
 pub mod assertions;
 pub mod command;
 mod defined;
@@ -30,22 +29,14 @@ mod variables;
 pub use application::{Application, Balance, NODES_OF};
 pub use defined::DefinedSystem;
 pub use definition::Definition;
+pub use definition::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
+pub use definition::sections::{CheckSection, When};
 pub use json_lines::operation_as_json;
+pub use node_state::read_node_state;
 pub use own_faults::OwnFaults;
 pub use ranges::SettingRange;
 pub use reference::ReferenceSystem;
-#[doc(hidden)]
 pub use repair_log::repair_faults;
 pub use shipped::SHIPPED_DEFINITIONS;
 pub use system_spec::{SystemSpec, find, names, names_file, shipped_definitions};
 pub use variables::{NodeVariables, Variables};
-
-/// What the other crates of Tribunal use.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::definition::Definition;
-    pub use crate::definition::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
-    pub use crate::definition::sections::{CheckSection, When};
-    pub use crate::node_state::read_node_state;
-    pub use crate::system_spec::{SystemSpec, find, shipped_definitions};
-}

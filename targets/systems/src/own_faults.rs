@@ -13,8 +13,7 @@ use crate::drivers::excerpt;
 use crate::repair_log::{self, Entry, Repair};
 use crate::variables::Variables;
 use cluster::OwnStep;
-use history::internal::{Access, CallTrigger, CrashPoint};
-use history::{AwaitedEvent, FaultKind, MessageKind};
+use history::{Access, AwaitedEvent, CallTrigger, CrashPoint, FaultKind, MessageKind};
 use linux::lineage::{Lineage, Role};
 use regex::bytes::{Regex, RegexBuilder};
 use serde::Deserialize;
@@ -165,7 +164,6 @@ impl OwnFaults {
     }
 
     /// Returns the calls for which the trigger with this name waits; `None` if it waits for something else.
-    #[doc(hidden)]
     pub fn crash_point(&self, name: &str) -> Option<CrashPoint> {
         let Some(trigger) = self.triggers.get(name) else {
             let CallTrigger { access, nth } = CallTrigger::named(name)?;

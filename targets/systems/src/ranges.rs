@@ -45,7 +45,6 @@ fn bounds(value: &Value) -> Option<(u64, u64)> {
 
 impl SettingRange {
     /// Returns whether [`SettingRange::draw`] could return this text.
-    #[doc(hidden)]
     pub fn contains(&self, text: &str) -> bool {
         match self {
             SettingRange::Choices(choices) => {

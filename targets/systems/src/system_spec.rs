@@ -168,7 +168,7 @@ pub fn names_file(name: &str) -> bool {
 /// If there is none, or its definition is invalid.
 pub fn find(name: &str) -> Result<SystemSpec, HarnessError> {
     let plain = history::typed::name(name);
-    if let Some(protocol) = catalog::lookup(protocols::internal::name_in_catalog(&plain)) {
+    if let Some(protocol) = catalog::lookup(protocols::name_in_catalog(&plain)) {
         return Ok(SystemSpec::Protocol(protocol));
     }
     if let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == plain) {

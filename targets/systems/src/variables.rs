@@ -184,7 +184,6 @@ impl Variables {
     pub const FAULTS_FILE: &str = "faults.jsonl";
 
     /// Returns these values with the directories that the node has in the run directory `run`.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_run(self, run: &Path) -> Variables {
         let dir = run.join(format!("nodes/n{}", self.node.id));
@@ -192,7 +191,6 @@ impl Variables {
     }
 
     /// Returns the data directory of a node, after [`Variables::in_run`].
-    #[doc(hidden)]
     pub fn data_of(&self, node: &NodeVariables) -> PathBuf {
         self.dir.with_file_name(format!("n{}", node.id)).join("data")
     }

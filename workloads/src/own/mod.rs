@@ -72,7 +72,6 @@ impl Operation {
 
 impl OwnWorkload {
     /// Returns whether it names operations that read the state after all repairs.
-    #[doc(hidden)]
     pub fn has_final_operations(&self) -> bool {
         !self.finale.is_empty()
     }

@@ -6,8 +6,7 @@
 //! names the call that the node was about to make.
 
 use crate::faults::FaultSpan;
-use history::internal::FIRST_START_LOSSES;
-use history::{Fault, Injection, NodeId};
+use history::{FIRST_START_LOSSES, Fault, Injection, NodeId};
 
 /// What a power cut has taken from a node.
 #[derive(Clone, Copy)]

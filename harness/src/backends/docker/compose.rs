@@ -11,7 +11,7 @@ use crate::backends::nodes::program;
 use cluster::{Cluster, HarnessError};
 use history::NodeId;
 use live::{ComposePlatform, ComposeRun, LiveCluster, ServiceNode};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Returns the cluster of a request whose system has a Compose file.
 ///

@@ -12,7 +12,7 @@ use super::nodes::program;
 use super::{Backend, Created, Disks, Form, Properties, Request, SPARES};
 use cluster::{Cluster, HarnessError};
 use live::{DockerOptions, DockerPlatform, LiveCluster};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 impl Backend for EngineOptions {
     fn name(&self) -> &'static str {

@@ -4,7 +4,7 @@ use cluster::HarnessError;
 use live::{ContainerizedSystem, DockerOptions};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The options that select the container engine, the image and any existing containers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

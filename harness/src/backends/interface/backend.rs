@@ -8,7 +8,7 @@
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
 use cluster::{Abilities, Cluster, HarnessError};
 use nemesis::Registry;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare
 /// nodes.

@@ -6,7 +6,7 @@
 use crate::backends::Target;
 use cluster::{Abilities, HarnessError};
 use history::Time;
-use linux::virtual_time::internal::{Recording, Survey, Watch};
+use linux::virtual_time::{Recording, Survey, Watch};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
@@ -67,7 +67,7 @@ pub struct Task<'t> {
     /// The places to watch, if the enclosure can.
     pub watch: Option<Watch>,
     /// The listed requests that the enclosure lets fail; `None` if no fault concerns requests.
-    pub requests: Option<linux::net::internal::Failures>,
+    pub requests: Option<linux::net::Failures>,
     /// The time from which the test continues with another seed, and this seed.
     pub branch: Option<(Time, u64)>,
 }

@@ -51,7 +51,7 @@ mod tests {
     use crate::backends::{Request, Target};
     use std::path::PathBuf;
     use std::sync::Arc;
-    use systems::internal::{Definition, SystemSpec};
+    use systems::{Definition, SystemSpec};
 
     #[test]
     fn a_target_refuses_a_form_that_it_does_not_name() {

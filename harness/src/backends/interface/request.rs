@@ -2,19 +2,17 @@
 
 use super::Form;
 use crate::backends::nodes::own_client::Connect;
-use cluster::internal::{Retry, Zones};
+use cluster::{Retry, Zones};
 use history::{Call, CallKind, MessageKind, Rng};
-use linux::disk::internal::DiskModel;
-use live::internal::FirstStart;
-use protocols::Variant;
-use protocols::{Bug, Timing};
-use sim::Conditions;
-use sim::internal::{Hardware, Simulator};
+use linux::disk::DiskModel;
+use live::FirstStart;
+use protocols::{Bug, Timing, Variant};
+use sim::{Conditions, Hardware, Simulator};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::SystemSpec;
 use systems::drivers::RunFacts;
-use systems::internal::SystemSpec;
 use workloads::Generator;
 
 /// What a cluster runs, and with which options.
@@ -75,7 +73,7 @@ pub struct Request<'r> {
     /// The Compose service in which the test suite runs, and whether the suite gets a new container.
     pub suite_service: Option<(String, bool)>,
     /// Receives the contents of the messages and records of a simulated protocol.
-    pub tracer: Option<sim::internal::Tracer>,
+    pub tracer: Option<sim::Tracer>,
     /// Whether the cluster measures what its nodes use, although that costs them time.
     pub measures_resources: bool,
     /// The test, if the cluster is for one.

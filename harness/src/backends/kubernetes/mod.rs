@@ -17,7 +17,7 @@ use cluster::HarnessError;
 use live::LiveCluster;
 use live::kubernetes::{PodOptions, PodPlatform, Pods, Preview, clean_context};
 use std::path::PathBuf;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 impl Backend for KubernetesOptions {
     fn name(&self) -> &'static str {

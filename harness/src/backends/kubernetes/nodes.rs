@@ -9,7 +9,7 @@ use cluster::HarnessError;
 use history::NodeId;
 use live::kubernetes::kubectl::Kubectl;
 use live::kubernetes::{Manifests, PodNode, Pods, Workload, running_workloads};
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 
 /// Returns the pods of a system, and its nodes. Reference nodes are not listed, since there can be any number
 /// of them.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 use workloads::{Context, Generator, GeneratorStep};
 
 /// The number of operations of the run that learns the kinds of messages, and the time between them.

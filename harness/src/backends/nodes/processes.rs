@@ -10,8 +10,7 @@ use cluster::{Cluster, HarnessError, System};
 use live::{LiveCluster, Platform};
 use std::path::PathBuf;
 use std::sync::Arc;
-use systems::internal::SystemSpec;
-use systems::{DefinedSystem, ReferenceSystem};
+use systems::{DefinedSystem, ReferenceSystem, SystemSpec};
 
 /// What starts the processes of the nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,11 +2,8 @@
 
 use crate::backends::EngineOptions;
 use cluster::HarnessError;
-use linux::virtual_time::containers::{COMPLETED, Container};
-use linux::virtual_time::containers::{Containers, RESTARTED, TEST_TEMPLATES};
-use live::ComposeFile;
-use live::internal::Purpose;
-use live::internal::SimulatedProject;
+use linux::virtual_time::containers::{COMPLETED, Container, Containers, RESTARTED, TEST_TEMPLATES};
+use live::{ComposeFile, Purpose, SimulatedProject};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};

@@ -5,9 +5,9 @@
 //! machine, so a run behaves the same whether or not they came from the cache.
 
 use crate::backends::nodes::program;
+use linux::virtual_time::REVISION;
 use linux::virtual_time::containers::{Container, FIRST_VOLUMES, Mount};
-use linux::virtual_time::internal::REVISION;
-use live::internal::{SimulatedProject, cached_files};
+use live::{SimulatedProject, cached_files};
 use serde_json::json;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -4,7 +4,7 @@
 //! run. Programs therefore get only the variables that they probably need.
 
 use super::paths::is_of_path;
-use linux::virtual_time::internal::HOME;
+use linux::virtual_time::HOME;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;

@@ -18,11 +18,10 @@ use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
 use crate::backends::{Backend, Cost, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
-use linux::virtual_time::Supervisor;
-use linux::virtual_time::internal::is_inside;
+use linux::virtual_time::{Supervisor, is_inside};
 use live::SimulatedCluster;
 use std::fs;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use world::{Image, Plan, Services};
 
 /// The backend of servers in virtual time.

@@ -5,7 +5,7 @@
 //! directories that the nodes share.
 
 use cluster::HarnessError;
-use linux::virtual_time::internal::Layout;
+use linux::virtual_time::Layout;
 use std::path::{Path, PathBuf};
 
 /// Returns whether a character is common in paths.

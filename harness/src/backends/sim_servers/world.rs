@@ -5,19 +5,16 @@
 //! which files, containers and environment variables the world gets. The loaded world is then advanced until
 //! its controller exits, and its output and warnings are passed on to the user.
 
-use super::databases;
-use super::{compose, environment, paths, setups};
+use super::{compose, databases, environment, paths, setups};
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use linux::disk::outside;
-use linux::virtual_time::Output;
 use linux::virtual_time::containers::Containers;
-use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Recording, Survey, World};
-use live::SimulatedPlatform;
-use live::internal::SimulatedProject;
+use linux::virtual_time::{Layout, Output, PROGRAM, PROJECT, RUN, Recording, Survey, World};
+use live::{SimulatedPlatform, SimulatedProject};
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::ops::Range;

@@ -10,7 +10,7 @@ use cluster::{Cluster, HarnessError, Ports};
 use history::{FaultKind, NodeId};
 use live::ssh::{HostLine, NEEDS_SPARES, NodePorts, Route, SshOptions};
 use live::{LiveCluster, SshPlatform};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 impl HostOptions {
     /// Reads the hosts, and refuses those for which `ssh_config` has an unsupported setting.

@@ -1,8 +1,7 @@
 //! Finds the operations of a history that have tested a kind of fault.
 
 use checkers::FaultSpan;
-use history::internal::CallName;
-use history::{History, NodeId, Phase};
+use history::{CallName, History, NodeId, Phase};
 use std::collections::BTreeSet;
 
 /// The faults of one kind that took effect, in the order of their requests.

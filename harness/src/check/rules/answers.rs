@@ -5,7 +5,7 @@
 //! knows the packets.
 
 use cluster::Orchestration;
-use linux::virtual_time::internal as world;
+use linux::virtual_time as world;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;
 use std::collections::BTreeSet;

@@ -9,7 +9,7 @@ use crate::backends::sim_servers::ASSERTION_TIMES;
 use crate::store::files;
 use checkers::Report;
 use history::{History, NodeId, Phase, Time};
-use linux::virtual_time::internal::AssertionTimes;
+use linux::virtual_time::AssertionTimes;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

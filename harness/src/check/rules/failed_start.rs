@@ -5,7 +5,7 @@ use cluster::{Cluster, HarnessError};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::internal::Definition;
+use systems::Definition;
 
 /// How long the supervisor of a node may take to exit after one of its processes.
 const EXIT_DELAY: Duration = Duration::from_millis(400);

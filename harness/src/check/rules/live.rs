@@ -35,8 +35,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::Variables;
-use systems::internal::Definition;
+use systems::{Definition, Variables};
 
 /// The pause between two runs of a check under faults.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -282,7 +281,7 @@ impl LiveChecks {
         }
 
         let begin = Instant::now();
-        let time = time_for_retries(linux::virtual_time::internal::is_inside());
+        let time = time_for_retries(linux::virtual_time::is_inside());
         while begin.elapsed() < time && !stop.load(Ordering::Relaxed) {
             sleep(PAUSE);
         }

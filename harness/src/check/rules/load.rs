@@ -8,7 +8,7 @@
 //! the probability that all `n` lines fall before the silence is `(before / (before + during))^n`. A silence
 //! counts as evidence only if that probability is at most [`CHANCE`] for every part of the load.
 
-use history::internal::CallName;
+use history::CallName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -41,8 +41,7 @@ pub use suite::log::{
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::claims::{self, Demands};
-use crate::check::extra_input;
-use crate::check::scenario;
+use crate::check::{extra_input, scenario};
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
@@ -55,8 +54,7 @@ use look::Look;
 use serde::Deserialize;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use systems::Variables;
-use systems::internal::Definition;
+use systems::{Definition, Variables};
 
 /// Is appended to the summary of a check that is violated in a run without faults.
 const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
@@ -268,7 +266,7 @@ pub fn with_coverage(
     history: &History,
 ) -> Vec<Report> {
     for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
-        checkers::internal::blame_old_data(&mut anomaly.story);
+        checkers::blame_old_data(&mut anomaly.story);
     }
     super::panic_places::add(&mut reports, &run.path, history);
     reports.extend(fault_reports(test, history));

@@ -20,8 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::command;
-use systems::internal::Definition;
+use systems::{Definition, command};
 
 /// The first pause before the replicas are read again. Each further one is twice as long, because a reading
 /// may be expensive.

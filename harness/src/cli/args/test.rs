@@ -8,8 +8,8 @@ use crate::spec::{
 };
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use linux::disk::internal::DiskModel;
-use live::internal::FirstStart;
+use linux::disk::DiskModel;
+use live::FirstStart;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -275,8 +275,7 @@ fn takes_number(arg: &Arg) -> bool {
 
 /// Returns the name of a known system in normal form. Any other text is a file, and keeps its spelling.
 fn system(text: &str) -> String {
-    let known =
-        systems::names().find(|name| *name == protocols::internal::name_in_catalog(&typed::name(text)));
+    let known = systems::names().find(|name| *name == protocols::name_in_catalog(&typed::name(text)));
     known.unwrap_or(text).to_owned()
 }
 
@@ -311,7 +310,7 @@ fn fault(text: &str) -> String {
 fn place_in_code(fault: &str) -> Option<&str> {
     let (_, trigger) = fault.split_once('@')?;
     let (kind, name) = trigger.split_once(':')?;
-    if history::internal::PLACES_IN_CODE.contains(&typed::name(kind).as_str()) { Some(name) } else { None }
+    if history::PLACES_IN_CODE.contains(&typed::name(kind).as_str()) { Some(name) } else { None }
 }
 
 /// Returns one of the parts of a fault, which `:` and `@` separate, in normal form.

@@ -3,10 +3,9 @@
 use crate::spec::command::without_option;
 use crate::spec::{Target, compose, environment, passwords};
 use cluster::HarnessError;
-use history::suggest;
-use history::typed;
+use history::{suggest, typed};
 use std::path::Path;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The options of `tribunal test` that a variant can have. Any other name is a setting of the system.
 const OPTIONS: [&str; 6] = ["nodes", "bug", "image", "static-binary", "disk-model", "snapshot-every"];

@@ -158,9 +158,9 @@ fn is_conflict(outcome: &Outcome) -> bool {
 fn is_answered(outcome: &Outcome) -> bool {
     match outcome {
         // HTTP services report a failed condition in the body of a success, or as 412.
-        Outcome::Fail(FailReason::Other(why)) => [cluster::internal::CAS_MISMATCH, "status 2", "status 412"]
-            .iter()
-            .any(|prefix| why.starts_with(prefix)),
+        Outcome::Fail(FailReason::Other(why)) => {
+            [cluster::CAS_MISMATCH, "status 2", "status 412"].iter().any(|prefix| why.starts_with(prefix))
+        }
         _ => matches!(
             outcome,
             Outcome::Ok(_) | Outcome::Fail(FailReason::Mismatch { .. } | FailReason::NotHeld)

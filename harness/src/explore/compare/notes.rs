@@ -10,10 +10,10 @@ use crate::spec::environment::{Environment, has_simulated_hardware};
 use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::setup;
 use crate::store::run_directory::TestFile;
-use cluster::internal::Retry;
+use cluster::Retry;
 use history::CallKind;
 use std::collections::BTreeSet;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Returns the nodes, the target, the load, the number of runs and the `common` environment, in words.
 pub fn conditions(
@@ -146,8 +146,7 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
     let has_system = |names: &[&str]| columns.iter().any(|prepared| names.contains(&&*prepared.file.system));
     let has_several_rates = columns.windows(2).any(|pair| pair[0].file.rate != pair[1].file.rate);
     let places_leader = columns.iter().any(|PreparedColumn { spec, file, .. }| {
-        let has_no_single_leader =
-            protocols::internal::is_leaderless(&file.system) || file.system == "sharded";
+        let has_no_single_leader = protocols::is_leaderless(&file.system) || file.system == "sharded";
         let layout = Environment::of(spec).ok().flatten().and_then(|stated| stated.layout);
         has_no_single_leader && layout.is_some_and(|layout| layout.leader.is_some())
     });
@@ -225,7 +224,7 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
         }
     }
     if columns.iter().any(|PreparedColumn { column, file, .. }| {
-        workload::needs_transactions(column) && protocols::internal::is_leaderless(&file.system)
+        workload::needs_transactions(column) && protocols::is_leaderless(&file.system)
     }) {
         notes.push("2PC, 3PC and Paxos Commit keep each key on one node, without a replica, so its operations fail with that node. Every node coordinates some transactions.".to_owned());
     }

@@ -9,12 +9,11 @@ use crate::spec::scenario::{EXTENSION, Source};
 use crate::spec::{Faults, Input, TestSpec, environment};
 use checkers::Verdict;
 use cluster::HarnessError;
-use history::suggest;
-use history::{Fault, FaultKind, NodeId, Rng, Time};
+use history::{Fault, FaultKind, NodeId, Rng, Time, suggest};
 use nemesis::{Action, Plan, ResolveContext, Selection, Selector};
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The row whose faults come from the options, as those of `tribunal test` do.
 pub const RANDOM: &str = "random";
@@ -312,7 +311,7 @@ mod tests {
     #[test]
     fn a_scenario_is_marked_if_its_system_does_not_promise_to_survive_it() {
         let outside = |name: &str| {
-            let system = systems::internal::find(name).unwrap();
+            let system = systems::find(name).unwrap();
             let mut all = select(&[ALL.to_owned()]).unwrap();
             all.retain(|scenario| scenario.apply(&TestSpec::new(name), &system, 5).unwrap().1);
             all.into_iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(" ")
@@ -329,8 +328,7 @@ mod tests {
             "# Two nodes\r\n[[1, \"kill:leader+follower\"], [20, \"repair:kill\"]]",
             Steps::Plan,
         );
-        let (spec, is_outside) =
-            two.apply(&TestSpec::new("vr"), &systems::internal::find("vr").unwrap(), 5).unwrap();
+        let (spec, is_outside) = two.apply(&TestSpec::new("vr"), &systems::find("vr").unwrap(), 5).unwrap();
         assert_eq!((&*two.title, spec.time_limit.as_secs(), is_outside), ("Two nodes", 23, true));
     }
 }

@@ -6,7 +6,7 @@
 use super::column::Column;
 use crate::spec::command::has_option;
 use crate::spec::setup::{documented_level, supports};
-use protocols::internal::commits_across_nodes;
+use protocols::commits_across_nodes;
 
 /// The workload whose transactions write keys of several nodes.
 const COMMIT: &str = "commit";

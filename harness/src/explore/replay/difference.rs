@@ -6,7 +6,7 @@ use crate::run::RunResult;
 use crate::store::run_directory::RunDirectory;
 use checkers::Report;
 use history::History;
-use linux::virtual_time::internal::REVISION;
+use linux::virtual_time::REVISION;
 use std::collections::BTreeSet;
 
 /// The recorded run that a repetition is compared with. Its directory is resolved before the repetition

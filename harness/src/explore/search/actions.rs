@@ -7,8 +7,7 @@
 
 use super::place_kind::PlaceKind;
 use cluster::Roles;
-use history::internal::PlaceTrigger;
-use history::{FaultKind, NodeId, Rng};
+use history::{FaultKind, NodeId, PlaceTrigger, Rng};
 use nemesis::{Intent, Selector, Strike};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -12,7 +12,7 @@ use super::strategies;
 use super::tuning::Tuning;
 use crate::spec::faults::strikes::is_blind;
 use history::{NodeId, Rng};
-use linux::virtual_time::internal::Depth;
+use linux::virtual_time::Depth;
 use nemesis::Strike;
 
 /// The largest total size of the strikes of a run. They are passed as one command-line argument, which Linux

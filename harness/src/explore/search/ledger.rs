@@ -11,7 +11,7 @@ use super::actions::Action;
 use super::aim::Aim;
 use super::record::{Record, Run, Tally};
 use crate::run::places::Explored;
-use linux::virtual_time::internal::{Catalogued, Depth, Survey, Visit};
+use linux::virtual_time::{Catalogued, Depth, Survey, Visit};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A place that a run reaches within so many milliseconds, and before any fault, is taken to recur all the

@@ -41,7 +41,7 @@ use crate::run::places::Explored;
 use crate::spec::faults::strikes::NONE;
 use crate::spec::suite::Baseline;
 use history::Rng;
-use linux::virtual_time::internal::Depth;
+use linux::virtual_time::Depth;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Chooses the runs of one search on one machine.

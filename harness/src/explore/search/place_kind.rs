@@ -1,6 +1,6 @@
 //! The kinds of places. A corpus stores a place as text, `KIND:NAME`.
 
-use history::internal::PLACES_OF_ROLES;
+use history::PLACES_OF_ROLES;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlaceKind {

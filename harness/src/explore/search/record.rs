@@ -1,7 +1,7 @@
 //! What a run adds to the knowledge of a search. These are the lines of a corpus.
 
 use super::actions::Action;
-use linux::virtual_time::internal::{Catalogued, Visit};
+use linux::virtual_time::{Catalogued, Visit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@ use super::actions::Action;
 use super::coverage::{self, Coverage};
 use super::*;
 use cluster::Roles;
-use linux::virtual_time::internal::{Catalogued, Survey, Visit};
+use linux::virtual_time::{Catalogued, Survey, Visit};
 use nemesis::{Registry, Strike};
 
 /// The first run that reaches the place `rename:rare`. Every fifth one does.

@@ -7,9 +7,8 @@
 
 use crate::report::count::counted;
 use crate::run::{Test, extension};
-use crate::spec::environment;
 use crate::spec::operations::Operations;
-use crate::spec::{Faults, Input, TestSpec, faults};
+use crate::spec::{Faults, Input, TestSpec, environment, faults};
 use crate::store::run_directory::TestFile;
 use history::{Call, Fault, FaultKind, History, NodeId, Time};
 use nemesis::{Action, Need, Step, Strike, describe};
@@ -439,8 +438,7 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::internal::End;
-    use history::{Key, Link};
+    use history::{End, Key, Link};
     use serde_json::json;
     use workloads::ScheduledCall;
 

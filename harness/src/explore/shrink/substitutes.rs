@@ -16,7 +16,7 @@ use crate::spec::scenario::classics::{self, Classic};
 use crate::spec::{TestSpec, setup};
 use history::{Event, Fault, FaultKind, History, Phase, Time};
 use nemesis::{Registry, Step, Strike};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The number of seeds with which ordinary faults are tried.
 const SEEDS: u32 = 3;

@@ -11,7 +11,7 @@
 use cluster::Roles;
 use history::NodeId;
 use history::wildcards::matches_pattern;
-use linux::net::internal::{Protocol, Request};
+use linux::net::{Protocol, Request};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

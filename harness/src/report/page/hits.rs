@@ -2,7 +2,7 @@
 
 use crate::store::evidence;
 use history::{History, NodeId};
-use linux::net::internal::Request;
+use linux::net::Request;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

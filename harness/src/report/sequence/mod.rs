@@ -15,7 +15,7 @@ pub use servers::{Traffic, is_about_nodes, readable};
 use super::course::Sources;
 use crate::store::files;
 use checkers::Anomaly;
-use cluster::internal::Traced;
+use cluster::Traced;
 use history::Time;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,7 @@ use super::{CLIENTS, Row, RowKind};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::course::Sources;
 use crate::report::fault_words;
-use cluster::internal::{Activity, Traced};
+use cluster::{Activity, Traced};
 use history::wording::shortened;
 use history::{FaultKind, NodeId, Time};
 use std::collections::BTreeSet;

@@ -9,9 +9,8 @@
 //! that belong to other operations are replaced by `…`.
 
 use super::subject::{Subject, Topic};
-use cluster::internal::{Activity, Traced};
-use history::Time;
-use history::wording;
+use cluster::{Activity, Traced};
+use history::{Time, wording};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

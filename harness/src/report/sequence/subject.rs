@@ -6,7 +6,7 @@
 
 use crate::report::course::Sources;
 use checkers::Anomaly;
-use cluster::internal::{Activity, Traced};
+use cluster::{Activity, Traced};
 use history::{Call, Event, Mop, Op, Outcome, Reply, Time, Value};
 use regex::Regex;
 use std::collections::BTreeSet;

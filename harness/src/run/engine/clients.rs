@@ -1,10 +1,8 @@
 //! The clients of a run, each with at most one open call.
 
 use super::late_calls::LateCalls;
-use cluster::internal::Zones;
-use cluster::{Cluster, HarnessError};
-use history::internal::CallName;
-use history::{Call, NodeId, Outcome, ProcessId, Rng};
+use cluster::{Cluster, HarnessError, Zones};
+use history::{Call, CallName, NodeId, Outcome, ProcessId, Rng};
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Balance;

@@ -1,6 +1,6 @@
 //! Keeps results out of the history that would make it unreadable.
 
-use cluster::internal::TOO_LARGE;
+use cluster::TOO_LARGE;
 use history::{MopResult, Reply};
 
 /// The size of the longest result in a history, in bytes. With its event it must fit into a line of 16 MiB.

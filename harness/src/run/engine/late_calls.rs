@@ -7,8 +7,7 @@
 //! The main loop, not the cluster, times out calls that may be answered late. So `--late-answers` works on
 //! all targets, and the generator of the main phase sees only the timeout.
 
-use history::internal::CallName;
-use history::{ProcessId, Time};
+use history::{CallName, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

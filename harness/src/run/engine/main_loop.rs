@@ -8,8 +8,9 @@
 use super::part::{Notice, Part};
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use cluster::{ClusterEvent, HarnessError};
-use history::internal::Fact;
-use history::{Call, Event, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
+use history::{
+    Call, Event, Fact, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason,
+};
 use nemesis::{Due, Executor, Plan};
 use std::time::Duration;
 use workloads::{Context, GeneratorStep, Workload};

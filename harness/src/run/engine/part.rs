@@ -9,8 +9,7 @@
 
 use super::state::State;
 use cluster::HarnessError;
-use history::internal::{CallName, Fact};
-use history::{Call, Event, Fault, Injection, MessageKind, Outcome, Time};
+use history::{Call, CallName, Event, Fact, Fault, Injection, MessageKind, Outcome, Time};
 use nemesis::{ClusterView, Executor, Step};
 
 /// A feature of a run. The engine calls each hook of all parts, in their order. By default a hook does

@@ -11,7 +11,7 @@ use crate::store::run_directory::RunDirectory;
 use cluster::{Abilities, HarnessError};
 use history::{Fault, Rng, Time};
 use nemesis::{Action, Executor, Plan};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The moments at which a test continues with another seed.
 #[derive(Debug)]

@@ -32,8 +32,7 @@ use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
-use systems::Variables;
-use systems::internal::SystemSpec;
+use systems::{SystemSpec, Variables};
 
 /// The variable with the run directory, for the command of `tribunal up`.
 pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";
@@ -358,7 +357,7 @@ impl ByHand {
     fn repairs(&self, caller: &Caller, kind: FaultKind) -> Vec<Fault> {
         let mut scopes = self.earlier.iter().filter_map(|other| other.scope.as_ref());
         let has_others = self.staying.contains(&kind) || scopes.any(|kinds| kinds.contains(&kind));
-        if !has_others || !live::internal::is_repaired_alone(kind) {
+        if !has_others || !live::is_repaired_alone(kind) {
             return vec![Fault::Repair { kind }];
         }
 

@@ -6,7 +6,7 @@ use checkers::own_model::Interruption;
 use cluster::{Abilities, HarnessError};
 use history::{Call, Rng, Time};
 use nemesis::{Intent, Registry, Step};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Makes a write to the database fail just before the request of an experiment that needs it.
 pub struct Interruptions {

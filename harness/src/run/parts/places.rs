@@ -15,9 +15,10 @@
 use crate::run::engine::{Notice, Part, State};
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
-use history::internal::{PLACES_OF_ROLES, SYNC_BEGINS};
-use history::{Event, FaultKind, History, Injection, MessageKind, NodeId, Phase, Time};
-use linux::virtual_time::internal::{Request, Survey, Visit, is_inside};
+use history::{
+    Event, FaultKind, History, Injection, MessageKind, NodeId, PLACES_OF_ROLES, Phase, SYNC_BEGINS, Time,
+};
+use linux::virtual_time::{Request, Survey, Visit, is_inside};
 use nemesis::{ClusterView, Executor, Registry, Strike};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -14,7 +14,7 @@ use checkers::{Budget, Report};
 use cluster::HarnessError;
 use history::{History, Rng};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use workloads::{Settings, Workload};
 
 impl Resolved {
@@ -87,7 +87,7 @@ impl Resolved {
     pub fn patience(&self) -> Option<Duration> {
         let SystemSpec::Defined(definition) = &self.system else { return None };
         let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
-        if self.checks_recovery() && linux::virtual_time::internal::is_inside() {
+        if self.checks_recovery() && linux::virtual_time::is_inside() {
             Some(recovery::PATIENCE.max(start))
         } else {
             None

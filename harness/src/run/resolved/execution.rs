@@ -21,12 +21,12 @@ use crate::store::observations::Observer;
 use crate::store::run_directory::RunDirectory;
 use cluster::{Cluster, HarnessError};
 use history::{Rng, Time};
-use linux::virtual_time::internal::Depth;
+use linux::virtual_time::Depth;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The time limits of repairs and of the final phase in real time.
 const HEAL_LIMIT: Duration = Duration::from_secs(15);

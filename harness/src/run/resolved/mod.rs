@@ -23,15 +23,14 @@ use crate::spec::rules::Check;
 use crate::spec::scenario::Scenario;
 use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::ApplicationFacts;
-use cluster::internal::Zones;
-use cluster::{Abilities, HarnessError};
+use cluster::{Abilities, HarnessError, Zones};
 use history::{FaultKind, Rng};
-use live::internal::FirstStart;
+use live::FirstStart;
 use nemesis::Strike;
 use protocols::Bug;
 use std::path::Path;
 use std::sync::Arc;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use workloads::Workload;
 
 /// A validated test, with the values that its seed has chosen.

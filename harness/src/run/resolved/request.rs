@@ -9,8 +9,8 @@ use cluster::HarnessError;
 use history::{MessageKind, Rng};
 use nemesis::{Effect, FaultType, Need, describe};
 use std::path::{Path, PathBuf};
+use systems::SystemSpec;
 use systems::drivers::RunFacts;
-use systems::internal::SystemSpec;
 use workloads::own::NONE;
 use workloads::{Generator, Settings};
 

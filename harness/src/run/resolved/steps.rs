@@ -14,12 +14,11 @@ use crate::spec::{
     Faults, Operations, TestSpec, api, first_start, passwords, preset, programs, setup, suite, swarm,
 };
 use crate::store::run_directory::ApplicationFacts;
-use cluster::HarnessError;
-use cluster::internal::Zones;
+use cluster::{HarnessError, Zones};
 use history::Rng;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use workloads::own::NONE;
 use workloads::{Schedule, Workload};
 

@@ -3,10 +3,9 @@
 use crate::spec::environment::{Environment, refused};
 use crate::spec::faults::has_elected_leaders;
 use crate::spec::{programs, scenario};
-use cluster::HarnessError;
-use cluster::internal::Zones;
+use cluster::{HarnessError, Zones};
 use std::sync::Arc;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Returns the zones of a cluster with these numbers of nodes and clients; `None` if there is only one.
 ///

@@ -2,8 +2,7 @@
 
 use super::{Environment, items, parse, refused};
 use crate::spec::TestSpec;
-use cluster::HarnessError;
-use cluster::internal::{Layout, Zone};
+use cluster::{HarnessError, Layout, Zone};
 use history::NodeId;
 
 /// The size of a cluster.

@@ -17,13 +17,12 @@ pub use items::{DRAWN, ONE_ZONE, with_files_read, without_replaced};
 pub use parse::SETTINGS;
 
 use super::TestSpec;
-use cluster::HarnessError;
-use cluster::internal::{Layout, Zones};
+use cluster::{HarnessError, Layout, Zones};
 use history::NodeId;
-use sim::internal::Hardware;
+use sim::Hardware;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 const DEFAULT_ROUND_TRIP: Duration = Duration::from_micros(500);
 const DEFAULT_SYNC: Duration = Duration::from_millis(1);

@@ -3,9 +3,8 @@
 use super::Environment;
 use super::items::{self, DRAWN, ONE_ZONE, THREE_REGIONS};
 use crate::spec::values;
-use cluster::internal::{Layout, Zone};
-use history::suggest;
-use history::typed;
+use cluster::{Layout, Zone};
+use history::{suggest, typed};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

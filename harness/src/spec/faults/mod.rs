@@ -21,12 +21,11 @@ pub use tolerated::{DEFAULT_FAULTS, with_rate_of_applications};
 
 use super::TestSpec;
 use cluster::HarnessError;
-use history::internal::{ANY_PLACE, CallTrigger, Trigger};
-use history::{AwaitedEvent, Event, Fault, History, Phase, Rng, Time};
+use history::{ANY_PLACE, AwaitedEvent, CallTrigger, Event, Fault, History, Phase, Rng, Time, Trigger};
 use nemesis::{Registry, Request, Step};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The name of the file in the run directory with a copy of the nemesis file.
 pub const NEMESIS_FILE: &str = "nemesis.toml";
@@ -53,7 +52,7 @@ pub fn registry(system: &SystemSpec) -> Registry {
 /// reports no leader, or each of its nodes coordinates some operations.
 pub fn has_elected_leaders(system: &SystemSpec) -> bool {
     system.reports_leader()
-        && !matches!(system, SystemSpec::Protocol(info) if protocols::internal::is_leaderless(info.name))
+        && !matches!(system, SystemSpec::Protocol(info) if protocols::is_leaderless(info.name))
 }
 
 /// Refuses faults that select the leader of a system that reports none.

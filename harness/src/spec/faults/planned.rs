@@ -18,12 +18,11 @@ use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
 use crate::spec::themes::Theme;
 use cluster::{Abilities, HarnessError};
-use history::internal::{End, Trigger};
-use history::{FaultKind, Rng};
+use history::{End, FaultKind, Rng, Trigger};
 use nemesis::{Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The default average duration of a fault.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);

@@ -12,7 +12,7 @@ use cluster::Abilities;
 use history::{Fault, FaultKind, History, NodeId};
 use nemesis::{Intent, Request, Selector};
 use std::collections::BTreeSet;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// After these faults, a system that keeps its data safe may still wait for an operator, or for its clock.
 const LASTING: [FaultKind; 4] = [FaultKind::Damage, FaultKind::Disk, FaultKind::Members, FaultKind::Clock];

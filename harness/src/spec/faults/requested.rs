@@ -7,12 +7,10 @@ use super::registry;
 use crate::backends::interface::Disks;
 use crate::spec::{Faults, Input, TestSpec, preset};
 use cluster::HarnessError;
-use history::internal::Trigger;
-use history::suggest;
-use history::{FaultKind, MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng, Trigger, suggest};
 use nemesis::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
 use std::path::Path;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The parsed form of [`Faults`].
 #[derive(Debug, Clone)]
@@ -183,7 +181,7 @@ impl RequestedFaults {
 
     /// Returns whether a fault may wait for a place in a program: a function, a system call or a log line.
     pub fn has_places(&self, spec: &TestSpec) -> bool {
-        matches!(spec.first_start, Some(live::internal::FirstStart::Killed(_)))
+        matches!(spec.first_start, Some(live::FirstStart::Killed(_)))
             || !spec.strikes.is_empty()
             || self.awaits(|trigger| matches!(trigger, Trigger::Place(_)))
     }

@@ -7,9 +7,9 @@ use super::registry;
 use crate::spec::TestSpec;
 use cluster::HarnessError;
 use history::{Fault, FaultKind, Rng, Time};
-use linux::net::internal::{Failures, Status, Tampering};
+use linux::net::{Failures, Status, Tampering};
 use nemesis::{Intent, Plan, Request, Selector, Step};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The value for a run in which no request fails.
 pub const NONE: &str = "none";
@@ -65,7 +65,7 @@ fn failure_of(fault: Request) -> Option<Failure> {
 
     let parameters = intent.parameters.clone().drawn(&mut Rng::new(0));
     match (Intent { parameters, ..intent }).record(Vec::new()) {
-        Fault::Request { variant, .. } => live::internal::failure_of(&variant).ok(),
+        Fault::Request { variant, .. } => live::failure_of(&variant).ok(),
         _ => None,
     }
 }

@@ -9,9 +9,9 @@ use super::registry;
 use crate::spec::TestSpec;
 use cluster::HarnessError;
 use history::{Event, Fault, History, NodeId, Time};
-use linux::virtual_time::internal::Ambush;
+use linux::virtual_time::Ambush;
 use nemesis::{Registry, Strike};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The value of `--strike` for a run without strikes that otherwise equals a run with them.
 pub const NONE: &str = "none";

@@ -18,7 +18,7 @@ fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, 
     faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
     let support = Abilities { faults, ..Abilities::default() };
 
-    let system = systems::internal::find(system)?;
+    let system = systems::find(system)?;
     let rng = Rng::new(seed);
     let requested = RequestedFaults::parse(&args, &system, 5, &rng)?;
     FaultPlanner { spec: &args, system: &system, nodes: 5, support: &support }.plan(&requested, &rng)
@@ -26,7 +26,7 @@ fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, 
 
 fn requested(faults: Faults) -> RequestedFaults {
     let spec = TestSpec { faults, ..TestSpec::new("etcd-admin") };
-    RequestedFaults::parse(&spec, &systems::internal::find(&spec.system).unwrap(), 9, &Rng::new(1)).unwrap()
+    RequestedFaults::parse(&spec, &systems::find(&spec.system).unwrap(), 9, &Rng::new(1)).unwrap()
 }
 
 fn list(text: &str) -> Faults {
@@ -136,7 +136,7 @@ fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
     std::fs::write(&path, format!("faults = {faults:?}")).unwrap();
 
     let spec = TestSpec { faults: Faults::read_file(&path).unwrap(), ..TestSpec::new("raft") };
-    let system = systems::internal::find("raft").unwrap();
+    let system = systems::find("raft").unwrap();
     let rng = Rng::new(1);
     let support =
         Abilities { faults: FaultKind::BASIC.map(|kind| (kind, Ok(()))).into(), ..Abilities::default() };

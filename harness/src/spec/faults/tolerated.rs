@@ -15,7 +15,7 @@ use nemesis::{
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The default faults, as far as the system tolerates them and the target supports them.
 pub const DEFAULT_FAULTS: [FaultKind; 4] =

@@ -12,7 +12,7 @@ use history::{FaultKind, NodeId, Rng};
 use nemesis::{Intent, Selection, Selector};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The smallest cluster that has a majority after the loss of a node.
 const FEWEST_NODES: u16 = 3;
@@ -65,9 +65,7 @@ fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
         (Family::Consensus, _) if has_elected_leaders(system) => Ok(()),
         (Family::Consensus, SystemSpec::Protocol(_)) => Err(format!("{name} elects no leader")),
         (Family::Consensus, SystemSpec::Defined(_)) => Err(format!("{name} has no leader probe")),
-        (Family::Commit, SystemSpec::Protocol(_)) if protocols::internal::commits_across_nodes(name) => {
-            Ok(())
-        }
+        (Family::Commit, SystemSpec::Protocol(_)) if protocols::commits_across_nodes(name) => Ok(()),
         (Family::Commit, SystemSpec::Defined(_)) if !system.reports_leader() => Ok(()),
         (Family::Commit, _) => Err(format!("{name} is no commit protocol")),
     }

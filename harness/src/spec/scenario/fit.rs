@@ -5,13 +5,11 @@ use super::{ALL, Length, Line, Mistake, Nodes, Pick, Scenario, Step, Target, Wai
 use crate::spec::faults::{has_elected_leaders, registry};
 use crate::spec::rules::Rules;
 use crate::spec::{TestSpec, guarantees, setup};
-use history::internal::CallName;
-use history::suggest;
-use history::{Call, CallKind, Mop, NodeId, Rng};
+use history::{Call, CallKind, CallName, Mop, NodeId, Rng, suggest};
 use nemesis::{Plan, Registry};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use workloads::Workload;
 
 /// The workloads from which one is chosen if the default one lacks a call of the scenario.

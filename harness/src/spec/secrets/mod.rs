@@ -35,7 +35,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::OnceLock;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Replaces each byte of a secret. The length stays, so that files can be masked in place, also on a full
@@ -308,6 +308,6 @@ impl Secrets {
         for (number, password) in passwords.iter().enumerate() {
             spec.set.push(super::Setting(format!("password_{number}={password}")));
         }
-        Secrets::of(&spec, &systems::internal::find("raft").unwrap())
+        Secrets::of(&spec, &systems::find("raft").unwrap())
     }
 }

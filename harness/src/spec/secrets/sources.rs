@@ -5,15 +5,14 @@ use super::lookalikes::{is_common, is_public};
 use super::placeholders::{OF_DEFINITION, has_placeholder};
 use super::{Kind, Secret, compose, named_file};
 use crate::backends::interface::secret::{self, HIDDEN};
-use crate::spec::TestSpec;
-use crate::spec::named_files;
 use crate::spec::passwords::{self, CLIENT_PREFIX, SETTING_PREFIX, variable};
 use crate::spec::secret_forms::{last_word, length_of_quoted, secrets_in};
-use linux::virtual_time::internal::is_inside;
+use crate::spec::{TestSpec, named_files};
+use linux::virtual_time::is_inside;
 use std::collections::BTreeSet;
 use std::env;
 use std::path::Path;
-use systems::internal::{Definition, SystemSpec};
+use systems::{Definition, SystemSpec};
 use toml::Value;
 
 /// The size of the largest file that is searched for secrets, in bytes.

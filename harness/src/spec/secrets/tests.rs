@@ -58,7 +58,7 @@ fn project(files: &[(&str, &str)]) -> tempfile::TempDir {
 
 fn secrets_of(definition: &std::path::Path) -> Secrets {
     let spec = TestSpec::new(definition.to_str().unwrap());
-    Secrets::of(&spec, &systems::internal::find(&spec.system).unwrap())
+    Secrets::of(&spec, &systems::find(&spec.system).unwrap())
 }
 
 #[test]

@@ -6,7 +6,7 @@
 
 use crate::store::files;
 use history::{NodeId, Time};
-use linux::virtual_time::internal::LOG_TIMES;
+use linux::virtual_time::LOG_TIMES;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;

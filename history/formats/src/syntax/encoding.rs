@@ -23,7 +23,6 @@ const MAX_PIPED_TEXT: u64 = 64 << 20;
 ///
 /// # Errors
 /// If it is a directory, cannot be read, or has another encoding. The caller adds the name of the file.
-#[doc(hidden)]
 pub fn read_text(path: &Path) -> Result<String, String> {
     if path.is_dir() {
         return Err("it is a directory: name the file itself".to_owned());

@@ -1,7 +1,6 @@
 //! The clients as an end of a [`Link`], which has only ids of nodes: they get an id that no node has.
 
-use crate::internal::End;
-use crate::{Link, NodeId};
+use crate::{End, Link, NodeId};
 
 impl NodeId {
     /// All clients together, as one end of a [`Link`] that is cut. It is no node.
@@ -22,13 +21,11 @@ impl From<End> for NodeId {
 
 impl Link {
     /// Creates the link from one end to another.
-    #[doc(hidden)]
     pub fn between(from: End, to: End) -> Link {
         Link { from: from.into(), to: to.into() }
     }
 
     /// Returns the sending and the receiving end.
-    #[doc(hidden)]
     pub fn ends(&self) -> [End; 2] {
         [self.from.into(), self.to.into()]
     }

@@ -1,8 +1,7 @@
 //! Triggers as [`AwaitedEvent`]s: a line in the log of a node, or a system call, appears as a message with
 //! the name of its trigger.
 
-use crate::AwaitedEvent;
-use crate::internal::{ANY_PLACE, LogTrigger, Trigger};
+use crate::{ANY_PLACE, AwaitedEvent, LogTrigger, Trigger};
 
 impl From<Trigger> for AwaitedEvent {
     fn from(trigger: Trigger) -> AwaitedEvent {

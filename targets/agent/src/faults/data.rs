@@ -36,7 +36,6 @@ struct DataFile {
 
 impl DataDirectory {
     /// The names of the snapshots beside a data directory.
-    #[doc(hidden)]
     pub const SNAPSHOTS: [&str; 2] = [COPY, BEFORE];
 
     /// Creates the representation of the data directory at this path. Nothing is read or written yet.

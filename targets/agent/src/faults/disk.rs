@@ -1,8 +1,7 @@
 //! The disk of the node's data, which may be a lossy disk: a FUSE file system that can lose unsynced data.
 
 use crate::protocol::{DiskAnswer, DiskRequest};
-use linux::disk::internal::DiskModel;
-use linux::disk::{self, DiskCounters, DiskFaults, LossyDisk, NameDurability};
+use linux::disk::{self, DiskCounters, DiskFaults, DiskModel, LossyDisk, NameDurability};
 use std::fs;
 use std::path::{Path, PathBuf};
 

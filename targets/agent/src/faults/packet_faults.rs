@@ -5,8 +5,9 @@
 //! never affected.
 
 use crate::protocol::SourceFaults;
-use linux::net::internal::Silence;
-use linux::net::{FrameCounts, Impairment, InputFilter, Namespace, NetError, explain, is_privileged};
+use linux::net::{
+    FrameCounts, Impairment, InputFilter, Namespace, NetError, Silence, explain, is_privileged,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 

@@ -38,7 +38,6 @@ fn address_space() -> Option<u64> {
 }
 
 /// The cgroups around a process that limit its memory, each with its limit in bytes.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct MemoryLimits(Vec<(PathBuf, u64)>);
 

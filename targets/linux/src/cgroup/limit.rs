@@ -153,7 +153,6 @@ impl AppliedLimit {
     ///
     /// # Errors
     /// If the cgroup no longer exists.
-    #[doc(hidden)]
     pub fn baseline(&self) -> Result<CgroupStats, CgroupError> {
         let CgroupStats { throttled, failures, .. } = self.stats_before;
         Ok(CgroupStats { throttled, failures, ..self.stats()? })

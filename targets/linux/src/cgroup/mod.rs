@@ -20,9 +20,7 @@ mod saved_settings;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use available_memory::MemoryLimits;
-pub use available_memory::available_memory;
+pub use available_memory::{MemoryLimits, available_memory};
 pub use error::CgroupError;
 pub use hierarchy::{find, thaw};
 pub use limit::{AppliedLimit, CgroupStats, Limit};

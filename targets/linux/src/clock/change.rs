@@ -18,7 +18,6 @@ pub struct Shift {
 
 impl Shift {
     /// Returns whether the clock shows the true time, and will go on to.
-    #[doc(hidden)]
     pub fn is_true(self) -> bool {
         self.ahead_ns == 0 && self.rate_ppm == TRUE_RATE
     }

@@ -68,6 +68,8 @@ pub(crate) use {clock_offset::ClockOffset, host::read as read_host};
 
 pub use change::{ClockChange, Jump, Shift};
 pub use error::ClockError;
+#[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
+pub use handler::clock_handler;
 pub use host::kernel_time;
 pub use observer::{ClockObserver, Times};
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
@@ -75,18 +77,11 @@ pub use probe::check_support;
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
 pub use skew::Skew;
 #[cfg(not(any(target_arch = "aarch64", target_arch = "x86_64")))]
+pub use unsupported::clock_handler;
+#[cfg(not(any(target_arch = "aarch64", target_arch = "x86_64")))]
 pub use unsupported::{Skew, check_support};
 
 use serde::{Deserialize, Serialize};
-
-/// What only the other crates of Tribunal use.
-#[doc(hidden)]
-pub mod internal {
-    #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
-    pub use super::handler::clock_handler;
-    #[cfg(not(any(target_arch = "aarch64", target_arch = "x86_64")))]
-    pub use super::unsupported::clock_handler;
-}
 
 /// How the clocks of a process differ from the true ones, those of the machine, at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

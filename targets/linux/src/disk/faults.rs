@@ -5,8 +5,7 @@
 //! all unsynced data, or *tears* it: then a random part survives.
 
 use super::durability::DiskModel;
-use history::internal::FIRST_START_LOSSES;
-use history::{DiskFault, Evidence, Rng, Unsynced, fact};
+use history::{DiskFault, Evidence, FIRST_START_LOSSES, Rng, Unsynced, fact};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -31,7 +30,6 @@ pub struct DiskFaults {
     pub sync_delay: Duration,
 }
 
-#[doc(hidden)]
 impl From<DiskFault> for DiskFaults {
     fn from(fault: DiskFault) -> DiskFaults {
         let healthy = DiskFaults::default();
@@ -145,7 +143,6 @@ pub struct PowerCut {
 impl DiskCounters {
     /// Describes what a fault has done since the counters were `before`; `None` if it has affected no
     /// request.
-    #[doc(hidden)]
     pub fn effect_since(&self, before: &DiskCounters) -> Option<Evidence> {
         match (
             self.errors.saturating_sub(before.errors),

@@ -16,12 +16,10 @@ use super::names::NameDurability;
 use super::volume::{Volume, is_root};
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Notifier, SessionACL};
 use history::Rng;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fmt, io, thread};
 
 /// How many requests are served at once: requests that wait for the real disk must not block the others.
 const THREADS: usize = 4;
@@ -89,7 +87,6 @@ impl LossyDisk {
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
-    #[doc(hidden)]
     pub fn set_model(&self, model: DiskModel) -> Result<(), DiskError> {
         self.invalidate_cache()?;
         self.volume.set_model(model).map_err(DiskError::at("write the unsynced data of", &self.at))
@@ -100,14 +97,12 @@ impl LossyDisk {
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
-    #[doc(hidden)]
     pub fn set_off(&self, is_off: bool) -> Result<(), DiskError> {
         self.volume.set_off(is_off).map_err(DiskError::at("simulate a power cut of", &self.at))
     }
 
     /// Returns the first error that the disk itself has had, such as a lack of space in the backing
     /// directory.
-    #[doc(hidden)]
     pub fn failure(&self) -> Option<String> {
         self.volume.state().failure.as_ref().map(|(_, why)| why.clone())
     }
@@ -147,7 +142,6 @@ impl LossyDisk {
     }
 
     /// Returns whether the disk has a regular file, durable or not.
-    #[doc(hidden)]
     pub fn holds_files(&self) -> bool {
         self.volume.holds_files()
     }

@@ -37,7 +37,6 @@ mod mappings;
 #[cfg(target_arch = "x86_64")]
 mod mirror;
 mod names;
-#[doc(hidden)]
 pub mod outside;
 mod probe;
 mod state;
@@ -48,21 +47,15 @@ mod volume;
 mod whole_syncs;
 
 pub use corruption::{FlippedBit, flip_bit, flip_bit_within, restore, snapshot, truncate};
+pub use durability::DiskModel;
 pub use error::DiskError;
-pub use faults::{DiskCounters, DiskFaults, PowerCutLosses};
+pub use faults::{DiskCounters, DiskFaults, PowerCut, PowerCutLosses};
 pub use leftovers::{force_unmount, is_visible_to, leftovers, remove_leftovers, unmount_leftover};
 pub use lossy::LossyDisk;
+#[cfg(target_arch = "x86_64")]
+pub use mirror::PendingSync;
+#[cfg(target_arch = "x86_64")]
+pub(crate) use mirror::{Change, FileId, Mirror, Occupied, Place, id_of};
 pub use names::NameDurability;
 pub use probe::{check_support, check_support_at, remove_probes};
-
-/// What only the other crates of Tribunal use.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::durability::DiskModel;
-    pub use super::faults::PowerCut;
-    #[cfg(target_arch = "x86_64")]
-    pub use super::mirror::PendingSync;
-    #[cfg(target_arch = "x86_64")]
-    pub(crate) use super::mirror::{Change, FileId, Mirror, Occupied, Place, id_of};
-    pub use super::whole_syncs::{sync_handler, sync_lossy_disk};
-}
+pub use whole_syncs::{sync_handler, sync_lossy_disk};

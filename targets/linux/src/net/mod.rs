@@ -46,26 +46,21 @@ pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;
 pub use isolated_process::IsolatedProcess;
+pub use isolated_process::{gain_right_to_mount, replace_file};
 pub use links::{End, Links, Mac};
+pub use names::{NameFault, NameTap, Query};
 pub use namespace::Namespace;
 pub use netlink::NetError;
 pub use probe::{check_support, explain};
+pub use request_tap::RequestTap;
+pub use requests::{
+    Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering, Transcript,
+    Witness, recognise,
+};
+pub use silence::Silence;
 pub use table::Traffic;
+pub use tcp_sockets::{TcpSocket, TcpSockets};
 #[cfg(target_arch = "x86_64")]
 pub(crate) use user::advice;
 pub use user::{enter_user_namespace, is_privileged};
 pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
-
-/// What only the other crates of Tribunal use.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::isolated_process::{gain_right_to_mount, replace_file};
-    pub use super::names::{NameFault, NameTap, Query};
-    pub use super::request_tap::RequestTap;
-    pub use super::silence::Silence;
-    pub use super::tcp_sockets::{TcpSocket, TcpSockets};
-    pub use requests::{
-        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering,
-        Transcript, Witness, recognise,
-    };
-}

@@ -16,7 +16,6 @@
 //! * A *world* is a whole test in virtual time: several sandboxes, called *machines*, on a simulated network.
 //! * A *channel* is a socket pair that stands in for a simulated descriptor (`trace/channel.rs`).
 
-#[doc(hidden)]
 pub mod containers;
 mod layout;
 mod place_data;
@@ -61,29 +60,23 @@ mod turn;
 #[cfg(target_arch = "x86_64")]
 mod world;
 
+pub use crate::world_mark::is_inside;
+pub use layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
+pub use place_data::{
+    ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, LOG_TIMES, PlaceHit, Survey, Visit, Watch,
+};
+pub use recording::{Destination, Flow, MAX_RECORDED, RecordedPiece, Recording};
+pub use requests::{
+    Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
+};
+#[cfg(not(target_arch = "x86_64"))]
+pub use unsupported::{Disks, World};
 #[cfg(not(target_arch = "x86_64"))]
 pub use unsupported::{Sandbox, Supervisor};
 #[cfg(target_arch = "x86_64")]
+pub use {code::list_functions, disks::Disks, world::World};
+#[cfg(target_arch = "x86_64")]
 pub use {sandbox::Sandbox, supervisor::Supervisor};
-
-/// Whole tests in virtual time: machines with sockets and disks. Only the other crates of Tribunal use this.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
-    pub use super::place_data::{
-        ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, LOG_TIMES, PlaceHit, Survey, Visit,
-        Watch,
-    };
-    pub use super::recording::{Destination, Flow, MAX_RECORDED, RecordedPiece, Recording};
-    pub use super::requests::{
-        Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
-    };
-    #[cfg(not(target_arch = "x86_64"))]
-    pub use super::unsupported::{Disks, World};
-    #[cfg(target_arch = "x86_64")]
-    pub use super::{code::list_functions, disks::Disks, world::World};
-    pub use crate::world_mark::is_inside;
-}
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -6,7 +6,7 @@
 
 use super::recording::{Destination, Flow, MAX_RECORDED, RecordedPiece, Recording};
 use super::requests::Host;
-use crate::disk::internal::FileId;
+use crate::disk::FileId;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 

@@ -6,10 +6,9 @@
 
 use super::place_data::{Ambush, PlaceHit};
 use crate::clock::{ClockChange, ClockShifts};
-use crate::disk::internal::{DiskModel, PowerCut};
-use crate::disk::{DiskCounters, DiskFaults};
+use crate::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
 use crate::net::{FrameCounts, Impairment};
-use history::internal::{Access, CrashPoint, ServiceTraffic};
+use history::{Access, CrashPoint, ServiceTraffic};
 use requests::{Hit, Rule};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;

@@ -108,7 +108,6 @@ impl Sandbox {
     }
 
     /// Returns a sentence for each difference from Linux that the program has met since the last call.
-    #[doc(hidden)]
     pub fn take_differences(&mut self) -> std::collections::BTreeSet<String> {
         std::mem::take(&mut self.machine.differences)
     }

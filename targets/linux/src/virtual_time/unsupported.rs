@@ -40,7 +40,6 @@ impl Sandbox {
 
     pub fn signal(&mut self, _: i32) {}
 
-    #[doc(hidden)]
     pub fn take_differences(&mut self) -> std::collections::BTreeSet<String> {
         match self.0 {}
     }

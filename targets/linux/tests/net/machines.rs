@@ -4,8 +4,7 @@ use crate::wires::PATIENCE;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
-use tribunal_linux::net::internal::Silence;
-use tribunal_linux::net::{ClientFilter, Namespace, VirtualNetwork};
+use tribunal_linux::net::{ClientFilter, Namespace, Silence, VirtualNetwork};
 
 /// How long nothing must arrive. A closed socket has sent its FIN again by then.
 const QUIET: Duration = Duration::from_millis(700);

@@ -3,8 +3,7 @@
 
 use crate::network::local_addresses;
 use history::NodeId;
-use linux::net::internal::{NameFault, NameTap, RequestTap, Rule, Tamperer, TcpSockets};
-use linux::net::{ClientFilter, Namespace};
+use linux::net::{ClientFilter, NameFault, NameTap, Namespace, RequestTap, Rule, Tamperer, TcpSockets};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,8 +10,7 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::PORTS;
 use crate::zones::ZonedNetwork;
-use history::internal::End;
-use history::{Link, NodeId};
+use history::{End, Link, NodeId};
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 

@@ -5,9 +5,8 @@
 //! that nodes have reached. The reached call is then added to the evidence of the next fault.
 
 use crate::cluster_state::ClusterState;
-use history::internal::{Access, CrashPoint};
-use history::{Evidence, Fault, Injection, MessageKind, NodeId, fact};
-use linux::virtual_time::internal::Reached;
+use history::{Access, CrashPoint, Evidence, Fault, Injection, MessageKind, NodeId, fact};
+use linux::virtual_time::Reached;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 #[derive(Default)]

@@ -6,7 +6,7 @@ use crate::cluster_state::ClusterState;
 use crate::platform::Platform;
 use cluster::ClusterEvent;
 use history::{Fault, Injection, NodeId, StrikeHit, fact};
-use linux::virtual_time::internal::{Answer, PlaceHit, Request};
+use linux::virtual_time::{Answer, PlaceHit, Request};
 
 pub fn check(platform: &dyn Platform) -> Result<(), String> {
     let advice = "it needs --on sim and a system with a definition";

@@ -6,7 +6,7 @@
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes};
 use crate::platform::Platform;
 use history::{Injection, NodeId, fact};
-use linux::virtual_time::internal::PausedThread;
+use linux::virtual_time::PausedThread;
 use std::sync::Arc;
 use std::time::Duration;
 

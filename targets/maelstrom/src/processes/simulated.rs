@@ -7,8 +7,7 @@
 use super::{Activity, Processes};
 use crate::EPOCH_NS;
 use history::{NodeId, Rng, Time};
-use linux::virtual_time::internal::Disks;
-use linux::virtual_time::{Clocks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
+use linux::virtual_time::{Clocks, Disks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
 use sim::Clock;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use history::{Call, Key};
 use std::any::Any;
 use std::fmt::Debug;
-use tribunal_protocols::internal::notation;
+use tribunal_protocols::notation;
 use tribunal_protocols::raft::LogEntry;
 
 pub use notation::position;

@@ -4,7 +4,7 @@ use crate::application::Balance;
 use crate::probe::Probe;
 use crate::typed;
 use crate::variables::Variables;
-use linux::disk::internal::DiskModel;
+use linux::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;

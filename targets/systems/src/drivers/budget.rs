@@ -1,6 +1,6 @@
 //! Limits the memory that responses take while they are read and parsed.
 
-use cluster::internal::TOO_LARGE;
+use cluster::TOO_LARGE;
 use std::fmt::Display;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -505,7 +505,7 @@ fn interpret(call: &Call, results: &[Resp]) -> Outcome {
         return Outcome::Unknown(UnknownReason::Other(why.clone()));
     }
     if let (Call::Cas { .. }, Some(Resp::Integer(0))) = (call, results.first()) {
-        return Outcome::Fail(FailReason::Other(cluster::internal::CAS_MISMATCH.to_owned()));
+        return Outcome::Fail(FailReason::Other(cluster::CAS_MISMATCH.to_owned()));
     }
     match reply(call, results) {
         Some(reply) => Outcome::Ok(reply),

@@ -49,7 +49,7 @@ pub fn cas_outcome(rows: &Rows) -> Outcome {
     if rows.changed == 1 {
         Outcome::Ok(Reply::Done)
     } else {
-        Outcome::Fail(FailReason::Other(cluster::internal::CAS_MISMATCH.to_owned()))
+        Outcome::Fail(FailReason::Other(cluster::CAS_MISMATCH.to_owned()))
     }
 }
 

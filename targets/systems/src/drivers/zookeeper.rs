@@ -116,7 +116,7 @@ impl Failure {
         match self {
             Failure::Definite(reason) => reason,
             Failure::Refused(error::NO_NODE | error::BAD_VERSION | error::NODE_EXISTS) => {
-                FailReason::Other(cluster::internal::CAS_MISMATCH.to_owned())
+                FailReason::Other(cluster::CAS_MISMATCH.to_owned())
             }
             Failure::Refused(code) => {
                 FailReason::Other(format!("the server reported ZooKeeper's error {code}"))

@@ -17,21 +17,18 @@ mod working_directory;
 
 pub(crate) use crate::assertions::VARIABLE as ASSERTIONS_VARIABLE;
 pub use crate::probe::Probe;
-#[doc(hidden)]
 pub use container::commands as test_commands;
 pub use members::{MembersRequest, MembersSpec};
 pub(crate) use start_commands::start_commands;
 pub use unit::{UnitArgs, run as run_unit};
 
-use crate::command;
 use crate::definition::sections::Process;
-use crate::outside_files;
 use crate::variables::Variables;
+use crate::{command, outside_files};
 use leadership::Leadership;
-use linux::clock::ClockObserver;
-use linux::clock::internal::clock_handler;
-use linux::disk::internal::{sync_handler, sync_lossy_disk};
-use linux::virtual_time::internal::is_inside;
+use linux::clock::{ClockObserver, clock_handler};
+use linux::disk::{sync_handler, sync_lossy_disk};
+use linux::virtual_time::is_inside;
 use linux::{process, seccomp};
 use members::Administrator;
 use nix::sys::signal::{self, Signal};
@@ -57,7 +54,6 @@ use unit::SystemdUnit;
 use user::User;
 
 /// The variable that keeps the allocator of this program from reading the clock.
-#[doc(hidden)]
 pub const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 /// How often processes are polled.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -76,7 +72,7 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The directory for temporary files, in the node's directory.
 const TEMPORARY: &str = "tmp";
 /// The directory with the assertions of processes, in the node's directory.
-pub const ASSERTIONS_FOLDER: &str = linux::virtual_time::internal::ASSERTIONS_FOLDER;
+pub const ASSERTIONS_FOLDER: &str = linux::virtual_time::ASSERTIONS_FOLDER;
 /// The setting that counts how often the data of the node was replaced by a backup.
 pub(crate) const RESTORES: &str = "nodes.restores";
 /// How often the reason is logged why a process is not ready.
@@ -479,7 +475,7 @@ impl NodeSpec {
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
-        if linux::virtual_time::internal::is_inside() {
+        if linux::virtual_time::is_inside() {
             command.env_remove(PURGE_DELAY);
         }
         // Processes of different nodes may have the same process id, by which some name their temporary

@@ -8,7 +8,7 @@
 use crate::variables::{NodeVariables, Variables};
 use cluster::Roles;
 use history::NodeId;
-use linux::net::internal::replace_file;
+use linux::net::replace_file;
 use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -41,7 +41,7 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
     }
 
     if is_namespace {
-        linux::net::internal::gain_right_to_mount()?;
+        linux::net::gain_right_to_mount()?;
     }
     replace(c"/etc/hosts", &variables.dir.join(cluster::HOSTS_FILE), &text)?;
     if is_namespace {

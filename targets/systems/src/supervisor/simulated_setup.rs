@@ -1,7 +1,7 @@
 //! Leaves a setup to the simulator, which runs it only once for many runs.
 
 use crate::variables::Variables;
-use linux::virtual_time::internal::{Answer, Request, Setup};
+use linux::virtual_time::{Answer, Request, Setup};
 use std::process::Command;
 use std::time::Duration;
 use std::{env, fs, thread};

@@ -42,7 +42,7 @@ pub enum Found {
 
 /// Returns the directory for machines in the user's cache; `None` if the user has no home directory.
 pub fn directory() -> Option<PathBuf> {
-    cluster::internal::cache_folder("machines")
+    cluster::cache_folder("machines")
 }
 
 /// Returns the entry with this name in the directory `cache`. Waits while another process creates it.

@@ -18,7 +18,7 @@ use super::super::suite::{self, Pass, ending};
 use super::{Looks, PAUSE, Violation, Watch};
 use crate::spec::suite::Ending;
 use crate::store::files;
-use linux::virtual_time::internal::{self as world, is_inside};
+use linux::virtual_time::{self as world, is_inside};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;

@@ -22,7 +22,7 @@ impl Run {
             "name = 'jobs'\nnodes = {workers}\n[[process]]\nname = 'a'\nstart = ['a']\nports = {{ client = 1 }}\n\
              [[check]]\nname = 'works'\nprogress = 'done'\nwithin = '{WITHIN}s'"
         );
-        let definition = systems::internal::Definition::parse(&text, None).unwrap();
+        let definition = systems::Definition::parse(&text, None).unwrap();
         let rules = crate::spec::rules::Rules::of(&definition).unwrap();
         let directory = TempDir::new().unwrap();
         let checks = ProgressChecks::new(&rules.checks, directory.path());

@@ -17,7 +17,7 @@ use checkers::{Anomaly, Report};
 use cluster::Cluster;
 use history::wording::joined;
 use history::{Event, History, NodeId, Phase};
-use linux::virtual_time::internal::{Answer, Request, is_inside};
+use linux::virtual_time::{Answer, Request, is_inside};
 use logs::{Log, TellingLine};
 use probes::{Prober, Service};
 use std::fmt::Write;

@@ -5,7 +5,7 @@
 
 use crate::spec::suite::InService;
 use crate::store::files;
-use live::internal::{FILE_FOR_SUITES, SUITE_DIRECTORY};
+use live::{FILE_FOR_SUITES, SUITE_DIRECTORY};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -20,7 +20,7 @@ impl InService {
     pub fn run(&self, variables: &Variables, limit: Duration, stop: &AtomicBool) -> Result<Finished, String> {
         // `variables.dir` is the directory of a node: `RUN/nodes/NODE`.
         let run = variables.dir.ancestors().nth(2).unwrap_or(Path::new("."));
-        if linux::virtual_time::internal::is_inside() {
+        if linux::virtual_time::is_inside() {
             return self.run_simulated(run, &self.directory(variables).join(FOLDER), limit, stop);
         }
 

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use systems::internal::Definition;
+use systems::Definition;
 use systems::supervisor::test_commands::{FOLDER, INTERVAL, KILLED, LIST, NOT_STARTED, is_working_job};
 use template::{Command, Kind, Template};
 

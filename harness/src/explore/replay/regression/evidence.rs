@@ -12,8 +12,7 @@ use crate::spec::faults::strikes;
 use crate::store::run_directory::TestFile;
 use checkers::own_model::{Answer, Request, Role};
 use checkers::{Anomaly, Report, Verdict, own_model};
-use history::internal::CallName;
-use history::{Call, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
+use history::{Call, CallName, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run without an anomaly.

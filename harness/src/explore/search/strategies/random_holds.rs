@@ -3,8 +3,7 @@
 
 use super::super::actions::{Action, only_at};
 use super::super::aim::Draft;
-use history::internal::ANY_PLACE;
-use history::{NodeId, Rng};
+use history::{ANY_PLACE, NodeId, Rng};
 
 const MAX_HOLDS: u64 = 40;
 

@@ -8,7 +8,7 @@ use cluster::HarnessError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::path::{Path, PathBuf};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// The directories that a pod needs from its image. A directory that is sent must not hide any of them.
 const OF_IMAGE: [&str; 12] = [

@@ -12,7 +12,7 @@ use serde_json::json;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Component, Path, PathBuf};
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// Unpacks the store of a test, and returns the directory of its run, which the pod has called `run`. `spec`
 /// is the test that the pod was to run, with its store here.

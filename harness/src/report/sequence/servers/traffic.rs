@@ -4,8 +4,8 @@ use super::text;
 use crate::report::sequence::CLIENTS;
 use crate::spec::secrets::{MASK, Secrets};
 use history::{NodeId, Time};
-use linux::net::internal::{Request, Transcript};
-use linux::virtual_time::internal::{CONTROLLER, Destination, Flow, Host, RecordedPiece, Recording};
+use linux::net::{Request, Transcript};
+use linux::virtual_time::{CONTROLLER, Destination, Flow, Host, RecordedPiece, Recording};
 use std::collections::BTreeMap;
 
 /// What servers and their clients have sent and written around an anomaly, without secrets.

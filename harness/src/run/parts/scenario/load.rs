@@ -3,9 +3,9 @@
 use crate::run::engine::State;
 use history::{Call, Event, NodeId, ProcessId, Time};
 use protocols::commit::txn::owner;
-use protocols::internal::{commits_across_nodes, is_leaderless};
+use protocols::{commits_across_nodes, is_leaderless};
 use std::collections::BTreeMap;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 pub struct Load {
     /// Whether the node of a transaction's first key coordinates it, whichever node the client has called.

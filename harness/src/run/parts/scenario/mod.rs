@@ -24,7 +24,7 @@ use names::Names;
 use nemesis::Executor;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::SystemSpec;
+use systems::SystemSpec;
 
 /// How long a step may take until a failover is measured.
 const FIRST_LIMIT: Duration = Duration::from_secs(30);

@@ -2,7 +2,7 @@
 
 use super::Shared;
 use super::async_io::AsyncIo;
-use crate::disk::internal::FileId;
+use crate::disk::FileId;
 use crate::virtual_time::profile::Profile;
 use crate::virtual_time::requests::{CONTROLLER, Host};
 use crate::virtual_time::schedule::Scheduler;

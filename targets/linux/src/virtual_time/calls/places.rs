@@ -11,7 +11,7 @@ use crate::virtual_time::places::templates::{self, LONGEST_TEXT};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::Files;
-use history::internal::Access;
+use history::Access;
 
 impl Call<'_> {
     /// Counts the call for crash points and places. `subject` returns its file or receiver, or `None` if the

@@ -4,7 +4,7 @@
 //! programs at which faults can be injected. This module also executes those requests of the test's
 //! controller that need only this state.
 
-use crate::disk::internal::{FileId, Mirror};
+use crate::disk::{FileId, Mirror};
 use crate::virtual_time::network::Network;
 use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};

@@ -6,8 +6,7 @@ use super::{Body, Network, Packet, Role, SocketId, ports};
 use crate::virtual_time::recorder::Recorder;
 use crate::virtual_time::recording::Flow;
 use crate::virtual_time::requests::{CONTROLLER, Host, TracedPacket};
-use history::NodeId;
-use history::internal::ServiceTraffic;
+use history::{NodeId, ServiceTraffic};
 use std::time::Duration;
 
 /// The largest number of packets that are kept. Later ones are not recorded.

@@ -9,8 +9,7 @@ use crate::virtual_time::code::{Image, Origin};
 use crate::virtual_time::place_data::Ambush;
 use crate::virtual_time::requests::Host;
 use crate::virtual_time::storage::matches_pattern;
-use history::Rng;
-use history::internal::ANY_PLACE;
+use history::{ANY_PLACE, Rng};
 use std::collections::BTreeMap;
 
 /// An ambush for any place begins with one place in 2^`DOUBLINGS`, and doubles its share after each

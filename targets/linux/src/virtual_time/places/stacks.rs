@@ -10,7 +10,7 @@ use crate::virtual_time::code::{Frame, Origin};
 use crate::virtual_time::layout::PROGRAM;
 use crate::virtual_time::trace::system_call::SystemCall;
 use crate::virtual_time::trace::tracee::Tracee;
-use history::internal::Access;
+use history::Access;
 
 /// The largest number of functions in the name of a call.
 const NAMED_FRAMES: usize = 3;

@@ -5,7 +5,7 @@
 //!
 //! Earlier versions also took words from the payload of a line. Stored strikes have these *former* names.
 
-use history::internal::Access;
+use history::Access;
 use serde_json::Value;
 
 /// How much of a write is looked at.

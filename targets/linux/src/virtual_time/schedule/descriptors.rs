@@ -5,7 +5,7 @@
 //! program, or exits. When the cache is full, it is emptied.
 
 use super::thread::Process;
-use crate::disk::internal::{FileId, id_of};
+use crate::disk::{FileId, id_of};
 use crate::virtual_time::trace::streams;
 use crate::virtual_time::trace::tracee::{Tracee, borrow};
 use crate::virtual_time::trace::tracer::LAUNCHES;

@@ -2,7 +2,7 @@
 
 use super::descriptors::Watched;
 use super::printing::Printing;
-use crate::disk::internal::{FileId, PendingSync};
+use crate::disk::{FileId, PendingSync};
 use crate::virtual_time::NEVER;
 use crate::virtual_time::places::Program;
 use crate::virtual_time::trace::shared_page::SharedPage;

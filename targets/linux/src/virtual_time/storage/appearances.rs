@@ -6,7 +6,7 @@
 //! The *appearance* of a file is its replaced inode number and timestamps.
 
 use crate::clock::read_host;
-use crate::disk::internal::{Change, FileId, id_of};
+use crate::disk::{Change, FileId, id_of};
 use crate::virtual_time::requests::Host;
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! The file itself is not enough. Some libraries empty it at each start, and a program may delete it. Its
 //! lines also have no time, and the clock of a node may be wrong.
 
-use crate::disk::internal::{FileId, Place, id_of};
+use crate::disk::{FileId, Place, id_of};
 use crate::virtual_time::place_data::{ASSERTIONS_FOLDER, AssertionTimes};
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -6,8 +6,7 @@
 #![expect(unsafe_code, reason = "fnmatch(3)")]
 
 use crate::virtual_time::requests::{CONTROLLER, Host, Reached};
-use history::Rng;
-use history::internal::{Access, CrashPoint};
+use history::{Access, CrashPoint, Rng};
 use std::collections::BTreeMap;
 use std::ffi::CString;
 

@@ -6,7 +6,7 @@
 
 use super::appearances::{Appearance, Appearances};
 use super::outside::OutsideFiles;
-use crate::disk::internal::{Change, FileId, Mirror, PendingSync, PowerCut, id_of};
+use crate::disk::{Change, FileId, Mirror, PendingSync, PowerCut, id_of};
 use crate::virtual_time::requests::Host;
 use history::Rng;
 use std::collections::BTreeMap;

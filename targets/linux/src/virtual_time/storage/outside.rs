@@ -7,8 +7,8 @@
 //! one start of the node, up to its exit.
 
 use crate::clock::read_host;
-use crate::disk::internal::{Change, FileId, Place, id_of};
 use crate::disk::outside::{DEFINITION_LABEL, NODE_LABEL, OutsideFile, holds_files, labelled, may_hold_data};
+use crate::disk::{Change, FileId, Place, id_of};
 use crate::virtual_time::containers::{Container, Mount};
 use crate::virtual_time::layout::{HOME, Layout, PROJECT, RUN};
 use crate::virtual_time::place_data::ASSERTIONS_FOLDER;

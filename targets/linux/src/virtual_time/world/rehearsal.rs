@@ -7,7 +7,7 @@
 //! the files. The answer [`Answer::NotSetUp`] tells the node to run the setup itself.
 
 use super::World;
-use crate::disk::internal::id_of;
+use crate::disk::id_of;
 use crate::virtual_time::Output;
 use crate::virtual_time::layout::{Layout, RUN};
 use crate::virtual_time::requests::{Answer, Host, Setup};

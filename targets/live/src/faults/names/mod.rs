@@ -11,7 +11,7 @@ use super::namespaces::{in_namespaces, new_number};
 use super::{Injector, PendingResult, at_once};
 use crate::control::namespaces::NamespaceRequest;
 use history::{DnsFault, Evidence, Fault, Injection, NodeId, fact};
-use linux::net::internal::NameFault;
+use linux::net::NameFault;
 use name_server::NameServer;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;

@@ -5,9 +5,8 @@
 
 use crate::cluster_state::ClusterState;
 use crate::faults::tampering;
-use history::NodeId;
-use history::internal::End;
-use linux::net::internal::{NameFault, Query};
+use history::{End, NodeId};
+use linux::net::{NameFault, Query};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};

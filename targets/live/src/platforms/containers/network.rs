@@ -12,17 +12,15 @@ use super::process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit, local_addresses};
 use history::{Link, LinkFault, NodeId};
-use linux::net::internal::Silence;
-use linux::net::{InputFilter, Namespace, NetError, Traffic};
+use linux::net::{InputFilter, Namespace, NetError, Silence, Traffic};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 /// The name of this program's table in each container's packet filter.
 const TABLE: &str = "tribunal";

@@ -188,7 +188,7 @@ impl Engine {
     pub fn log_tail(&self, container: &str) -> String {
         let output = self.prepare().args(["logs", "--tail", "10", container]).stdin(Stdio::null()).output();
         let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
-        error_message(&cluster::internal::without_colours(&String::from_utf8_lossy(&text)))
+        error_message(&cluster::without_colours(&String::from_utf8_lossy(&text)))
             .unwrap_or_else(|| "it is empty".to_owned())
     }
 

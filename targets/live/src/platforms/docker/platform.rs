@@ -104,7 +104,6 @@ impl DockerOptions {
     }
 
     /// Returns the program that runs in containers, however it is linked.
-    #[doc(hidden)]
     pub fn program_file(&self) -> Result<PathBuf, HarnessError> {
         docker::program(self.program.as_deref())
     }

@@ -9,8 +9,7 @@ use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform}
 use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{Link, LinkFault, NodeId, Rng};
-use linux::net::internal::Silence;
-use linux::net::{IsolatedProcess, Machine, MachinePair, VirtualNetwork};
+use linux::net::{IsolatedProcess, Machine, MachinePair, Silence, VirtualNetwork};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
 use std::io;

@@ -7,7 +7,7 @@ use agent::NodeFaults;
 use agent::protocol::{Answer, DiskAnswer, DiskRequest, Request};
 use history::NodeId;
 use linux::clock::ClockChange;
-use linux::virtual_time::internal as world;
+use linux::virtual_time as world;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::io;

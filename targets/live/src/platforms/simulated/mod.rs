@@ -1,6 +1,6 @@
 //! Runs the nodes in the simulator, in virtual time.
 //!
-//! A *world* ([`linux::virtual_time::internal::World`]) is one simulation: a set of machines with their
+//! A *world* ([`linux::virtual_time::World`]) is one simulation: a set of machines with their
 //! processes, network, clocks and disks. This process runs inside the world as its controller, and each node
 //! gets a machine with the number of the node. This module only translates the operations of a platform into
 //! requests to the world.
@@ -13,10 +13,9 @@ use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, Simulation};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
 use control::SimulatedControl;
-use history::internal::{CrashPoint, End, ServiceTraffic};
-use history::{FaultKind, NodeId, Rng, Time};
-use linux::net::internal::{Hit, Rule};
-use linux::virtual_time::internal::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
+use history::{CrashPoint, End, FaultKind, NodeId, Rng, ServiceTraffic, Time};
+use linux::net::{Hit, Rule};
+use linux::virtual_time::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
 use network::{SimulatedNetwork, host_of};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;

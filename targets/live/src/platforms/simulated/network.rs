@@ -4,9 +4,8 @@
 use super::unexpected;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use history::Link;
-use history::internal::End;
-use linux::virtual_time::internal::{Answer, CONTROLLER, Host, LinkFaults, Request};
+use history::{End, Link};
+use linux::virtual_time::{Answer, CONTROLLER, Host, LinkFaults, Request};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 

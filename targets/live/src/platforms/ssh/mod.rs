@@ -33,7 +33,6 @@ pub use deploy::AgentProgram;
 pub use host_line::HostLine;
 pub use options::SshOptions;
 pub use probe::{HostAbility, probe};
-#[doc(hidden)]
 pub use reachability::NodePorts;
 pub use remote_host::{RemoteHost, RemoteProcess};
 pub use route::Route;

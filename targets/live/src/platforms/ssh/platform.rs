@@ -17,15 +17,13 @@ use history::{FaultKind, Link, NodeId, Rng};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io, thread};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::block_in_place;
@@ -50,7 +48,6 @@ impl SshPlatform {
     }
 
     /// Names the ports of the nodes, so that a firewall is found before they start.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_ports(self, ports: BTreeMap<NodeId, NodePorts>) -> SshPlatform {
         SshPlatform { ports, ..self }

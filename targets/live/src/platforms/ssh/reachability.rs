@@ -12,7 +12,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// The TCP ports of a node.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct NodePorts {
     /// The ports that this machine must reach.

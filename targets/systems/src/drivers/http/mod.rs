@@ -312,7 +312,7 @@ impl Connection {
             let response = self.request(operation, id, &first, None).await?;
             match response::outcome(operation, &first, &response, self.reporter()) {
                 Outcome::Ok(Reply::Read(found)) if found == *expected => read = Some(response),
-                Outcome::Ok(_) => return Ok(failed(cluster::internal::CAS_MISMATCH.to_owned())),
+                Outcome::Ok(_) => return Ok(failed(cluster::CAS_MISMATCH.to_owned())),
                 other => return Ok(failed(format!("the read before it ended with {other}"))),
             }
             self.is_reading_first = false;

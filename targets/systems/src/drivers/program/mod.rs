@@ -148,7 +148,7 @@ impl Client for Connection {
         if self.program.is_some() {
             return None;
         }
-        Some(history::internal::PROGRAM_IS_STARTING.to_owned())
+        Some(history::PROGRAM_IS_STARTING.to_owned())
     }
 
     fn is_usable(&self) -> bool {

@@ -249,6 +249,6 @@ impl Program {
         let begin = length.saturating_sub(LOG_TAIL).max(earliest);
         let mut tail = [0; LOG_TAIL as usize];
         let length = self.log.read_at(&mut tail, begin)?;
-        Ok(cluster::internal::without_colours(&String::from_utf8_lossy(&tail[..length])))
+        Ok(cluster::without_colours(&String::from_utf8_lossy(&tail[..length])))
     }
 }

@@ -15,10 +15,10 @@ use super::{
 use crate::command;
 use account::Account;
 use linux::clock::ClockObserver;
-use linux::virtual_time::containers::COMPLETED;
-use linux::virtual_time::containers::Execution;
-use linux::virtual_time::containers::{Condition, Container, RESTARTED, Restart, VARIABLE};
-use linux::virtual_time::internal::{RUN, address_of, is_inside};
+use linux::virtual_time::containers::{
+    COMPLETED, Condition, Container, Execution, RESTARTED, Restart, VARIABLE,
+};
+use linux::virtual_time::{RUN, address_of, is_inside};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use node::Lease;

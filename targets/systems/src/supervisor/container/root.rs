@@ -10,9 +10,8 @@
 
 use super::super::ASSERTIONS_FOLDER;
 use crate::assertions;
-use linux::virtual_time::containers::FIRST_VOLUMES;
-use linux::virtual_time::containers::{Container, LAYER, Mount, SOURCES, forbid_mounts};
-use linux::virtual_time::internal::{HOME, HOOKS, RUN};
+use linux::virtual_time::containers::{Container, FIRST_VOLUMES, LAYER, Mount, SOURCES, forbid_mounts};
+use linux::virtual_time::{HOME, HOOKS, RUN};
 use nix::mount::MsFlags;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::statvfs;

@@ -1,7 +1,7 @@
 //! The calls that change the attributes of a file: its mode, owner, extended attributes and times. No power
 //! cut takes such a change back, so only the virtual times of the file are recorded.
 
-use crate::disk::internal::id_of;
+use crate::disk::id_of;
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::storage::{Stamp, nanoseconds};
 use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, UTIME_NOW, UTIME_OMIT};

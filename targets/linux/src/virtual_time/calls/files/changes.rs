@@ -2,7 +2,7 @@
 
 use super::paths::path_of;
 use super::syncs;
-use crate::disk::internal::{Change, FileId, Mirror, id_of};
+use crate::disk::{Change, FileId, Mirror, id_of};
 use crate::virtual_time::calls::transfer::Transfer;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::containers::LAYER;
@@ -13,7 +13,7 @@ use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::{OutsideFiles, Stamp, Writer};
 use crate::virtual_time::trace::tracee::Tracee;
-use history::internal::Access;
+use history::Access;
 use std::fs::{self, Metadata};
 use std::io::{self, Seek};
 use std::os::fd::AsRawFd;

@@ -5,7 +5,7 @@
 //! real directory, sorts it by position, and returns the entries from the file offset of the descriptor on.
 #![expect(unsafe_code, reason = "getdents64(2)")]
 
-use crate::disk::internal::FileId;
+use crate::disk::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::schedule::descriptors::Kind;
 use std::ffi::CStr;

@@ -6,7 +6,7 @@
 //! `mprotect` makes them writable later.
 
 use super::paths::path_of;
-use crate::disk::internal::FileId;
+use crate::disk::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::storage::Writer;
 use crate::virtual_time::trace::instructions;

@@ -3,11 +3,11 @@
 //! Each handler looks up the directory entries (`Place`) that the call names, describes the effect as a
 //! `Change`, and passes it to `Call::make`, so that the simulated disk learns of it.
 
-use crate::disk::internal::{Change, Occupied, Place};
+use crate::disk::{Change, Occupied, Place};
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::Files;
-use history::internal::Access;
+use history::Access;
 use libc::AT_FDCWD;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! The calls that open files, and may create or empty them.
 
 use super::{constant_files, named_pipes};
-use crate::disk::internal::{Change, Place, id_of};
+use crate::disk::{Change, Place, id_of};
 use crate::virtual_time::calls::{Call, Outcome, Step, require};
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;

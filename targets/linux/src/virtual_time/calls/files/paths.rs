@@ -9,7 +9,7 @@
 //! directory entry, which need not exist. `directory` is always the `dirfd` argument of openat(2).
 #![expect(unsafe_code, reason = "openat2(2)")]
 
-use crate::disk::internal::{Place, id_of};
+use crate::disk::{Place, id_of};
 use crate::virtual_time::calls::{Call, number_of, result_of};
 use crate::virtual_time::trace::tracee::borrow;
 use crate::virtual_time::trace::vdso::SCRATCH;

@@ -4,7 +4,7 @@
 //! The kernel executes the call, and the handler then edits the result in the program's memory, as an array
 //! of 64-bit words. Two 32-bit fields share a word, with the first one in the low half.
 
-use crate::disk::internal::FileId;
+use crate::disk::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::schedule::clock::SECOND;
 use crate::virtual_time::storage::{Sighting, Stamp, nanoseconds};

@@ -4,11 +4,11 @@
 //! thread waits for [`duration`] in virtual time, and [`finish`] makes the recorded data durable on the
 //! simulated disk. A crash point (a fault that waits for this call) comes before the last step.
 
-use crate::disk::internal::{FileId, PendingSync};
+use crate::disk::{FileId, PendingSync};
 use crate::virtual_time::calls::{Call, Outcome, Step, require};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
-use history::internal::Access;
+use history::Access;
 
 /// How long a sync takes, in nanoseconds: as on a solid-state disk.
 const SHORTEST_SYNC: u64 = 300_000;

@@ -4,7 +4,7 @@
 //! that the test creates, and any other socket file is refused unless the user has allowed it.
 
 use super::{Call, Outcome, Step};
-use crate::disk::internal::id_of;
+use crate::disk::id_of;
 use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::os::fd::AsRawFd;

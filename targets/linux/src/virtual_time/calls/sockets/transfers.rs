@@ -11,7 +11,7 @@ use crate::virtual_time::calls::{Call, Outcome, Step, reads, require, writes};
 use crate::virtual_time::network::{Role, SocketId};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::trace::streams::has_unread;
-use history::internal::Access;
+use history::Access;
 use libc::{MSG_OOB, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, POLLIN};
 
 pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {

@@ -103,7 +103,6 @@ impl ComposeFile {
     ///
     /// # Errors
     /// Those of [`ComposeFile::read`].
-    #[doc(hidden)]
     pub fn read_recent(command: &str, files: &[PathBuf]) -> Result<ComposeFile, String> {
         static LAST: Mutex<Option<RecentFile>> = Mutex::new(None);
         let contents: Vec<_> = files
@@ -130,7 +129,6 @@ impl ComposeFile {
     ///
     /// # Errors
     /// If a run would change things that are not its own.
-    #[doc(hidden)]
     pub fn isolated(mut self, command: &str) -> Result<ComposeFile, String> {
         static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
         let isolated = isolation::isolate(&mut self.model)?;

@@ -28,13 +28,11 @@ pub struct ComposePlatform {
 }
 
 /// A [`ComposePlatform`] with what a run adds to it.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct ComposeRun {
     platform: ComposePlatform,
     /// The files that override the first.
     pub overrides: Vec<PathBuf>,
-    #[doc(hidden)]
     pub selection: super::project::Selection,
     /// The directory in which the output of services is kept.
     pub logs: Option<PathBuf>,

@@ -33,7 +33,6 @@ impl ComposeFile {
     /// It is a job if another waits for its completion, or if it has a name such as `migrate` and neither a
     /// port nor a health check. It is a client if it has no port, and has a name such as `tests` or test
     /// commands for Antithesis.
-    #[doc(hidden)]
     pub fn purpose(&self, name: &str, has_only_tests: bool) -> Purpose {
         let all = self.services();
         let service = &self.model["services"][name];

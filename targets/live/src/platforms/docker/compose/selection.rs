@@ -12,7 +12,6 @@ impl ComposeFile {
     ///
     /// # Errors
     /// If there is no such service.
-    #[doc(hidden)]
     pub fn selected(mut self, given: &[String]) -> Result<ComposeFile, String> {
         if given.is_empty() {
             return Ok(self);

@@ -14,7 +14,7 @@ use std::sync::OnceLock;
 const LOCK: &str = "lock";
 
 fn path() -> Option<PathBuf> {
-    cluster::internal::cache_folder("images")
+    cluster::cache_folder("images")
 }
 
 /// Returns the directory of the cache. Holds a shared lock on it until this process ends, so that [`clean`]

@@ -17,9 +17,8 @@ use super::purposes::Purpose;
 use crate::platforms::docker::unpacked::{ENGINE_TIMEOUT, Image};
 use crate::platforms::docker::{Engine, pull_if_missing};
 use cluster::Roles;
-use linux::virtual_time::containers::{Condition, Container, Containers, Mount};
-use linux::virtual_time::containers::{REPLICA, TEST_TEMPLATES};
-use linux::virtual_time::internal::{PROJECT, RUN, address_of};
+use linux::virtual_time::containers::{Condition, Container, Containers, Mount, REPLICA, TEST_TEMPLATES};
+use linux::virtual_time::{PROJECT, RUN, address_of};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
@@ -211,7 +210,7 @@ impl SimulatedProject {
             environment,
             sources,
             mounts: mounts.into_iter().map(|(path, mount)| (path.into(), (mount, false))).collect(),
-            working_directory: linux::virtual_time::internal::HOME.into(),
+            working_directory: linux::virtual_time::HOME.into(),
             ..Container::default()
         };
 

@@ -3,15 +3,11 @@
 //! They are instantiated here, so that their speed depends on the optimisation level of this crate, and not
 //! on the level of the crates that use it.
 
-use crate::{Conditions, Simulation};
-use cluster::Cluster;
-use cluster::internal::Retry;
+use crate::{Conditions, Hardware, Simulation, Tracer};
+use cluster::{Cluster, Retry};
 use history::Rng;
 use protocols::catalog::{self, Visitor};
 use protocols::{Options, Protocol};
-
-pub use crate::hardware::Hardware;
-pub use crate::trace::Tracer;
 
 /// All that distinguishes the simulations of one protocol, except the seed.
 #[derive(Debug, Clone, Default)]

@@ -1,8 +1,4 @@
-//! What Tribunal's crates share about protocols.
-
-pub mod notation;
-
-pub use crate::protocol::LockChange;
+//! The names of the built-in protocols, and what follows from a name.
 
 /// Other usual names of protocols, each with its name in the catalogue.
 const ALIASES: [(&str, &str); 7] = [

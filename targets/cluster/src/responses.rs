@@ -34,3 +34,9 @@ fn http_header(pair: &str) -> Option<(String, String)> {
     }
     Some((name.to_owned(), value.trim().to_owned()))
 }
+
+/// Why a compare-and-set has failed, if its driver cannot vouch for the value that it has found.
+pub const CAS_MISMATCH: &str = "the register has another value";
+
+/// How the reason begins for which a response was refused, if it has exceeded a limit.
+pub const TOO_LARGE: &str = "the response is too large";

@@ -4,7 +4,7 @@
 //! built in. Others have a name that the user gives them in the *definition*, which describes the system
 //! under test. A *crash point* is a trigger that fires just before a node makes a system call.
 
-use super::PlaceTrigger;
+use crate::PlaceTrigger;
 use crate::{AwaitedEvent, MessageKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
