@@ -1,11 +1,11 @@
 //! What the fuzz targets need of this crate. It is not part of the public API.
 
-use crate::explore::compare::Axis;
-pub use crate::report::sequence::readable;
-use crate::spec::environment::{Environment, without_replaced};
-use crate::spec::scenario::Scenario;
-use crate::spec::{TestSpec, setup};
-use crate::store::node_logs::{self, stack_traces};
+use explore::compare::Axis;
+pub use runner::report::sequence::readable;
+use runner::spec::environment::{Environment, without_replaced};
+use runner::spec::scenario::Scenario;
+use runner::spec::{TestSpec, setup};
+use runner::store::node_logs::{self, stack_traces};
 
 /// Parses a scenario, and checks it against five nodes of Raft. Returns the line of its first mistake.
 pub fn line_of_mistake_in_scenario(text: &str) -> Option<usize> {

@@ -41,31 +41,23 @@
 // Much of the store and the reports is used only by commands.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
-mod backends;
 mod bench;
-mod check;
 #[cfg(feature = "cli")]
 mod cli;
-mod explore;
 pub mod fuzzing;
-mod recorded;
-mod report;
-pub mod run;
-pub mod spec;
-mod store;
-mod stored;
 
-pub use check::analyze::Analysis;
-pub use check::tally::Tally;
 pub use checkers::Verdict;
 #[cfg(feature = "cli")]
 pub use cli::{args::command, main};
 pub use cluster::HarnessError;
-pub use run::{Reporter, RunResult, Silent, Test};
-pub use spec::{Faults, Target, TestSpec};
-pub use store::clocks::ClockRecord;
-pub use store::observations::Observations;
-pub use store::run_directory::{RunDirectory, TestFile};
+pub use runner::check::analyze::Analysis;
+pub use runner::check::tally::Tally;
+pub use runner::run::{Reporter, RunResult, Silent, Test};
+pub use runner::spec::{Faults, Target, TestSpec};
+pub use runner::store::clocks::ClockRecord;
+pub use runner::store::observations::Observations;
+pub use runner::store::run_directory::{RunDirectory, TestFile};
+pub use runner::{run, spec};
 pub use {checkers, nemesis, protocols, workloads};
 
 /// Calls, outcomes and histories, and in `formats` the files of other tools.

@@ -7,14 +7,14 @@
 //! seconds per second depends on the machine.
 
 use super::Selection;
-use crate::check::analyze::Analysis;
-use crate::check::statistics::{longest_outage, main_phase};
-use crate::run::{Simulated, Test};
-use crate::spec::Target;
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::{FaultKind, History, Op, Time};
 use protocols::catalog::PROTOCOLS;
+use runner::check::analyze::Analysis;
+use runner::check::statistics::{longest_outage, main_phase};
+use runner::run::{Simulated, Test};
+use runner::spec::Target;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -4,8 +4,8 @@ use super::machine::Machine;
 use super::measure::CheckerMeasurement;
 use super::peer::PeerMeasurement;
 use super::rows::Benchmark;
-use crate::report::count::counted;
 use checkers::Verdict;
+use runner::report::count::counted;
 use serde_json::json;
 use std::fmt::Write;
 

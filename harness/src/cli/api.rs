@@ -4,14 +4,14 @@
 use super::args::InitArgs;
 use super::exit::Exit;
 use super::{definitions, terminal};
-use crate::report::count::counted;
-use crate::run::{RunConfig, run_without_faults};
-use crate::spec::command::quote_for_shell;
-use crate::spec::{TestSpec, api};
 use checkers::own_model::OwnModel;
 use checkers::{Budget, Checker, Report};
 use cluster::{Cluster, HarnessError};
 use history::Rng;
+use runner::report::count::counted;
+use runner::run::{RunConfig, run_without_faults};
+use runner::spec::command::quote_for_shell;
+use runner::spec::{TestSpec, api};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;

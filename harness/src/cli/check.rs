@@ -9,30 +9,30 @@
 //!
 //! The result is printed as text or JSON. `--explain` also writes an explanation, a page and plots.
 
-use crate::check::analyze::{self, Analysis, CheckSpec};
-use crate::check::check_file::{self, CheckRequest, CheckedFile};
-use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
-use crate::check::{extra_input, fault_results, pipes, readings, rules};
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal::escape;
 use crate::cli::terminal::progress::ReadProgress;
 use crate::cli::{memory_watch, terminal};
-use crate::recorded::checks_again;
-use crate::report::anomaly_plots;
-use crate::report::page::ReportPage;
-use crate::report::{results, text};
-use crate::store::files;
-use crate::store::history_file::HistoryFile;
-use crate::store::observations::Observations;
-use crate::store::portable::Portable;
-use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::catalog::{self, ExtraInput, RequiredInput};
 use checkers::{Budget, Verdict};
 use cluster::HarnessError;
 use formats::{Mapping, Naming, Options};
 use history::{EventNumber, History};
+use runner::check::analyze::{self, Analysis, CheckSpec};
+use runner::check::check_file::{self, CheckRequest, CheckedFile};
+use runner::check::read_history::{Unread, read_run, read_with, truncation_note};
+use runner::check::{extra_input, fault_results, pipes, readings, rules};
+use runner::recorded::checks_again;
+use runner::report::anomaly_plots;
+use runner::report::page::ReportPage;
+use runner::report::{results, text};
+use runner::store::files;
+use runner::store::history_file::HistoryFile;
+use runner::store::observations::Observations;
+use runner::store::portable::Portable;
+use runner::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::ops::Deref;

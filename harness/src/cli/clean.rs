@@ -5,7 +5,6 @@
 //! processes of the command of `up`, faults of its definition, and faults in containers of the user. The
 //! warden process removes these, unless it was killed too.
 
-use crate::backends::interface::Cleaned;
 use crate::cli::args::EngineArgs;
 use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
 use crate::cli::exit::Exit;
@@ -13,6 +12,7 @@ use crate::cli::terminal;
 use cluster::HarnessError;
 use linux::lineage::{Lineage, Role};
 use linux::process::Process;
+use runner::backends::interface::Cleaned;
 use serde_json::json;
 use std::fmt::{Display, Write};
 

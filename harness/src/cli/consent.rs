@@ -1,8 +1,8 @@
 //! Gets the user's consent to the programs that a run or a sweep from elsewhere names.
 
 use super::terminal;
-use crate::recorded::trust::{Consent, ConsentRequest};
 use cluster::HarnessError;
+use runner::recorded::trust::{Consent, ConsentRequest};
 use std::io::{IsTerminal, stderr, stdin};
 
 /// The user, who consents with `--trust` or at the terminal.

@@ -7,11 +7,11 @@
 use crate::cli::args::{InitArgs, ShowArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
-use crate::spec::command::quote_for_shell;
-use crate::spec::secrets::Secrets;
-use crate::spec::{EngineOptions, KubernetesOptions, Target, TestSpec, compose, manifests};
 use cluster::HarnessError;
 use history::suggest;
+use runner::spec::command::quote_for_shell;
+use runner::spec::secrets::Secrets;
+use runner::spec::{EngineOptions, KubernetesOptions, Target, TestSpec, compose, manifests};
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -49,7 +49,7 @@ const PLACEHOLDER_PORT: u16 = 8080;
 /// `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
-    if let Some(scenario) = crate::spec::scenario::variations::find(name) {
+    if let Some(scenario) = runner::spec::scenario::variations::find(name) {
         return terminal::print_result(&scenario.text);
     }
     let names: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();

@@ -3,13 +3,13 @@
 //! For each target, the backend examines a request for a Raft cluster of five nodes, and one row is printed
 //! per kind of fault. If the command names a system, `system_check` tries its definition instead.
 
-use crate::backends::interface::Support;
-use crate::backends::{Disks, Request, SPARES};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::{system_check, terminal};
-use crate::spec::Target;
 use cluster::HarnessError;
+use runner::backends::interface::Support;
+use runner::backends::{Disks, Request, SPARES};
+use runner::spec::Target;
 use serde_json::json;
 use std::fmt::Write;
 use std::path::PathBuf;

@@ -3,9 +3,9 @@
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
-use crate::run::{Deployed, Test, program};
-use crate::spec::TestSpec;
 use cluster::HarnessError;
+use runner::run::{Deployed, Test, program};
+use runner::spec::TestSpec;
 use std::ffi::{OsStr, OsString};
 
 /// Runs the test that the arguments of the program carry as JSON. Returns `None` if they carry no test.

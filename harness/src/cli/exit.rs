@@ -1,8 +1,8 @@
 //! Exit codes.
 
-use crate::explore::Conclusion;
 use checkers::Verdict;
 use cluster::HarnessError;
+use explore::Conclusion;
 use std::process::ExitCode;
 
 /// The exit codes of the program, which are those of Jepsen.

@@ -3,13 +3,13 @@
 use crate::cli::args::{TargetName, Topic};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
-use crate::spec::scenario::Scenario;
-use crate::spec::scenario::classics::{self, Classic};
 use clap::ValueEnum;
 use history::AwaitedEvent;
 use nemesis::{AT_END, FaultType, Order, describe};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
+use runner::spec::scenario::Scenario;
+use runner::spec::scenario::classics::{self, Classic};
 use serde_json::json;
 use std::fmt::Write;
 

@@ -34,15 +34,15 @@ mod test;
 mod trial_client;
 mod up;
 
-use crate::run::{program, warden};
-use crate::spec::secrets;
-use crate::store::masking;
-use crate::store::run_directory::RunDirectory;
 use args::commands::{self, MaelstromCommand};
 use args::{Command, InitArgs, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
 use live::warden::WatchedRun;
+use runner::run::{program, warden};
+use runner::spec::secrets;
+use runner::store::masking;
+use runner::store::run_directory::RunDirectory;
 use std::process::ExitCode;
 
 /// Parses the command line, runs the subcommand and returns the exit code.
@@ -80,7 +80,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> ExitCode {
-    crate::store::in_use::begin_command();
+    runner::store::in_use::begin_command();
     if command.wants_json() {
         terminal::use_json();
     }

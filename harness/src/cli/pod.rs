@@ -3,9 +3,9 @@
 use super::exit::Exit;
 use super::sweep_plan;
 use super::terminal::{self, Terminal, signals};
-use crate::explore::sweep::kubernetes::pod::{self, Assignment, Part};
-use crate::report::count::counted;
 use cluster::HarnessError;
+use explore::sweep::kubernetes::pod::{self, Assignment, Part};
+use runner::report::count::counted;
 use std::ffi::OsString;
 use std::io::{stdin, stdout};
 use std::path::Path;

@@ -2,11 +2,11 @@
 
 use super::args::TestArgs;
 use super::consent::User;
-use crate::recorded::run::{RecordedRun, RunFiles};
-use crate::recorded::scenario_file::ScenarioFile;
-use crate::spec::TestSpec;
-use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
+use runner::recorded::run::{RecordedRun, RunFiles};
+use runner::recorded::scenario_file::ScenarioFile;
+use runner::spec::TestSpec;
+use runner::store::run_directory::TestFile;
 use std::path::{Path, PathBuf};
 
 /// Opens a run to repeat it. `trusted` is `--trust`.

@@ -6,17 +6,17 @@
 
 use super::exit::Exit;
 use super::terminal::{self, Terminal, github, progress, signals};
-use crate::explore::replay::regression::{self, Regression, Status};
-use crate::recorded::code::Code;
-use crate::recorded::scenario_file::is_scenario;
-use crate::report::count::counted;
-use crate::report::junit::{self, Case, Suite};
-use crate::report::results;
-use crate::run::RunResult;
-use crate::spec::TestSpec;
-use crate::store::history_file::HistoryFile;
-use crate::store::result_folder::{REGRESSIONS, ResultFolder};
 use cluster::HarnessError;
+use explore::replay::regression::{self, Regression, Status};
+use runner::recorded::code::Code;
+use runner::recorded::scenario_file::is_scenario;
+use runner::report::count::counted;
+use runner::report::junit::{self, Case, Suite};
+use runner::report::results;
+use runner::run::RunResult;
+use runner::spec::TestSpec;
+use runner::store::history_file::HistoryFile;
+use runner::store::result_folder::{REGRESSIONS, ResultFolder};
 use serde::Serialize;
 use serde_json::json;
 use std::fs;

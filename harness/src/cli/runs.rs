@@ -3,11 +3,11 @@
 use crate::cli::args::RunsArgs;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
-use crate::explore::sweep::kept_runs;
-use crate::store::result_folder::ResultFolder;
-use crate::store::run_directory::TestFile;
-use crate::store::runs::{ListedRun, all, unreadable};
 use cluster::HarnessError;
+use explore::sweep::kept_runs;
+use runner::store::result_folder::ResultFolder;
+use runner::store::run_directory::TestFile;
+use runner::store::runs::{ListedRun, all, unreadable};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -4,13 +4,13 @@
 //! the directory that keeps these records for later searches.
 
 use super::terminal;
-use crate::explore::search::coverage::{self, Coverage};
-use crate::explore::search::{Ledger, Record, corpus};
-use crate::explore::sweep::directory;
-use crate::explore::sweep::report::lines_for_systems;
-use crate::explore::sweep::results::{self, TestLine};
-use crate::store::files;
 use cluster::HarnessError;
+use explore::search::coverage::{self, Coverage};
+use explore::search::{Ledger, Record, corpus};
+use explore::sweep::directory;
+use explore::sweep::report::lines_for_systems;
+use explore::sweep::results::{self, TestLine};
+use runner::store::files;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -9,18 +9,18 @@ use super::exit::Exit;
 use super::recorded::open_run;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
-use crate::explore::shrink::candidate::Candidate;
-use crate::explore::shrink::scenario::{self, ScenarioShrinker};
-use crate::explore::shrink::substitutes::Substitute;
-use crate::explore::shrink::{Limits, Shrinker, size_text};
-use crate::recorded::run::RecordedRun;
-use crate::report::count::counted;
-use crate::report::results;
-use crate::run::RunResult;
-use crate::spec::{Target, TestSpec};
-use crate::store::portable::{self, Portable};
-use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
+use explore::shrink::candidate::Candidate;
+use explore::shrink::scenario::{self, ScenarioShrinker};
+use explore::shrink::substitutes::Substitute;
+use explore::shrink::{Limits, Shrinker, size_text};
+use runner::recorded::run::RecordedRun;
+use runner::report::count::counted;
+use runner::report::results;
+use runner::run::RunResult;
+use runner::spec::{Target, TestSpec};
+use runner::store::portable::{self, Portable};
+use runner::store::run_directory::RunDirectory;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -271,7 +271,7 @@ mod tests {
         let (search, recorded) = prepared(store.path());
         // The run is not shrunk, so the search for its scenario would be long.
         publish(search, &recorded, Some(Duration::ZERO)).unwrap();
-        let runs = crate::store::runs::all(store.path()).unwrap();
+        let runs = runner::store::runs::all(store.path()).unwrap();
         assert!(runs[0].run_directory.path.join("bug.tribunal").is_file());
     }
 }

@@ -2,11 +2,11 @@
 //! there.
 
 use crate::cli::terminal::signals;
-use crate::report::count::counted;
-use crate::run::{Reporter, RunResult, Test};
-use crate::spec::{Faults, Target, TestSpec, api};
 use checkers::Verdict;
 use cluster::HarnessError;
+use runner::report::count::counted;
+use runner::run::{Reporter, RunResult, Test};
+use runner::spec::{Faults, Target, TestSpec, api};
 use std::time::{Duration, Instant};
 use systems::SystemSpec;
 

@@ -10,13 +10,13 @@
 use super::args::TestArgs;
 use super::exit::Exit;
 use super::terminal::{self, signals};
-use crate::explore::parallel::{self, Workers};
-use crate::explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
-use crate::report::count::counted;
-use crate::spec::faults::registry;
-use crate::spec::secrets::{self, Secrets};
-use crate::spec::{Faults, TestSpec, setup};
 use cluster::{HarnessError, Roles};
+use explore::parallel::{self, Workers};
+use explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
+use runner::report::count::counted;
+use runner::spec::faults::registry;
+use runner::spec::secrets::{self, Secrets};
+use runner::spec::{Faults, TestSpec, setup};
 use serde_json::json;
 
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.

@@ -14,22 +14,22 @@ use super::search::{self, Corpus};
 use super::sweep_plan::{self, PlanOptions};
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
-use crate::explore::Conclusion;
-use crate::explore::search::{Ledger, Record};
-use crate::explore::sweep::findings::Triage;
-use crate::explore::sweep::findings::known::{self, Known};
-use crate::explore::sweep::kubernetes::{JobOptions, Submission};
-use crate::explore::sweep::merge::Merged;
-use crate::explore::sweep::plan::SweepPlan;
-use crate::explore::sweep::report::Report;
-use crate::explore::sweep::results::{self, TestLine};
-use crate::explore::sweep::{Limits, Outcome, Sweep, detection, directory};
-use crate::recorded::run::RecordedRun;
-use crate::report::count::counted;
-use crate::report::{markup, results::PAGE};
-use crate::spec::{TestSpec, command};
-use crate::store::files;
 use cluster::HarnessError;
+use explore::Conclusion;
+use explore::search::{Ledger, Record};
+use explore::sweep::findings::Triage;
+use explore::sweep::findings::known::{self, Known};
+use explore::sweep::kubernetes::{JobOptions, Submission};
+use explore::sweep::merge::Merged;
+use explore::sweep::plan::SweepPlan;
+use explore::sweep::report::Report;
+use explore::sweep::results::{self, TestLine};
+use explore::sweep::{Limits, Outcome, Sweep, detection, directory};
+use runner::recorded::run::RecordedRun;
+use runner::report::count::counted;
+use runner::report::{markup, results::PAGE};
+use runner::spec::{TestSpec, command};
+use runner::store::files;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -342,7 +342,7 @@ fn publish(
         let shrunk = triage.shrunk.iter().filter(|shrunk| shrunk.test == line.test);
         (&line.learned[..], shrunk.filter_map(|shrunk| shrunk.strike.as_deref()).collect())
     });
-    triage.places = crate::explore::search::contributions::table(runs);
+    triage.places = explore::search::contributions::table(runs);
     let mut searched = "";
     if let Ok(Some(reached)) = &coverage {
         triage.places.push_str(&reached.details);

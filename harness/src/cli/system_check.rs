@@ -4,25 +4,25 @@
 //! membership change and each custom fault, if the definition has any. Each step prints one line, and the
 //! first step that fails ends the command. With `--on sim`, `simulator_check` takes over.
 
-use crate::backends::Request;
-use crate::check::analyze::DEFAULT_MEMORY_LIMIT;
-use crate::check::rules::{conclude, live::LiveChecks};
 use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::trial_client::{Attempt, NEVER_WRITTEN, TrialClient};
-use crate::report::count::counted;
-use crate::spec::guarantees::{self, Guarantee};
-use crate::spec::rules::{Check, Method, Rules, When};
-use crate::spec::secrets::{self, Secrets};
-use crate::spec::{self, compose, faults, passwords, setup};
-use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
 use checkers::{Budget, Verdict};
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{
     Call, Event, Fault, FaultKind, History, Injection, Key, Mop, Outcome, ProcessId, Reply, Rng, Time, Value,
 };
+use runner::backends::Request;
+use runner::check::analyze::DEFAULT_MEMORY_LIMIT;
+use runner::check::rules::{conclude, live::LiveChecks};
+use runner::report::count::counted;
+use runner::spec::guarantees::{self, Guarantee};
+use runner::spec::rules::{Check, Method, Rules, When};
+use runner::spec::secrets::{self, Secrets};
+use runner::spec::{self, compose, faults, passwords, setup};
+use runner::store::run_directory::{CHECKS_FILE, RunDirectory};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;

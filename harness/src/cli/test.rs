@@ -5,12 +5,12 @@ use super::classics;
 use super::exit::Exit;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
-use crate::check::rules;
-use crate::report::text;
-use crate::run::{Deployed, RunResult, Test};
-use crate::spec::{TestSpec, command, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
+use runner::check::rules;
+use runner::report::text;
+use runner::run::{Deployed, RunResult, Test};
+use runner::spec::{TestSpec, command, setup};
 use serde_json::{Value, json};
 
 /// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.

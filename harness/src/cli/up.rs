@@ -8,12 +8,12 @@ use super::args::{FaultArgs, TestArgs};
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
-use crate::report::count::counted;
-use crate::report::text;
-use crate::run::by_hand::{Connection, Response, Session};
-use crate::run::{Deployed, Reporter, Test};
-use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
+use runner::report::count::counted;
+use runner::report::text;
+use runner::run::by_hand::{Connection, Response, Session};
+use runner::run::{Deployed, Reporter, Test};
+use runner::spec::{Faults, Input, TestSpec, setup};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io;
@@ -98,7 +98,7 @@ fn prepare(args: TestArgs) -> Result<(Deployed, Option<String>), HarnessError> {
         return Err(HarnessError::new("give faults by hand", why));
     }
     if spec.on.is_deterministic()
-        || crate::spec::programs::is_program(&spec.system)
+        || runner::spec::programs::is_program(&spec.system)
         || matches!(setup::system(&spec)?, SystemSpec::Protocol(_))
     {
         let why = "that needs a system with a definition, on netns, local, docker, kubernetes or ssh";

@@ -8,9 +8,9 @@ pub mod stub;
 
 use super::Selection;
 use super::scratch::Scratch;
-use crate::check::statistics::main_phase;
 use cluster::HarnessError;
 use history::{History, jsonl};
+use runner::check::statistics::main_phase;
 use serde::Serialize;
 use std::error::Error;
 use std::fs::{self, File};

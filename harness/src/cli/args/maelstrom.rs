@@ -1,9 +1,9 @@
 //! The command line of Maelstrom, with its names, units and defaults.
 
 use crate::cli::args::{STORE, TargetName, store};
-use crate::spec::{self, Faults, Input, Operations, Setting, TestSpec, TxnLength};
 use checkers::Isolation;
 use cluster::HarnessError;
+use runner::spec::{self, Faults, Input, Operations, Setting, TestSpec, TxnLength};
 use std::path::PathBuf;
 use std::time::Duration;
 

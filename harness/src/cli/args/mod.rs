@@ -20,10 +20,10 @@ pub use of_runs::{
 pub use targets::{EngineArgs, TargetName};
 pub use test::TestArgs;
 
-use crate::run::by_hand;
-use crate::spec::STORE;
 use clap::ValueEnum;
 use clap::builder::{OsStringValueParser, TypedValueParser};
+use runner::run::by_hand;
+use runner::spec::STORE;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;

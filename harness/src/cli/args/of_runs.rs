@@ -2,9 +2,9 @@
 
 use super::commands::Output;
 use super::store;
-use crate::explore::replay::stop_time::StopTime;
-use crate::spec::STORE;
 use checkers::Verdict;
+use explore::replay::stop_time::StopTime;
+use runner::spec::STORE;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -259,7 +259,7 @@ pub struct KnownArgs {
 pub struct CorpusArgs {
     /// Change the shares of the strategies, as in holds=0,stops=1
     #[arg(long, hide = true)]
-    pub tuning: Option<crate::explore::search::Tuning>,
+    pub tuning: Option<explore::search::Tuning>,
     /// Directory in which searches remember where they have struck [default: corpus in the store]
     #[arg(long, value_name = "DIR")]
     pub corpus: Option<PathBuf>,

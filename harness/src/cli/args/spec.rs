@@ -2,8 +2,8 @@
 
 use super::without_effect::refuse_without_effect;
 use super::{TargetName, TestArgs};
-use crate::spec::{Faults, Input, Setting, TestSpec};
 use cluster::HarnessError;
+use runner::spec::{Faults, Input, Setting, TestSpec};
 use std::path::PathBuf;
 
 impl TestArgs {
@@ -38,7 +38,7 @@ impl TestArgs {
     pub(crate) fn spec(&self) -> Result<TestSpec, HarnessError> {
         self.refuse_ignored()?;
         for values in &self.environment {
-            crate::spec::environment::refuse_repeated(values)?;
+            runner::spec::environment::refuse_repeated(values)?;
         }
         self.outline().with_files_read()
     }
@@ -108,14 +108,14 @@ impl TestArgs {
             client_option: client_option.into_iter().map(Setting::new).collect(),
             on: self.target_options().target(on),
             operations: operations.map(Input::unread),
-            scenario: scenario.map(|file| crate::spec::scenario::Source { file, text: String::new() }),
+            scenario: scenario.map(|file| runner::spec::scenario::Source { file, text: String::new() }),
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
             time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start, chosen_defaults,
             environment: if environment.is_empty() { None } else { Some(environment.join(",")) },
             reads, strikes, steps, survey: None, services,
-            suite: crate::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, control: None },
+            suite: runner::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, control: None },
         };
         spec
     }

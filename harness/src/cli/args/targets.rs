@@ -1,12 +1,12 @@
 //! The names and the options of all targets, and the [`Target`] that they describe.
 
-use crate::backends::nodes::program::STATIC_BINARY_VARIABLE;
-use crate::backends::ssh::{REMOTE_DIR, SSH_PASSWORD_VARIABLE};
-use crate::backends::{kubernetes, ssh};
-use crate::spec::{EngineOptions, HostOptions, KubernetesOptions, Secret, SimOptions, Target, VmOptions};
 use clap::ValueEnum;
 use clap::builder::{NonEmptyStringValueParser, OsStringValueParser, StringValueParser, TypedValueParser};
 use cluster::HarnessError;
+use runner::backends::nodes::program::STATIC_BINARY_VARIABLE;
+use runner::backends::ssh::{REMOTE_DIR, SSH_PASSWORD_VARIABLE};
+use runner::backends::{kubernetes, ssh};
+use runner::spec::{EngineOptions, HostOptions, KubernetesOptions, Secret, SimOptions, Target, VmOptions};
 use std::env;
 use std::path::PathBuf;
 

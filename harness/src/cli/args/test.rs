@@ -3,13 +3,13 @@
 use super::commands::{self, Command, Output};
 use super::store;
 use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
-use crate::spec::{
-    Branch, ChosenDefaults, DEFAULT_RATE, DEFAULT_TIME_LIMIT, STORE, TxnLength, passwords, values,
-};
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use linux::disk::DiskModel;
 use live::FirstStart;
+use runner::spec::{
+    Branch, ChosenDefaults, DEFAULT_RATE, DEFAULT_TIME_LIMIT, STORE, TxnLength, passwords, values,
+};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -72,7 +72,7 @@ pub struct TestArgs {
     pub suite_interval: Option<Duration>,
     /// What a search has learned from the passes of the suite without faults, which are then left out
     #[arg(long, hide = true)]
-    pub suite_baseline: Option<crate::spec::suite::Baseline>,
+    pub suite_baseline: Option<runner::spec::suite::Baseline>,
     /// Number of keys in use at a time [default: the workload's]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000), allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub keys: Option<u32>,

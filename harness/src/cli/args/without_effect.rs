@@ -1,11 +1,11 @@
 //! Refuses or warns of the options of a test that would have no effect.
 
 use super::{TargetName, TestArgs};
-use crate::backends::Disks;
-use crate::backends::nodes::program;
 use crate::cli::terminal;
-use crate::spec::{self, DEFAULT_RATE};
 use cluster::HarnessError;
+use runner::backends::Disks;
+use runner::backends::nodes::program;
+use runner::spec::{self, DEFAULT_RATE};
 
 /// Refuses options that the run would ignore although they change what is tested.
 ///

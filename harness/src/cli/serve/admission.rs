@@ -8,8 +8,8 @@
 //! read the store if its file permissions already allow everyone to.
 
 use super::peer::Connection;
-use crate::store::files;
 use hmac::{Hmac, KeyInit, Mac};
+use runner::store::files;
 use sha1::Sha1;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;

@@ -3,12 +3,12 @@
 use super::admission::Keys;
 use crate::cli::args::ServeArgs;
 use crate::cli::runs::{count_states, megabytes};
-use crate::explore::sweep::{findings::Triage, report::Report, results};
-use crate::report::markup::{self, page};
-use crate::store::runs::ListedRun;
 use checkers::markup::escaped;
+use explore::sweep::{findings::Triage, report::Report, results};
 use minijinja::context;
 use percent_encoding::percent_decode_str;
+use runner::report::markup::{self, page};
+use runner::store::runs::ListedRun;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{self, Path, PathBuf};
@@ -190,7 +190,7 @@ fn cell_text(value: &Value) -> String {
 mod tests {
     use super::*;
     use crate::cli::args::{Command, commands};
-    use crate::store::run_directory::RunDirectory;
+    use runner::store::run_directory::RunDirectory;
     use std::time::Duration;
 
     fn run(place: &str) -> ListedRun {

@@ -3,7 +3,7 @@
 //! The kernel lists each TCP socket with its owner's user ID in `/proc/net/tcp` and `tcp6`. The client's
 //! socket is the entry that has the client as its local address and the server as its remote address.
 
-use crate::store::files;
+use runner::store::files;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 

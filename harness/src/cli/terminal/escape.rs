@@ -2,7 +2,7 @@
 //! files of strangers, none of which may move the cursor or issue a command. The escapes are those of JSON,
 //! so a result in JSON keeps its meaning. Secrets are masked here too.
 
-use crate::spec::secrets;
+use runner::spec::secrets;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 

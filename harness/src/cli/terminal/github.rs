@@ -3,12 +3,12 @@
 //! GitHub reads commands from standard output (`::error title=…::text`) and a file in Markdown that it names
 //! in `GITHUB_STEP_SUMMARY`.
 
-use crate::check::analyze::Analysis;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::terminal::escape;
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
+use runner::check::analyze::Analysis;
 use std::env;
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -157,8 +157,8 @@ fn plain(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::analyze::{self, CheckSpec};
     use history::text;
+    use runner::check::analyze::{self, CheckSpec};
     use std::time::Duration;
 
     fn analysis(written: &str) -> Analysis {

@@ -7,9 +7,9 @@ pub mod signals;
 pub mod sweep_progress;
 
 use crate::cli::exit::Exit;
-use crate::explore::Listener;
-use crate::spec::secrets;
 use cluster::HarnessError;
+use explore::Listener;
+use runner::spec::secrets;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Write as _, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,9 +1,9 @@
 //! Progress on a terminal: one line on standard error that is redrawn.
 
-use crate::check::tally::Tally;
-use crate::report::fault_words;
-use crate::run::Reporter;
 use history::{Phase, Time};
+use runner::check::tally::Tally;
+use runner::report::fault_words;
+use runner::run::Reporter;
 use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,8 @@
 //! The progress of a sweep, which often runs for hours with its output in a file.
 
 use super::{Terminal, continue_warning};
-use crate::explore::Listener;
 use cluster::HarnessError;
+use explore::Listener;
 use std::fs::File;
 use std::io::{IsTerminal, stderr};
 use std::os::fd::AsFd;

@@ -1,0 +1,256 @@
+//! Runs all classic scenarios that apply to a system.
+
+use super::parallel::{self, Workers};
+use super::sweep::one_test;
+use super::{Conclusion, Listener};
+use checkers::Verdict;
+use cluster::HarnessError;
+use runner::check::scenario::NOT_TESTED;
+use runner::report::junit::{self, Case, Suite};
+use runner::spec::scenario::Scenario;
+use runner::spec::scenario::classics::{self, Classic};
+use runner::spec::{TestSpec, command, passwords, setup};
+use runner::store::run_directory::create_numbered;
+use runner::store::{files, in_use};
+use serde::Serialize;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The value of `--scenario` that stands for all classic scenarios.
+pub const ALL: &str = "classic";
+/// The file with the results for CI systems.
+pub const JUNIT_FILE: &str = "junit.xml";
+/// The number of seeds with which a scenario is tried until it comes about.
+const ATTEMPTS: u64 = 3;
+
+/// The classic scenarios of one test.
+pub struct Classics {
+    /// The test, without a scenario.
+    spec: TestSpec,
+    /// The seed of the first attempt at each scenario.
+    pub seed: u64,
+    /// The directory with a store for each scenario that has not passed.
+    pub directory: PathBuf,
+    /// Each scenario, with the reason if it is left out.
+    scenarios: Vec<(&'static Classic, Option<String>)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    Passed,
+    Failed,
+    NotTested,
+    LeftOut,
+}
+
+/// The result of one scenario.
+#[derive(Debug, Serialize)]
+pub struct ScenarioResult {
+    pub scenario: &'static str,
+    pub status: Status,
+    /// The anomaly, the step that has not come about, why the scenario is left out, or the limit of a pass.
+    pub reason: Option<String>,
+    pub likely_mistake: Option<String>,
+    /// The directory of its last run, unless that has passed.
+    pub run: Option<PathBuf>,
+    /// The arguments that repeat its last run.
+    pub reproduce: Option<Vec<String>>,
+}
+
+impl ScenarioResult {
+    fn new(classic: &Classic, status: Status, reason: Option<String>) -> ScenarioResult {
+        ScenarioResult {
+            scenario: classic.name,
+            status,
+            reason,
+            likely_mistake: None,
+            run: None,
+            reproduce: None,
+        }
+    }
+
+    /// Returns the lines that say where to look, each with its label.
+    pub fn details(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if let Some(mistake) = &self.likely_mistake {
+            lines.push(format!("likely mistake: {mistake}"));
+        }
+        if let Some(run) = &self.run {
+            lines.push(format!("stored in: {}", run.display()));
+        }
+        lines
+    }
+
+    fn case(&self, system: &str) -> Case {
+        let message = self.reason.clone().unwrap_or_default();
+        let mut lines = self.details();
+        lines.extend(
+            self.reproduce.iter().map(|words| format!("tribunal {}", command::quote_for_shell(words))),
+        );
+        let details = Some(lines.join("\n"));
+        let outcome = match self.status {
+            Status::Passed => junit::Outcome::Passed,
+            Status::Failed => junit::Outcome::Failure { message, details },
+            Status::NotTested => junit::Outcome::Error { message, details },
+            Status::LeftOut => junit::Outcome::Skipped { message },
+        };
+        Case::new(system, self.scenario, outcome)
+    }
+}
+
+impl Classics {
+    /// Chooses the scenarios for a test whose target is resolved, and creates their directory.
+    ///
+    /// # Errors
+    /// If the test is invalid, or its store cannot be written.
+    pub fn prepare(spec: TestSpec) -> Result<Classics, HarnessError> {
+        let system = setup::system(&spec)?;
+        let mut scenarios = Vec::new();
+        for classic in classics::ALL {
+            TestSpec { scenario: Some(classic.source()), ..spec.clone() }.refuse_without_effect()?;
+            scenarios.push((classic, classic.check_applies(&spec, &system).err()));
+        }
+
+        let name = format!("{ALL}-{}", jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f"));
+        let directory = files::create_directory(&spec.store, "")
+            .and_then(|_| create_numbered(&spec.store, &name))
+            .map_err(|why| {
+                HarnessError::new(format!("create a directory in {}", spec.store.display()), why)
+            })?;
+        in_use::hold(&directory);
+        let seed = spec.seed.unwrap_or_else(runner::run::random_seed);
+        Ok(Classics { spec, seed, directory, scenarios })
+    }
+
+    /// Runs the scenarios, and passes their results to `report` in their order.
+    ///
+    /// # Errors
+    /// If an option of the test is refused.
+    pub fn run(
+        &self,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+        report: impl Fn(&ScenarioResult) + Sync,
+    ) -> Result<Vec<ScenarioResult>, HarnessError> {
+        let threads = parallel::job_count(None, self.spec.on.properties().runs_in_parallel);
+        parallel::try_map(
+            Workers::Threads(threads),
+            &self.scenarios,
+            |(classic, obstacle)| match obstacle {
+                Some(why) => Ok(ScenarioResult::new(classic, Status::LeftOut, Some(why.clone()))),
+                None => self.run_one(classic, stop, listener),
+            },
+            report,
+        )
+    }
+
+    /// Runs a scenario, with further seeds if it does not come about.
+    fn run_one(
+        &self,
+        classic: &Classic,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<ScenarioResult, HarnessError> {
+        let mut result = ScenarioResult::new(classic, Status::NotTested, Some("interrupted".to_owned()));
+        for attempt in 0..ATTEMPTS {
+            if stop.load(Ordering::Relaxed) {
+                break;
+            }
+            let seed = Some(self.seed.wrapping_add(attempt));
+            let repeated = TestSpec { scenario: Some(classic.source()), seed, ..self.spec.clone() };
+            let spec = TestSpec { store: self.directory.join(classic.name), ..repeated.clone() };
+            let ended =
+                match one_test::complete(&spec, one_test::preview(&spec, stop), |_| false, stop, listener) {
+                    Ok(ended) => ended,
+                    Err(refusal) => {
+                        let why = one_test::missing_fault(&refusal).ok_or(refusal)?;
+                        let _ = std::fs::remove_dir_all(&spec.store);
+                        return Ok(ScenarioResult::new(classic, Status::LeftOut, Some(why)));
+                    }
+                };
+
+            result.run = ended.run;
+            result.reproduce = Some(passwords::hide(&command::words(&repeated)));
+            match ended.verdict {
+                Some(Verdict::Valid) => {
+                    let reason = classic.limit(&setup::system(&spec)?).map(str::to_owned);
+                    return Ok(ScenarioResult { status: Status::Passed, reason, ..result });
+                }
+                Some(Verdict::Invalid) => {
+                    let likely_mistake =
+                        Scenario::parse(classic.text).ok().and_then(|parsed| parsed.likely_mistake);
+                    return Ok(ScenarioResult {
+                        status: Status::Failed,
+                        reason: ended.reason,
+                        likely_mistake,
+                        ..result
+                    });
+                }
+                Some(Verdict::Unknown) => result.reason = ended.reason.as_deref().map(without_verdict),
+                // Another seed does not help a cluster that does not start.
+                None => return Ok(ScenarioResult { reason: ended.error.or(result.reason), ..result }),
+            }
+        }
+        Ok(result)
+    }
+
+    /// Writes the results for CI systems, and returns the path of the file.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_junit(&self, results: &[ScenarioResult]) -> Result<PathBuf, HarnessError> {
+        let system = &self.spec.system;
+        let mut cases: Vec<Case> = results.iter().map(|result| result.case(system)).collect();
+        if results.iter().all(|result| result.status == Status::LeftOut) {
+            let message = "no classic scenario applies".to_owned();
+            cases.push(Case::new(system, ALL, junit::Outcome::Error { message, details: None }));
+        }
+
+        let suite = Suite { name: "classic scenarios".to_owned(), seconds: None, cases };
+        let path = self.directory.join(JUNIT_FILE);
+        files::replace(&self.directory, JUNIT_FILE, junit::document(&[suite]))
+            .map_err(|why| HarnessError::new(format!("write {}", path.display()), why))?;
+        Ok(path)
+    }
+}
+
+/// Returns the reason of a run without the words that only say that it has tested nothing.
+fn without_verdict(reason: &str) -> String {
+    reason.split_once(&format!("{NOT_TESTED}: ")).map_or(reason, |(_, step)| step).to_owned()
+}
+
+/// Returns what the scenarios show together. A pass needs one that has passed, and none that is not tested.
+pub fn conclusion(results: &[ScenarioResult]) -> Conclusion {
+    if count(results, Status::Failed) > 0 {
+        Conclusion::Invalid
+    } else if count(results, Status::NotTested) > 0 || count(results, Status::Passed) == 0 {
+        Conclusion::Unknown
+    } else {
+        Conclusion::Valid
+    }
+}
+
+/// Returns the number of scenarios with a status.
+pub fn count(results: &[ScenarioResult], status: Status) -> usize {
+    results.iter().filter(|result| result.status == status).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Status::{Failed, LeftOut, NotTested, Passed};
+
+    #[test]
+    fn a_pass_needs_a_scenario_that_has_passed_and_none_that_is_not_tested() {
+        for (statuses, expected) in [
+            ([Passed, LeftOut], Conclusion::Valid),
+            ([LeftOut, LeftOut], Conclusion::Unknown),
+            ([Passed, NotTested], Conclusion::Unknown),
+            ([NotTested, Failed], Conclusion::Invalid),
+        ] {
+            let results = statuses.map(|status| ScenarioResult::new(&classics::ALL[0], status, None));
+            assert_eq!(conclusion(&results), expected, "{statuses:?}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Shows a comparison: as text, as a page, and as CSV.
+
+mod axis;
+mod chart;
+mod matrix;
+mod page;
+mod plots;
+mod table;
+
+pub(super) use table::number;
+
+use super::Comparison;
+use super::measure::Spread;
+use super::scenario::{NO_FAULT, RANDOM};
+use cluster::HarnessError;
+use matrix::Summary;
+use runner::store::result_folder::ResultFolder;
+
+/// The width at which notes are wrapped.
+const NOTE_WIDTH: usize = 130;
+
+/// Returns the first row of a table: the text of its corner, and the names of the columns.
+fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
+    (corner.to_owned(), comparison.columns().iter().map(|column| column.system.clone()).collect())
+}
+
+/// Returns a comparison for a terminal. The matrix comes last, so that it stays on the screen.
+pub fn text(comparison: &Comparison) -> String {
+    let mut parts = Vec::new();
+    if comparison.axis.is_none()
+        && !comparison.systems.is_empty()
+        && let Some(row) = comparison.row(RANDOM)
+    {
+        parts.push(table::text([vec![heads(comparison, &row.title)], table::rows(row)].concat()));
+    }
+
+    let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
+    let mut notes = vec![comparison.conditions.clone()];
+    if comparison.axis.is_some() {
+        parts.extend(comparison.scenarios.iter().map(|row| axis::text(row, &comparison.differences)));
+        notes.push(matrix::legend(comparison));
+    } else if !named.is_empty() {
+        let cells = named
+            .iter()
+            .map(|row| (row.name.clone(), row.cells.iter().map(|cell| Summary::of(cell).line()).collect()));
+        parts.push(table::text([heads(comparison, "Failure scenario")].into_iter().chain(cells).collect()));
+
+        let costs = matrix::costs(comparison);
+        if !costs.is_empty() {
+            let when =
+                if comparison.row(NO_FAULT).is_some() { "without faults" } else { "in the random mix" };
+            let head = heads(comparison, &format!("Cost {when}: median (range)"));
+            let rows = costs
+                .into_iter()
+                .map(|cost| (cost.name, cost.cells.into_iter().map(|cell| cell.text).collect()));
+            parts.push(table::text([head].into_iter().chain(rows).collect()));
+        }
+        notes.push(matrix::legend(comparison));
+    }
+
+    if comparison.axis.is_none() && comparison.differences.iter().any(|words| !words.is_empty()) {
+        let columns = comparison.columns().into_iter().zip(&comparison.differences);
+        let columns: Vec<_> = columns.map(|(column, words)| format!("{} ({words})", column.system)).collect();
+        notes.push(format!("The columns differ: {}.", columns.join(", ").replace(" ()", "")));
+    }
+    notes.extend(comparison.notes.iter().cloned().chain(named.into_iter().flat_map(matrix::remarks)));
+    let wrapping = textwrap::Options::new(NOTE_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    parts.push(notes.iter().map(|note| textwrap::fill(note, &wrapping) + "\n").collect());
+    parts.join("\n")
+}
+
+/// Writes a comparison into its folder, and makes it the latest of the store.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn write(comparison: &Comparison, folder: &ResultFolder) -> Result<(), HarnessError> {
+    let json = serde_json::to_string_pretty(comparison)
+        .map_err(|error| HarnessError::new("write the comparison", error))?;
+    let csv = csv(comparison);
+    folder.publish(&[json, page::html(comparison, &csv), csv])
+}
+
+/// Returns a text as a field of CSV.
+fn quoted(text: &str) -> String {
+    // A spreadsheet would take such a text for a formula.
+    let guard = if text.starts_with(['=', '+', '-', '@']) { "'" } else { "" };
+    format!("\"{guard}{}\"", text.replace('"', "\"\""))
+}
+
+/// Returns a line for each metric of each cell. A cell without measurements has one line, for its verdict.
+fn csv(comparison: &Comparison) -> String {
+    let mut lines = "scenario,system,verdict,outside_guarantees,metric,runs,min,median,max\n".to_owned();
+    for (row, cell) in
+        comparison.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell)))
+    {
+        let measured = &cell.measured;
+        let start = format!(
+            "{},{},{},{}",
+            quoted(&row.name),
+            quoted(&measured.system),
+            quoted(&measured.verdict),
+            cell.outside_guarantees
+        );
+        for (metric, values) in &measured.values {
+            let Spread { least, median, most } = measured.spread(*metric).unwrap_or_default();
+            lines += &format!(
+                "{start},{},{},{least:.3},{median:.3},{most:.3}\n",
+                serde_json::json!(metric),
+                values.len()
+            );
+        }
+        if measured.values.is_empty() {
+            lines += &format!("{start},,0,,,\n");
+        }
+    }
+    lines
+}

@@ -1,0 +1,334 @@
+//! The rows of a comparison: scenario files with `load`, or plans, which give each system the same failure.
+
+use super::load;
+use checkers::Verdict;
+use cluster::HarnessError;
+use history::{Fault, FaultKind, NodeId, Rng, Time, suggest};
+use nemesis::{Action, Plan, ResolveContext, Selection, Selector};
+use runner::check::scenario::{NAME, NOT_TESTED};
+use runner::run::RunResult;
+use runner::spec::faults::{check_leader, registry};
+use runner::spec::protocol_settings::ProtocolSettings;
+use runner::spec::scenario::{EXTENSION, Source};
+use runner::spec::{Faults, Input, TestSpec, environment};
+use std::path::Path;
+use std::time::Duration;
+use systems::SystemSpec;
+
+/// The row whose faults come from the options, as those of `tribunal test` do.
+pub const RANDOM: &str = "random";
+pub const NO_FAULT: &str = "no-fault";
+pub const ALL: &str = "all";
+
+/// Its short partition only fixes the moment of the crash, on any target: a node that crashes loses the
+/// messages that are under way.
+const CRASH_AFTER_VOTES: &str = "crash-after-votes";
+
+/// How long clients go on after the last step of a plan.
+const AFTER_LAST_STEP: Duration = Duration::from_secs(3);
+/// The least duration of a plan, which is that of the built-in scenarios.
+const SHORTEST: Duration = Duration::from_secs(13);
+
+macro_rules! files {
+    ($($name:literal),+ $(,)?) => { &[$(($name, include_str!(concat!("scenarios/", $name, ".scenario")))),+] };
+}
+
+const BUILT_IN: &[(&str, &str)] = files![
+    "no-fault",
+    "follower-crash",
+    "leader-crash",
+    "crash-after-votes",
+    "leader-in-minority",
+    "quorum-loss",
+    "constrained-election",
+    "chained",
+    "slow-disk",
+    "lossy-link",
+    "clock-skew",
+    "power-loss",
+    "two-crashes",
+];
+
+/// `all` leaves this scenario out: its result follows from the sizes of the cluster and its quorums.
+const TWO_CRASHES: &str = "two-crashes";
+
+/// The built-in scenarios whose failure needs more nodes than their faults name. Of three nodes, for example,
+/// the leader and one follower are still a majority.
+const FEWEST_NODES: [(&str, u16); 4] =
+    [("leader-in-minority", 3), ("chained", 3), ("quorum-loss", 4), ("constrained-election", 4)];
+
+pub struct Scenario {
+    /// The name of a built-in scenario, or the path of a file.
+    pub name: String,
+    pub title: String,
+    pub about: String,
+    steps: Steps,
+}
+
+/// What gives a row its faults.
+enum Steps {
+    /// The options, as in [`RANDOM`].
+    Random,
+    /// The text of a scenario file.
+    Scenario(String),
+    /// The text of a plan.
+    Plan(String),
+}
+
+/// Returns whether a name is that of a scenario which needs no file.
+pub fn is_built_in(name: &str) -> bool {
+    name == RANDOM || BUILT_IN.iter().any(|(known, _)| *known == name)
+}
+
+/// Returns the scenarios with these names or paths.
+///
+/// # Errors
+/// If one is neither.
+pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
+    let names: Vec<_> = BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]).collect();
+    let all: Vec<_> = names.iter().copied().filter(|name| *name != TWO_CRASHES).collect();
+    let expanded = words
+        .iter()
+        .flat_map(|word| if history::typed::name(word) == ALL { all.clone() } else { vec![word.trim()] });
+
+    let mut selected: Vec<Scenario> = Vec::new();
+    for word in expanded {
+        let name = history::typed::name(word);
+        let path = Path::new(word);
+        let scenario = match BUILT_IN.iter().find(|(known, _)| *known == name) {
+            Some((name, text)) => Scenario::of_text(name, text, Steps::Scenario),
+            None if name == RANDOM => Scenario {
+                name,
+                title: "A random mix of faults".to_owned(),
+                about: String::new(),
+                steps: Steps::Random,
+            },
+            None if path.extension().is_some_and(|extension| extension == EXTENSION) => {
+                Scenario::of_text(word, &Source::read(path)?.text, Steps::Scenario)
+            }
+            None if path.exists() => Scenario::of_text(word, &runner::spec::read_faults(path)?, Steps::Plan),
+            None => {
+                let why = format!(
+                    "there is no such scenario or file{}",
+                    suggest::hint(word, names.iter().copied())
+                );
+                let advice =
+                    format!("Use {ALL}, the path of a scenario or a plan, or some of: {}.", names.join(", "));
+                return Err(HarnessError::new(format!("run the scenario {word:?}"), why).advise(advice));
+            }
+        };
+        if selected.iter().all(|other| other.name != scenario.name) {
+            selected.push(scenario);
+        }
+    }
+    Ok(selected)
+}
+
+impl Scenario {
+    /// Takes the title from the first line of comments, and the description from the following ones.
+    fn of_text(name: &str, text: &str, steps: fn(String) -> Steps) -> Scenario {
+        let mut comments = text
+            .trim()
+            .lines()
+            .map_while(|line| line.strip_prefix("//").or(line.strip_prefix('#')))
+            .map(str::trim);
+        let title = comments.next().unwrap_or(name).to_owned();
+        Scenario {
+            name: name.to_owned(),
+            title,
+            about: comments.collect::<Vec<_>>().join(" "),
+            steps: steps(text.to_owned()),
+        }
+    }
+
+    /// Returns a test with the faults and the duration of this scenario, and whether they are outside the
+    /// guarantees of its system.
+    ///
+    /// # Errors
+    /// If the steps are invalid for this cluster, or cannot cause their failure in it.
+    pub fn apply(
+        &self,
+        spec: &TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<(TestSpec, bool), HarnessError> {
+        let mut applied = TestSpec { nemesis_interval: None, swarm: false, ..spec.clone() };
+        let plan = match &self.steps {
+            Steps::Random => return Ok((spec.clone(), false)),
+            Steps::Scenario(text) => self.apply_scenario(text, &mut applied, system, nodes)?,
+            Steps::Plan(text) => self.apply_plan(text, &mut applied, system, nodes)?,
+        };
+
+        let requests: Vec<_> =
+            plan.0.iter().filter_map(|step| Some(step.action.intent()?.clone().into())).collect();
+        check_leader(system, &requests)?;
+        if let Some((_, fewest)) = FEWEST_NODES.iter().find(|(name, _)| *name == self.name)
+            && nodes < *fewest
+        {
+            return Err(self
+                .refuse(format!("its failure needs at least {fewest} nodes, and the cluster has {nodes}")));
+        }
+
+        let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
+        let mut faults =
+            faults.filter(|action| self.name != CRASH_AFTER_VOTES || action.kind() != FaultKind::Partition);
+        let variant = ProtocolSettings::of(spec, system)?.variant;
+        let trusts_clocks = variant.lease_reads;
+        let drift = environment::Environment::of(spec)?.unwrap_or_default().drift();
+        if trusts_clocks && drift > variant.lease_drift {
+            return Ok((applied, true));
+        }
+        let is_outside = faults.any(|action| {
+            !is_tolerated(action, system, nodes) || (trusts_clocks && action.kind() == FaultKind::Clock)
+        });
+        Ok((applied, is_outside))
+    }
+
+    /// Lets a test follow a scenario file. Returns an example of each of its faults.
+    fn apply_scenario(
+        &self,
+        text: &str,
+        spec: &mut TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<Plan, HarnessError> {
+        let mut source = Source { file: self.name.clone().into(), text: text.to_owned() };
+        // At a high rate, the usual time would take millions of operations.
+        if self.name == NO_FAULT
+            && let Some(time) = load::time_without_faults(spec).filter(|time| *time < SHORTEST)
+        {
+            source.text = format!("# {}\nload\nwait {}ms\n", self.title, time.as_millis());
+        }
+        let scenario = source.parse()?;
+        if !scenario.has_load {
+            let error = self.refuse("it has no line `load`, and a comparison measures the workload's calls");
+            return Err(
+                error.advise("Put `load` before all steps, or run it with `tribunal test --scenario`.")
+            );
+        }
+        let zones = environment::zone_names(spec, nodes);
+        let plan = scenario
+            .sample_plan_with_zones(system, nodes, &zones)
+            .map_err(|mistake| source.refuse(&mistake))?;
+
+        // All rows have the nodes and the rate of their column.
+        if scenario.nodes.is_some() {
+            spec.nodes = Some(nodes);
+        }
+        spec.chosen_defaults.rate = true;
+        spec.faults = Faults::Default;
+        spec.time_limit = SHORTEST;
+        spec.scenario = Some(source);
+        Ok(plan)
+    }
+
+    /// Lets a test follow a plan, and returns that plan.
+    fn apply_plan(
+        &self,
+        text: &str,
+        spec: &mut TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<Plan, HarnessError> {
+        let plan = Plan::read(text, &registry(system), nodes, Rng::new(0)).map_err(|why| self.refuse(why))?;
+        let last = plan.0.last().map_or(Duration::ZERO, |step| Duration::from_nanos(step.at.0));
+        spec.faults = Faults::Plan(Input::Text { file: self.name.clone().into(), text: text.to_owned() });
+        spec.time_limit = SHORTEST.max(last + AFTER_LAST_STEP);
+        Ok(plan)
+    }
+
+    fn refuse(&self, why: impl ToString) -> HarnessError {
+        HarnessError::new(format!("run the scenario {}", self.name), why.to_string())
+    }
+}
+
+/// Returns why a run does not show the failure of the row with this name; `None` if it does.
+pub fn missed(name: &str, result: &RunResult) -> Option<String> {
+    if name == RANDOM {
+        return None;
+    }
+    let faults = &result.analysis.faults;
+    let steps = result.analysis.reports.iter().find(|report| report.checker == NAME);
+    if let Some(report) = steps.filter(|report| report.verdict == Verdict::Unknown) {
+        return Some(report.summary.trim_start_matches(&format!("{NOT_TESTED}: ")).to_owned());
+    }
+    // A protocol may never use one of several delayed links, such as that between two followers.
+    let has_impaired_link =
+        faults.iter().any(|fault| fault.kind == FaultKind::Packets && fault.result == "installed");
+    let without_effect = faults.iter().find(|fault| {
+        let is_idle_link =
+            has_impaired_link && fault.kind == FaultKind::Packets && fault.result == "doubtful";
+        fault.result != "installed" && !is_idle_link
+    });
+    if let Some(fault) = without_effect {
+        return Some(format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence));
+    }
+
+    // The faults of a built-in scenario name their nodes by the leader, and all mean the same one.
+    if is_built_in(name)
+        && leader_before(faults.first()?.at, result) != leader_before(faults.last()?.at, result)
+    {
+        return Some("the leader changed before the failure was complete".to_owned());
+    }
+    None
+}
+
+fn leader_before(time: Time, result: &RunResult) -> Option<&NodeId> {
+    let (_, leaders) = result.observations.leaders.iter().rfind(|(since, _)| *since < time)?;
+    leaders.iter().min()
+}
+
+/// Returns whether a system documents to tolerate faults of this kind and variant, on at least as many nodes.
+fn is_tolerated(action: &Action, system: &SystemSpec, nodes: u16) -> bool {
+    let Ok(documented) = registry(system).parse_selection(&system.survives()) else { return false };
+    if documented == Selection::All {
+        return true;
+    }
+
+    let nodes = &NodeId::all(nodes);
+    let context = ResolveContext { nodes, spares: &[], primaries: &nodes[..1], subject: Some(nodes[0]) };
+
+    let series = action.resolve(&context, &mut Rng::new(0)).unwrap_or_default();
+    let victims = series.first().map(|(_, fault)| fault).map(Fault::victims).unwrap_or_default();
+    let variant = action.intent().and_then(|intent| intent.variant);
+    let intents = documented.or_all(&[]).iter().map(|request| &request.intent);
+    let mut tolerated = intents.filter(|intent| {
+        intent.kind == action.kind() && (intent.variant.is_none() || intent.variant == variant)
+    });
+    tolerated.any(|intent| match &intent.of {
+        None => true,
+        Some(Selector::These(these)) => victims.iter().all(|node| these.contains(node)),
+        Some(selector) => {
+            selector.resolve(&context, &mut Rng::new(0)).is_ok_and(|most| victims.len() <= most.len())
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scenario_is_marked_if_its_system_does_not_promise_to_survive_it() {
+        let outside = |name: &str| {
+            let system = systems::find(name).unwrap();
+            let mut all = select(&[ALL.to_owned()]).unwrap();
+            all.retain(|scenario| scenario.apply(&TestSpec::new(name), &system, 5).unwrap().1);
+            all.into_iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(outside("raft"), "");
+        assert_eq!(outside("viewstamped"), "slow-disk power-loss");
+        assert_eq!(
+            outside("3pc"),
+            "leader-in-minority quorum-loss constrained-election chained slow-disk lossy-link clock-skew"
+        );
+
+        let two = Scenario::of_text(
+            "two.json",
+            "# Two nodes\r\n[[1, \"kill:leader+follower\"], [20, \"repair:kill\"]]",
+            Steps::Plan,
+        );
+        let (spec, is_outside) = two.apply(&TestSpec::new("vr"), &systems::find("vr").unwrap(), 5).unwrap();
+        assert_eq!((&*two.title, spec.time_limit.as_secs(), is_outside), ("Two nodes", 23, true));
+    }
+}

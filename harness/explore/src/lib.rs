@@ -1,0 +1,60 @@
+//! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and
+//! faults.
+
+pub mod classics;
+pub mod compare;
+pub mod parallel;
+pub mod replay;
+pub mod search;
+mod seeds;
+pub mod shrink;
+pub mod steps;
+pub mod sweep;
+pub mod variants;
+
+use checkers::Verdict;
+use cluster::HarnessError;
+use runner::run::Silent;
+
+/// Follows many runs, which may be in several threads. By default each method does nothing.
+pub trait Listener: Sync {
+    /// Receives the progress as a line that replaces the previous one. An empty line ends it.
+    fn status(&self, _line: &str) {}
+
+    /// Receives a warning, which does not affect the result.
+    fn warning(&self, _text: &str) {}
+
+    /// Receives an error that has ended one run, but not the others.
+    fn error(&self, _error: &HarnessError) {}
+}
+
+impl Listener for Silent {}
+
+/// What one or many runs have shown, from the best to the worst. Many runs have the conclusion of the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Conclusion {
+    Valid,
+    /// The checkers could not decide, or runs are missing.
+    Unknown,
+    /// The harness failed.
+    Error,
+    /// There is an anomaly, which no error of another run may hide.
+    Invalid,
+}
+
+impl std::fmt::Display for Conclusion {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(&format!("{self:?}").to_lowercase())
+    }
+}
+
+impl From<Verdict> for Conclusion {
+    fn from(verdict: Verdict) -> Conclusion {
+        match verdict {
+            Verdict::Valid => Conclusion::Valid,
+            Verdict::Unknown => Conclusion::Unknown,
+            Verdict::Invalid => Conclusion::Invalid,
+        }
+    }
+}

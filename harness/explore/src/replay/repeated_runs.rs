@@ -1,0 +1,247 @@
+//! Runs that are repeated several times, and their results.
+
+use crate::variants::Rerun;
+use crate::{Conclusion, Listener};
+use checkers::Verdict;
+use cluster::HarnessError;
+use runner::check::analyze::Analysis;
+use runner::report::count::counted;
+use runner::run::Silent;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// If so many runs have ended, all with the same error, the others are left out.
+const SAME_ERRORS: usize = 3;
+
+/// Follows repeated runs.
+pub trait RunListener: Listener {
+    /// Receives the end of the run with this number, counted from 1, before its errors.
+    fn ended(&self, _number: u32, _end: RunEnd<'_>) {}
+}
+
+impl RunListener for Silent {}
+
+/// How one of several runs has ended.
+#[derive(Debug, Clone, Copy)]
+pub enum RunEnd<'r> {
+    /// An error has left it without a verdict.
+    Failed,
+    /// It is valid, and its directory is deleted.
+    Deleted(&'r Analysis),
+    /// Its results are in this directory.
+    Kept(&'r Analysis, &'r Path),
+}
+
+/// The runs with one anomaly.
+#[derive(Debug)]
+pub struct Occurrences {
+    pub count: u32,
+    /// The directory of the first run.
+    pub first: PathBuf,
+}
+
+/// The results of several runs.
+#[derive(Debug)]
+pub struct RepeatedRuns {
+    /// The conclusion of the worst run.
+    pub conclusion: Conclusion,
+    /// The verdicts of the runs that have one.
+    pub verdicts: Vec<Verdict>,
+    /// The errors of the harness.
+    pub errors: Vec<HarnessError>,
+    /// The runs with each anomaly. Only the first anomaly of a run counts.
+    pub anomalies: BTreeMap<String, Occurrences>,
+    /// Whether the directories of valid runs are kept.
+    keep_valid: bool,
+}
+
+impl RepeatedRuns {
+    /// Calls `run` with the numbers from 1 to `count`. An error ends only the run in which it occurs. If
+    /// `stop` becomes true, the last run counts only if it has an anomaly, and the conclusion is at best
+    /// unknown.
+    pub(super) fn of(
+        count: u32,
+        keep_valid: bool,
+        stop: &AtomicBool,
+        listener: &dyn RunListener,
+        run: impl Fn(u32) -> Result<Rerun, HarnessError>,
+    ) -> RepeatedRuns {
+        let mut runs = RepeatedRuns {
+            conclusion: Conclusion::Valid,
+            verdicts: Vec::new(),
+            errors: Vec::new(),
+            anomalies: BTreeMap::new(),
+            keep_valid,
+        };
+
+        for number in 1..=count {
+            let result = run(number);
+            if stop.load(Ordering::Relaxed) {
+                // The later runs are missing.
+                runs.conclusion = runs.conclusion.max(Conclusion::Unknown);
+                runs.add_interrupted(number, result, listener);
+                break;
+            }
+
+            runs.add(number, result, listener);
+            if number < count && runs.all_fail_alike() {
+                let left =
+                    counted(count - number, "more run was left out: it", "more runs were left out: they");
+                listener.warning(&format!("{left} would end with the same error"));
+                break;
+            }
+        }
+        runs
+    }
+
+    /// Adds a result and reports it.
+    fn add(&mut self, number: u32, result: Result<Rerun, HarnessError>, listener: &dyn RunListener) {
+        let rerun = match result {
+            Ok(rerun) => rerun,
+            Err(error) => {
+                listener.ended(number, RunEnd::Failed);
+                return self.add_errors([error], listener);
+            }
+        };
+
+        let verdict = Verdict::combine(rerun.reports().iter().map(|report| report.verdict));
+        self.verdicts.push(verdict);
+        self.conclusion = self.conclusion.max(verdict.into());
+
+        let is_kept = verdict != Verdict::Valid || rerun.failure().is_some() || self.keep_valid;
+        if !is_kept && let Some(result) = rerun.with_files() {
+            return listener.ended(number, RunEnd::Deleted(&result.analysis));
+        }
+
+        let mut result = rerun.keep();
+        let written = result.write();
+        listener.ended(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
+        if let Some(name) = first_anomaly(&result.analysis) {
+            let first = result.run_directory.path;
+            self.anomalies.entry(name.to_owned()).or_insert(Occurrences { count: 0, first }).count += 1;
+        }
+        self.add_errors(result.failure.into_iter().chain(written.err()), listener);
+    }
+
+    /// Adds the result of a run that a signal cut short. What it has recorded can show an anomaly, but
+    /// nothing else. If there is no result, the signal may be the cause. Other errors count, such as a failed
+    /// cleanup.
+    fn add_interrupted(
+        &mut self,
+        number: u32,
+        result: Result<Rerun, HarnessError>,
+        listener: &dyn RunListener,
+    ) {
+        let Ok(rerun) = result else { return };
+        if rerun.shows_anomaly {
+            return self.add(number, Ok(rerun), listener);
+        }
+
+        let mut result = rerun.keep();
+        let written = result.write();
+        self.add_errors(result.failure.into_iter().chain(written.err()), listener);
+    }
+
+    fn add_errors(&mut self, errors: impl IntoIterator<Item = HarnessError>, listener: &dyn RunListener) {
+        for error in errors {
+            listener.error(&error);
+            self.conclusion = self.conclusion.max(Conclusion::Error);
+            self.errors.push(error);
+        }
+    }
+
+    /// Returns whether several runs have ended, all with the same error and none with a verdict. Such an
+    /// error, for example a missing program, would end the other runs too.
+    fn all_fail_alike(&self) -> bool {
+        let is_same = self.errors.windows(2).all(|pair| pair[0] == pair[1]);
+        self.verdicts.is_empty() && self.errors.len() >= SAME_ERRORS && is_same
+    }
+}
+
+/// Returns the name of the anomaly under which a run is counted.
+pub fn first_anomaly(analysis: &Analysis) -> Option<&str> {
+    analysis.reports.iter().flat_map(|report| &report.anomalies).next().map(|anomaly| anomaly.name.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::variants::{Files, Variants};
+    use std::fs;
+
+    /// The options of a valid run.
+    const VALID: &str = "--seed 1 --time-limit 3s";
+    /// The options of a run in which a read is stale.
+    const STALE: &str = "--seed 1 --time-limit 3s --nemesis none --bug stale-local-reads";
+
+    fn simulate(options: &str, store: &Path) -> Result<Rerun, HarnessError> {
+        let words = ["raft", "--on", "sim", "--store", store.to_str().unwrap()];
+        let words: Vec<_> = words.into_iter().chain(options.split_whitespace()).collect();
+        Variants::new(Files::Always, None, &AtomicBool::new(false))
+            .run(crate::cli::spec_of_words(&words).into())
+    }
+
+    #[test]
+    fn an_error_ends_only_its_own_run() {
+        let store = tempfile::tempdir().unwrap();
+        let runs = RepeatedRuns::of(4, false, &AtomicBool::new(false), &Silent, |number| match number {
+            1 => Err(HarnessError::new("start the virtual machine", "there is no memory left")),
+            3 => simulate(STALE, store.path()),
+            _ => simulate(VALID, store.path()),
+        });
+        assert_eq!(runs.verdicts, [Verdict::Valid, Verdict::Invalid, Verdict::Valid]);
+        assert_eq!(
+            (runs.conclusion, runs.errors.len()),
+            (Conclusion::Invalid, 1),
+            "the error does not hide the anomaly"
+        );
+        let Occurrences { count, first: directory } = &runs.anomalies["stale read"];
+        assert!(*count == 1 && directory.join("verdict.json").exists());
+        assert_eq!(fs::read_dir(store.path().join("raft-register")).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn an_anomaly_in_an_interrupted_run_counts() {
+        let store = tempfile::tempdir().unwrap();
+        for (options, verdicts, conclusion) in [
+            (Some(STALE), &[Verdict::Invalid][..], Conclusion::Invalid),
+            (Some(VALID), &[], Conclusion::Unknown),
+            (None, &[], Conclusion::Unknown),
+        ] {
+            let stop = AtomicBool::new(false);
+            let run = |_| {
+                stop.store(true, Ordering::Relaxed);
+                match options {
+                    Some(options) => simulate(options, store.path()),
+                    None => Err(HarnessError::new("start node n1", "the program was interrupted")),
+                }
+            };
+            let runs = RepeatedRuns::of(9, true, &stop, &Silent, run);
+            assert_eq!((&runs.verdicts[..], runs.conclusion, runs.errors.len()), (verdicts, conclusion, 0));
+        }
+    }
+
+    #[test]
+    fn a_failed_cleanup_after_a_signal_is_an_error() {
+        let store = tempfile::tempdir().unwrap();
+        let stop = AtomicBool::new(true);
+        let runs = RepeatedRuns::of(9, true, &stop, &Silent, |_| {
+            let failure = HarnessError::new("stop all nodes and clean up", "a mount is busy");
+            Ok(simulate(VALID, store.path())?.failed_with(failure))
+        });
+        assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Error, 1));
+    }
+
+    #[test]
+    fn an_error_that_concerns_all_runs_is_not_repeated_for_each() {
+        let errors = |why: fn(u32) -> String| {
+            let run = |number| Err(HarnessError::new("start node n1", why(number)));
+            let runs = RepeatedRuns::of(5, true, &AtomicBool::new(false), &Silent, run);
+            assert_eq!(runs.conclusion, Conclusion::Error);
+            runs.errors.len()
+        };
+        assert_eq!(errors(|_| "there is no such program".to_owned()), SAME_ERRORS);
+        assert_eq!(errors(|number| format!("port {number} is in use")), 5);
+    }
+}

@@ -1,0 +1,145 @@
+//! Runs one test of a sweep in another process of this program, and reads its result.
+
+use checkers::Verdict;
+use cluster::HarnessError;
+use linux::process::Process;
+use runner::backends::sim_servers::share_setups;
+use runner::check::reach::Reach;
+use runner::run::places::Explored;
+use runner::run::program;
+use runner::spec::{TestSpec, command, passwords};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{io, thread};
+
+/// The status with which the program ends if it refuses its arguments. Another attempt would end the same
+/// way.
+pub const REFUSED: u8 = 254;
+
+/// The signal that ends the run of a child cleanly, however often it is sent. SIGINT and SIGTERM do not suit:
+/// a terminal sends Ctrl-C to the child too, and a second such signal makes it exit at once. The parent-death
+/// signal may also arrive twice.
+const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
+/// The time between two checks whether a process must be stopped.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How a test ended: the part of the output of `tribunal test --json` that a sweep records.
+#[derive(Debug, Default, Deserialize)]
+pub struct Ended {
+    /// `None` if the harness failed.
+    pub verdict: Option<Verdict>,
+    /// The checker that decided a verdict other than valid, with its first anomaly or its reason.
+    pub reason: Option<String>,
+    pub error: Option<String>,
+    /// The run directory, if it was kept.
+    pub run: Option<PathBuf>,
+    /// Whether each assertion of the service has held.
+    #[serde(default)]
+    pub assertions: BTreeMap<String, bool>,
+    #[serde(default)]
+    pub reach: Reach,
+    #[serde(default)]
+    pub signs: runner::check::signs::Signs,
+    pub explored: Option<Explored>,
+}
+
+/// Runs a test in another process, and ends it early when `stop` becomes true.
+pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+    let mut command = Command::new(program::find()?);
+    let store = &spec.store;
+    let spec = TestSpec { store: runner::spec::STORE.into(), ..spec.clone() };
+    command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
+    // Groups of anomalies become annotations, not runs.
+    command.env_remove("GITHUB_ACTIONS");
+    // Only the first run of a finding is worth the search for the faults that its anomaly needs.
+    command.env(crate::shrink::NEARBY_FAULTS, "1");
+    // Of a finding of servers, only the shrunk run is worth the repetition for a sequence diagram.
+    command.env(runner::run::NO_RECORDING, "1");
+
+    let output = run_until_stopped(&mut command, stop);
+    let output = output.map_err(|error| HarnessError::new("start another process of Tribunal", error))?;
+    let mut ended = read(output.status, &output.stdout, &output.stderr);
+
+    if output.status.code() == Some(REFUSED.into()) {
+        let doing = format!("run `tribunal {}`", passwords::hide(&command::words(&spec)).join(" "));
+        return Err(HarnessError::new(doing, ended.error.unwrap_or_default()));
+    }
+
+    // A process that crashed has not named its run.
+    ended.run = ended.run.or_else(|| Some(runner::store::runs::all(store).ok()?.pop()?.run_directory.path));
+    Ok(ended)
+}
+
+/// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that
+/// process ends cleanly, too, also if this process is killed.
+///
+/// # Errors
+/// If the process cannot be started, or its output cannot be read.
+pub(crate) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
+    share_setups(command);
+    // Linux sends the parent-death signal when the spawning thread exits, so this thread waits for the child.
+    linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let process = Process::of(child.id());
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || sender.send(child.wait_with_output()));
+
+    let mut is_signalled = false;
+    loop {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Ok(output) => return output,
+            Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("its output is lost")),
+            Err(RecvTimeoutError::Timeout) if stop.load(Ordering::Relaxed) && !is_signalled => {
+                is_signalled = true;
+                // It may have ended meanwhile.
+                let _gone = process.map(|process| process.signal(STOP_SIGNAL));
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+    }
+}
+
+/// Reads the result of a child from its last line of JSON. If the child has crashed, the error is the line
+/// about its panic, or its exit status.
+fn read(status: ExitStatus, data: &[u8], errors: &[u8]) -> Ended {
+    let ended =
+        data.rsplit(|byte| *byte == b'\n').find_map(|line| serde_json::from_slice::<Ended>(line).ok());
+    match ended {
+        // The exit codes 0 to 2 stand for verdicts.
+        Some(ended) if matches!(status.code(), Some(0..=2)) => ended,
+        Some(ended) if ended.error.is_some() => Ended { verdict: None, ..ended },
+        _ => {
+            let errors = String::from_utf8_lossy(errors);
+            let panic = errors.lines().rfind(|line| line.contains(" panicked at "));
+            Ended {
+                error: Some(panic.map_or_else(|| format!("it ended with {status}"), str::to_owned)),
+                ..Ended::default()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt;
+
+    #[test]
+    fn a_process_that_failed_has_an_error_and_no_verdict() {
+        let panic = "thread 'main' panicked at a.rs:1:2:";
+        for (status, data, errors, error) in [
+            (9, "", "", "it ended with signal: 9 (SIGKILL)"),
+            (101 << 8, "", &*format!("tribunal: slow\n{panic}\nno\n"), panic),
+            (255 << 8, r#"{"error": "cannot start n2"}"#, "tribunal: slow", "cannot start n2"),
+            (255 << 8, r#"{"verdict": "valid", "error": "cannot stop n1"}"#, "", "cannot stop n1"),
+        ] {
+            let ended = read(ExitStatus::from_raw(status), data.as_bytes(), errors.as_bytes());
+            assert_eq!((ended.verdict, ended.error.as_deref()), (None, Some(error)));
+        }
+    }
+}

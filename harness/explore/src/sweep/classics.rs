@@ -1,0 +1,209 @@
+//! The classic scenarios of a sweep. They run beside the tests of its seeds, and change none of those.
+//!
+//! A sweep begins with each classic scenario that applies. Each test of a seed then allows a few further
+//! runs: of the variations, and then of all scenarios again with the next seed. A fixed number, unlike a
+//! measured share of the time, gives a sweep the same runs on each machine.
+
+use super::plan::{Specs, SweepPlan};
+use super::results::TestLine;
+use super::{NumberedTest, one_test, result_line};
+use crate::{Conclusion, Listener};
+use checkers::Verdict;
+use cluster::HarnessError;
+use runner::spec::scenario::{classics, variations};
+use runner::spec::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, TestSpec, passwords, setup};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
+
+/// The runs of scenarios for each test of a seed, so that they get about a third of the time. A simulated
+/// run costs as much as its load, of which a scenario has hardly any.
+const RUNS_PER_SIMULATED_TEST: usize = 6;
+const RUNS_PER_REAL_TEST: usize = 1;
+/// The number of errors of the harness after which no further scenario runs.
+const MAX_ERRORS: usize = 3;
+
+/// The scenarios of one system, as in `sweep.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SystemScenarios {
+    /// The arguments of its tests, without the scenario and the seed.
+    pub test: Vec<String>,
+    /// The names of the classic scenarios that apply.
+    pub classics: Vec<String>,
+    pub variations: Vec<String>,
+}
+
+impl SystemScenarios {
+    /// Returns the scenarios for the test `spec`, which has these arguments; `None` if none applies, or the
+    /// test says what the runs should do.
+    pub fn of(test: Vec<String>, spec: &TestSpec) -> Option<SystemScenarios> {
+        if !leaves_runs_open(spec) {
+            return None;
+        }
+        let system = setup::system(spec).ok()?;
+        let applying: Vec<_> =
+            classics::ALL.iter().filter(|classic| classic.check_applies(spec, &system).is_ok()).collect();
+        if applying.is_empty() {
+            return None;
+        }
+        let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
+        Some(SystemScenarios { test, classics, variations: variations::names(&applying) })
+    }
+
+    fn combination(&self, scenario: &str) -> Vec<String> {
+        [&self.test[..], &["--scenario".to_owned(), scenario.to_owned()]].concat()
+    }
+}
+
+/// Returns whether a test says nothing about its operations, its faults or its length.
+fn leaves_runs_open(spec: &TestSpec) -> bool {
+    let chooses_operations = spec.workload.is_some()
+        || spec.expect.is_some()
+        || spec.shapes_operations()
+        || spec.operations.is_some()
+        || !spec.command.is_empty()
+        || spec.concurrency.is_some()
+        || spec.rate != DEFAULT_RATE
+        || spec.chosen_defaults.rate;
+    let chooses_faults = spec.faults != Faults::Default
+        || spec.nemesis_interval.is_some()
+        || !spec.strikes.is_empty()
+        || !spec.branch.is_empty()
+        || spec.no_heal
+        || spec.swarm;
+    let chooses_length = spec.time_limit != DEFAULT_TIME_LIMIT || spec.chosen_defaults.time_limit;
+    let chooses_scenario =
+        spec.scenario.is_some() || spec.set.iter().any(|setting| setting.0.starts_with("scenario="));
+    !(chooses_operations || chooses_faults || chooses_length || chooses_scenario)
+}
+
+/// Returns the arguments of each scenario without the seed: the classic ones, and then the variations.
+pub fn combinations(systems: &[SystemScenarios]) -> Vec<Vec<String>> {
+    let mut combinations = Vec::new();
+    for system in systems {
+        combinations.extend(system.classics.iter().map(|name| system.combination(name)));
+    }
+    for system in systems {
+        combinations.extend(system.variations.iter().map(|name| system.combination(name)));
+    }
+    combinations
+}
+
+/// The runs of scenarios that a sweep has before it.
+#[derive(Clone, Default)]
+pub struct Queue {
+    combinations: Vec<Vec<String>>,
+    first_seed: u64,
+    /// The number of the first run among the tests of the sweep.
+    first_number: usize,
+    /// The index of the next run among those of all shards, and the distance to the one after it.
+    next: usize,
+    shards: usize,
+    /// The index before which runs are due.
+    due: usize,
+    runs_per_test: usize,
+    /// The runs that had a verdict when the sweep was opened.
+    done: BTreeSet<Vec<String>>,
+    errors: usize,
+}
+
+impl Queue {
+    /// Creates the queue of a plan with this number of tests of seeds. `earlier` are the results so far.
+    ///
+    /// # Errors
+    /// If the seeds of the plan are invalid.
+    pub fn new(
+        plan: &SweepPlan,
+        specs: &Specs,
+        tests: usize,
+        earlier: &[TestLine],
+    ) -> Result<Queue, HarnessError> {
+        let are_simulated = specs.values().flatten().all(|spec| spec.on.name() == "sim");
+        let (of_scenarios, of_seeds): (Vec<_>, Vec<_>) =
+            earlier.iter().filter(|line| !line.is_error()).partition(|line| line.classic.is_some());
+        let mut queue = Queue {
+            combinations: combinations(&plan.scenarios),
+            first_seed: *plan.seeds()?.start(),
+            first_number: tests,
+            next: plan.shard.0 as usize,
+            shards: plan.shard.1 as usize,
+            due: plan.scenarios.iter().map(|system| system.classics.len()).sum(),
+            runs_per_test: if are_simulated { RUNS_PER_SIMULATED_TEST } else { RUNS_PER_REAL_TEST },
+            done: of_scenarios.iter().map(|line| line.test.clone()).collect(),
+            errors: 0,
+        };
+        queue.allow_for(of_seeds.len());
+        Ok(queue)
+    }
+
+    /// Makes the runs due that belong to this number of further tests of seeds.
+    pub fn allow_for(&mut self, tests: usize) {
+        self.due = self.due.saturating_add((tests * self.runs_per_test).saturating_mul(self.shards));
+    }
+
+    /// Takes the next run that is due.
+    pub(super) fn take(&mut self) -> Option<NumberedTest> {
+        while self.next < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
+            let index = self.next;
+            self.next = self.next.saturating_add(self.shards);
+            let seed = self.first_seed.wrapping_add((index / self.combinations.len()) as u64);
+            let mut words = self.combinations[index % self.combinations.len()].clone();
+            words.extend(["--seed".to_owned(), seed.to_string()]);
+            if !self.done.contains(&passwords::hide(&words)) {
+                return Some(NumberedTest { number: self.first_number + index, words });
+            }
+        }
+        None
+    }
+
+    /// Counts the result of a run.
+    pub fn count(&mut self, line: &TestLine) {
+        if line.is_error() {
+            self.errors += 1;
+        }
+    }
+}
+
+/// Runs one scenario. A run that has not come about, or whose faults the target lacks, leaves no files.
+///
+/// # Errors
+/// If no process can be started, or it refuses the options.
+pub(super) fn run(
+    test: &[String],
+    spec: TestSpec,
+    stop: &AtomicBool,
+    listener: &dyn Listener,
+) -> Result<TestLine, HarnessError> {
+    let begun = Instant::now();
+    let untested = super::Ended { verdict: Some(Verdict::Unknown), ..Default::default() };
+    let ended = match one_test::preview(&spec, stop) {
+        Some((_, run)) if run.verdict == Verdict::Unknown && run.failure.is_none() => {
+            super::Ended { reason: run.reason(), ..untested }
+        }
+        preview => match one_test::complete(&spec, preview, |_| false, stop, listener) {
+            Ok(ended) => ended,
+            Err(refusal) => {
+                super::Ended { reason: Some(one_test::missing_fault(&refusal).ok_or(refusal)?), ..untested }
+            }
+        },
+    };
+
+    let store = spec.store.clone();
+    let classic = spec.scenario.as_ref().map(|source| source.file.display().to_string());
+    let mut line = TestLine { classic, ..result_line(test, spec, ended, begun.elapsed()) };
+    if line.verdict == Conclusion::Unknown {
+        let _ = std::fs::remove_dir_all(store);
+        line.run = None;
+    }
+    Ok(line)
+}
+
+/// Returns the likely mistake that the first scenario among these runs names.
+pub fn likely_mistake(runs: &[&TestLine]) -> Option<String> {
+    // The name of a variation is longer than that of its original, which says more.
+    let name =
+        runs.iter().filter_map(|line| line.classic.as_ref()).min_by_key(|name| name.contains([':', '+']))?;
+    let mistake = variations::find(name)?.parse().ok()?.likely_mistake?;
+    Some(format!("{name}; likely mistake: {mistake}"))
+}

@@ -1,0 +1,167 @@
+//! The tests of a search. A search is a sweep with a guide, which adds strikes to each test.
+//!
+//! A *strike* is a fault that waits until a node reaches a given place in its code. For each test, the guide
+//! chooses strikes among the faults that the system promises to tolerate, and afterwards learns which places
+//! the run has reached. The combinations of a system and options share the time: the next test belongs to the
+//! combination that was charged the least so far.
+
+use super::results::{self, TestLine};
+use super::{Shared, Sweep, one_test, result_line};
+use crate::Conclusion;
+use crate::Listener;
+use crate::search::{self, Guide, Ledger, Promise, Record};
+use checkers::Verdict;
+use cluster::HarnessError;
+use runner::run::Test;
+use runner::spec::faults::strikes::NONE;
+use runner::spec::{TestSpec, passwords, preset, setup};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The guide of a search, and the records with which it has begun.
+pub struct Guidance {
+    pub(super) records: Vec<Record>,
+    guide: Mutex<Guide>,
+}
+
+impl Guidance {
+    pub fn new(records: Vec<Record>, tuning: search::Tuning) -> Guidance {
+        let mut guide = Guide::new(Ledger::of(&records));
+        guide.tuning = tuning;
+        Guidance { guide: Mutex::new(guide), records }
+    }
+
+    fn guide(&self) -> MutexGuard<'_, Guide> {
+        self.guide.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Skips tests, so that the next one is of the combination that has had the least time. It considers as
+    /// many tests as there are `combinations`.
+    pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
+        let guide = self.guide();
+        let next = state.left.iter().take(combinations).enumerate();
+        let wanted = next.filter(|(_, test)| state.is_wanted(&passwords::hide(&test.words), max_anomalies));
+        let times = wanted.map(|(index, test)| {
+            (index, guide.seconds_of(&search::scope(results::combination(&test.words))))
+        });
+        let skipped = times.min_by(|(_, one), (_, other)| one.total_cmp(other)).map_or(0, |(index, _)| index);
+        state.left.drain(..skipped);
+    }
+
+    /// Runs one test with the strikes that the guide chooses, and lets the guide learn from the run.
+    pub(super) fn test(
+        &self,
+        test: &[String],
+        spec: TestSpec,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<TestLine, HarnessError> {
+        let begun = Instant::now();
+        let scope = search::scope(results::combination(test));
+        let mut spec = TestSpec { strikes: vec![NONE.to_owned()], ..spec };
+        spec.suite.baseline = self.guide().baseline(&scope);
+        let system = setup::system(&spec).ok();
+        let stock_roles = system.as_ref().map(runner::spec::compose::stock_services).unwrap_or_default();
+        let seed = spec.seed.unwrap_or_default();
+        let promise = promise_of(&spec, seed, stock_roles, listener);
+        let aim = self.guide().aim(&scope, seed, promise);
+
+        let spec =
+            TestSpec { seed: Some(aim.seed), strikes: aim.strikes.clone(), survey: Some(aim.depth), ..spec };
+        let mut ended = one_test::complete(
+            &spec,
+            one_test::preview(&spec, stop),
+            |anomaly| spec.bug.is_some() && !self.guide().is_first(&scope, anomaly),
+            stop,
+            listener,
+        )?;
+
+        // A strike that has not hit has changed nothing, so the command that repeats the run leaves it out.
+        let explored = ended.explored.take();
+        let mut strikes = aim.strikes.clone();
+        if let Some(explored) = &explored {
+            strikes.retain(|strike| explored.hits.contains(strike));
+        }
+        if strikes.is_empty() {
+            strikes.push(NONE.to_owned());
+        }
+        let has_killed_first_start =
+            explored.as_ref().is_some_and(|explored| explored.survey.first_start.is_some());
+
+        // Compute the time that is charged to this combination. A system with a higher weight is charged
+        // less, and a run that only repeats known symptoms is charged more.
+        let weight = system.and_then(|system| preset::of(&system)?.weight);
+        let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
+        let mut has_new_symptom = false;
+        for symptom in ended.signs.symptoms.keys() {
+            has_new_symptom |= self.guide().is_first(&scope, &format!("symptom {symptom}"));
+        }
+        if ended.verdict == Some(Verdict::Invalid) && !has_new_symptom {
+            seconds *= self.guide().tuning.cost_of_repeats;
+        }
+        let learned = self.guide().learn(&spec.system, &scope, &aim, explored, seconds);
+
+        let baseline = spec.suite.baseline.as_ref().map(ToString::to_string);
+        let mut line =
+            TestLine { has_killed_first_start, learned, ..result_line(test, spec, ended, begun.elapsed()) };
+        if line.verdict != Conclusion::Valid {
+            line.strikes = strikes;
+            line.baseline = baseline;
+        }
+        Ok(line)
+    }
+}
+
+/// Returns what the system tolerates in the run with a seed.
+fn promise_of(
+    spec: &TestSpec,
+    seed: u64,
+    stock_roles: Vec<String>,
+    listener: &dyn Listener,
+) -> Option<Promise> {
+    let promised = spec.clone().with_files_read().and_then(|spec| Test::from(spec).seed(seed).promised());
+    let (faults, roles, drawn) =
+        promised.inspect_err(|why| listener.warning(&format!("a run gets no strikes: {why}"))).ok()?;
+    let milliseconds = drawn.time_limit.as_millis() as u64;
+    let has_servers = !drawn.on.properties().is_simulated;
+
+    let mut promise = Promise::new(faults, roles, drawn.nodes?, milliseconds, has_servers);
+    promise.stock_roles = stock_roles;
+    if let Some(baseline) = drawn.suite.baseline
+        && drawn.suite.interval.is_some_and(|interval| !interval.is_zero())
+    {
+        promise.requests = baseline.requests;
+    }
+    Some(promise)
+}
+
+impl Sweep {
+    /// Makes it a search that begins with these records, if there are any.
+    #[must_use]
+    pub fn guided(self, records: Option<Vec<Record>>, tuning: search::Tuning) -> Sweep {
+        Sweep { guidance: records.map(|records| Guidance::new(records, tuning)), ..self }
+    }
+}
+
+/// Returns whether a search has outlasted its budget by a minute and five usual runs. `done` is the number of
+/// runs that have ended.
+pub(super) fn is_overdue(elapsed: Duration, budget: Duration, done: usize, threads: usize) -> bool {
+    let usual = elapsed.as_secs_f64() * threads as f64 / done as f64;
+    elapsed.saturating_sub(budget).as_secs_f64() > 60.0 + 5.0 * usual
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_run_that_is_much_slower_than_the_others_is_ended() {
+        let is_ended =
+            |(seconds, done)| is_overdue(Duration::from_secs(seconds), Duration::from_secs(600), done, 2);
+        assert_eq!(
+            [(700, 100), (800, 100), (800, 20), (9_000, 0)].map(is_ended),
+            [false, true, false, false]
+        );
+    }
+}

@@ -1,0 +1,650 @@
+//! Runs many tests and groups their anomalies.
+//!
+//! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that
+//! have none, or only an error.
+//!
+//! The plan of a sweep lists its tests as command lines. A *combination* is such a command line without its
+//! seed. Threads take the tests from a shared queue until it is empty or a limit is reached. A *search* is a
+//! sweep whose tests also get faults at chosen places in the code (see `guided.rs`). Afterwards, [`findings`]
+//! groups the failed tests by their probable cause.
+
+pub(super) mod child;
+pub mod classics;
+pub mod detection;
+pub mod directory;
+pub mod findings;
+mod guided;
+pub mod kept_runs;
+// Its archives need the crate `tar`.
+#[cfg(feature = "cli")]
+pub mod kubernetes;
+pub mod merge;
+pub(super) mod one_test;
+pub mod plan;
+pub mod report;
+pub mod results;
+pub mod shard;
+
+use super::parallel::{self, Workers, lock};
+use super::{Conclusion, Listener};
+use child::Ended;
+use cluster::HarnessError;
+use findings::known::Known;
+use guided::Guidance;
+use plan::{Specs, SweepPlan};
+use results::{ResultsFile, Subject, TestLine};
+use runner::report::count::counted;
+use runner::spec::{TestSpec, passwords};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use std::{iter, thread};
+
+/// A search gives up if it has had only errors, and this many for each combination.
+const ERRORS_PER_COMBINATION: usize = 3;
+/// How often a search checks whether its runs have outlasted its time budget.
+const WATCH_INTERVAL: Duration = Duration::from_millis(5);
+
+/// An anomaly in the tests of one combination.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AnomalyOf {
+    combination: Vec<String>,
+    anomaly: String,
+}
+
+/// A test of a sweep.
+#[derive(Clone)]
+struct NumberedTest {
+    /// Its index in the plan, which names its store.
+    number: usize,
+    /// Its arguments.
+    words: Vec<String>,
+}
+
+/// A sweep whose tests may have run in part.
+pub struct Sweep {
+    directory: PathBuf,
+    file: ResultsFile,
+    /// The tests without a verdict.
+    left: VecDeque<NumberedTest>,
+    /// The test of each combination.
+    specs: Specs,
+    /// The runs of classic scenarios, and the test of each scenario.
+    scenarios: classics::Queue,
+    scenario_specs: Specs,
+    /// The number of anomalies after which a combination is tested with no further seed.
+    max_anomalies: u32,
+    /// The lowest seed that has shown each anomaly of each combination with a planted bug.
+    first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
+    /// The guide, if the sweep is a search.
+    guidance: Option<Guidance>,
+    /// The findings that neither end the sweep nor make it fail.
+    pub known: Known,
+}
+
+/// How many tests run at a time, and when no further one is started.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Limits {
+    /// The number of tests at a time; `None` to choose it by their targets.
+    pub jobs: Option<u16>,
+    pub time_budget: Option<Duration>,
+    /// Whether the first anomaly ends the sweep.
+    pub fail_fast: bool,
+}
+
+/// What a sweep has found, together with its earlier attempts.
+pub struct Outcome {
+    pub results: Vec<TestLine>,
+    /// The number of tests that were not run.
+    pub left: usize,
+    /// The error that ended the sweep.
+    pub failure: Option<HarnessError>,
+    /// The best conclusion that it can have: unknown if a signal ended the sweep before its last test.
+    pub best: Conclusion,
+}
+
+/// What the threads of a sweep share.
+#[derive(Default)]
+struct Shared {
+    left: VecDeque<NumberedTest>,
+    scenarios: classics::Queue,
+    /// Whether a scenario has begun, and whether the test of a seed has.
+    has_begun_scenario: bool,
+    has_begun_seed: bool,
+    /// The number of tests of seeds that have ended.
+    done: usize,
+    /// The number of runs of scenarios that have ended.
+    scenarios_done: usize,
+    invalid: usize,
+    /// The number of tests that have shown only known findings.
+    known: usize,
+    /// The number of tests that have ended with an error of the harness.
+    errors: usize,
+    /// The number of anomalies of each combination, which is a test without its seed.
+    anomalies: BTreeMap<Vec<String>, u32>,
+    /// Ends the sweep.
+    failure: Option<HarnessError>,
+}
+
+impl Shared {
+    /// Counts the result of a test.
+    fn count(&mut self, line: &TestLine) {
+        if line.verdict == Conclusion::Invalid {
+            let combination =
+                if line.classic.is_some() { system_of(&line.test) } else { results::combination(&line.test) };
+            *self.anomalies.entry(combination.to_vec()).or_default() += 1;
+        }
+    }
+
+    /// Returns whether the combination of a test without passwords has fewer anomalies than `max_anomalies`.
+    fn is_wanted(&self, test: &[String], max_anomalies: u32) -> bool {
+        self.anomalies.get(results::combination(test)).copied().unwrap_or(0) < max_anomalies
+    }
+
+    /// Ends the sweep with an error, unless an earlier one has ended it.
+    fn fail(&mut self, error: HarnessError) {
+        self.failure.get_or_insert(error);
+    }
+
+    /// Takes the next test that is wanted.
+    fn next(&mut self, max_anomalies: u32) -> Option<NumberedTest> {
+        loop {
+            let test = self.left.pop_front()?;
+            if self.is_wanted(&passwords::hide(&test.words), max_anomalies) {
+                self.has_begun_seed = true;
+                self.scenarios.allow_for(1);
+                return Some(test);
+            }
+        }
+    }
+
+    /// Takes the next scenario that is due. The scenarios of a system share one limit of anomalies.
+    fn next_scenario(&mut self, max_anomalies: u32) -> Option<NumberedTest> {
+        loop {
+            let test = self.scenarios.take()?;
+            if self.anomalies.get(system_of(&test.words)).copied().unwrap_or(0) < max_anomalies {
+                self.has_begun_scenario = true;
+                return Some(test);
+            }
+        }
+    }
+
+    /// Returns the line that shows the progress of a sweep.
+    fn progress(&self, sweep: &Sweep, begun: Instant, budget: Option<Duration>) -> String {
+        let rate = self.done as f64 / begun.elapsed().as_secs_f64();
+        let mut seconds_left = sweep.left.len().saturating_sub(self.done) as f64 / rate;
+        if let Some(budget) = budget {
+            seconds_left = budget.saturating_sub(begun.elapsed()).as_secs_f64().min(seconds_left);
+        }
+        let left = match seconds_left {
+            seconds @ ..100.0 => format!(", {seconds:.0} s left"),
+            seconds if seconds.is_finite() => format!(", {:.0} min left", seconds / 60.0),
+            _ => String::new(),
+        };
+
+        let known = report::known_runs(self.known);
+
+        // Only its time ends a search.
+        if sweep.guidance.is_some() {
+            let scenarios = match self.scenarios_done {
+                0 => String::new(),
+                count => format!(" and {}", counted(count, "scenario", "scenarios")),
+            };
+            return format!(
+                "{}{scenarios} in {} s, {} invalid{known}{left}",
+                counted(self.done, "test", "tests"),
+                begun.elapsed().as_secs(),
+                self.invalid
+            );
+        }
+
+        format!(
+            "{} of {}, {} invalid{known}, {rate:.1}/s{left}",
+            self.done,
+            counted(sweep.left.len(), "test", "tests"),
+            self.invalid
+        )
+    }
+}
+
+/// Returns the arguments of a test up to its system.
+fn system_of(test: &[String]) -> &[String] {
+    test.get(..2).unwrap_or(test)
+}
+
+impl Sweep {
+    /// Opens the sweep with this plan in its directory, which [`directory::create`] has made now or earlier.
+    /// `specs` has the tests of its combinations, and `scenario_specs` those of its scenarios.
+    ///
+    /// # Errors
+    /// If the seeds are invalid, the results cannot be read, or another process runs the sweep.
+    pub fn open(
+        directory: PathBuf,
+        plan: &SweepPlan,
+        specs: Specs,
+        scenario_specs: Specs,
+    ) -> Result<Sweep, HarnessError> {
+        let tests = plan.tests()?;
+        let file = ResultsFile::open(&directory)?;
+
+        let earlier = results::read(&directory)?;
+        let scenarios = classics::Queue::new(plan, &scenario_specs, tests.len(), &earlier)?;
+
+        let verdicts = earlier.into_iter().filter(|line| !line.is_error());
+        let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
+        let left = tests
+            .into_iter()
+            .enumerate()
+            .map(|(number, words)| NumberedTest { number, words })
+            .filter(|test| !done.contains(&passwords::hide(&test.words)))
+            .collect();
+
+        let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
+        Ok(Sweep {
+            directory,
+            file,
+            left,
+            specs,
+            scenarios,
+            scenario_specs,
+            max_anomalies,
+            first_seeds: Mutex::default(),
+            guidance: None,
+            known: Known::default(),
+        })
+    }
+
+    /// Sets the known findings.
+    #[must_use]
+    pub fn knowing(self, known: Known) -> Sweep {
+        Sweep { known, ..self }
+    }
+
+    /// Returns the directory of the sweep.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns the number of tests that had no verdict when the sweep was opened.
+    pub fn tests_left(&self) -> usize {
+        self.left.len()
+    }
+
+    /// Returns whether a new anomaly can keep further tests from running.
+    pub fn stops_at_anomalies(&self, limits: Limits) -> bool {
+        limits.fail_fast || self.max_anomalies < u32::MAX
+    }
+
+    /// Returns descriptions of where the tests run, for targets whose names do not say that.
+    pub fn places(&self) -> BTreeSet<String> {
+        self.specs.values().flatten().filter_map(|spec| spec.on.backend().place()).collect()
+    }
+
+    /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is
+    /// true.
+    ///
+    /// # Errors
+    /// If the harness failed before any test had a result. Later errors are part of the outcome.
+    pub fn run(
+        &self,
+        limits: Limits,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Outcome, HarnessError> {
+        self.outcome(self.run_here(limits, stop, listener)?, stop)
+    }
+
+    /// Returns the state in which the tests that are left begin.
+    fn shared(&self) -> Result<Shared, HarnessError> {
+        let mut shared =
+            Shared { left: self.left.clone(), scenarios: self.scenarios.clone(), ..Shared::default() };
+        for line in results::read(&self.directory)?.iter().filter(|line| !self.known.excuses(line)) {
+            shared.count(line);
+        }
+        Ok(shared)
+    }
+
+    /// Runs the tests in threads, and returns the state in which they end.
+    fn run_here(
+        &self,
+        limits: Limits,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Shared, HarnessError> {
+        let are_isolated = self.specs.values().flatten().all(|spec| spec.on.properties().runs_in_parallel);
+        let threads = parallel::job_count(limits.jobs, are_isolated);
+
+        let begun = Instant::now();
+        let shared = Mutex::new(self.shared()?);
+
+        // A search needs no particular test, so a slow test must not keep it far beyond its budget. Its tests
+        // end with `halt`, which this thread sets when they are overdue, or after a signal.
+        let search_budget = if self.guidance.is_some() { limits.time_budget } else { None };
+        let halt = AtomicBool::new(false);
+        let stop_of_tests = if search_budget.is_some() { &halt } else { stop };
+
+        thread::scope(|scope| {
+            let tests =
+                scope.spawn(|| self.run_tests(threads, limits, &shared, begun, stop_of_tests, listener));
+            let Some(budget) = search_budget else { return };
+            let mut has_announced_wait = false;
+            while !tests.is_finished() {
+                let done = lock(&shared).done;
+                if done == 0 && begun.elapsed() > budget && !has_announced_wait {
+                    listener.warning(
+                        "the time budget is used up, but the search waits until its first run has ended. \
+                         Give it a longer --time-budget",
+                    );
+                    has_announced_wait = true;
+                }
+
+                let is_late = guided::is_overdue(begun.elapsed(), budget, done, threads);
+                if is_late {
+                    listener.warning(
+                        "runs that have far outlasted the time budget are ended, and get no verdict",
+                    );
+                }
+                if is_late || stop.load(Ordering::Relaxed) {
+                    halt.store(true, Ordering::Relaxed);
+                    return;
+                }
+                thread::sleep(WATCH_INTERVAL);
+            }
+        });
+
+        listener.status("");
+        Ok(shared.into_inner().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Collects all results after the tests have ended in this state.
+    fn outcome(
+        &self,
+        Shared { left, failure, .. }: Shared,
+        stop: &AtomicBool,
+    ) -> Result<Outcome, HarnessError> {
+        let results = [results::read(&self.directory)?, self.file.unwritten()].concat();
+        let failure = match failure {
+            Some(failure) if results.is_empty() => return Err(failure),
+            failure => failure,
+        };
+
+        // Limits such as the time budget leave out tests on purpose, a signal does not.
+        let is_cut_short = stop.load(Ordering::Relaxed) && !left.is_empty();
+        let best = if is_cut_short { Conclusion::Unknown } else { Conclusion::Valid };
+        Ok(Outcome { best, results, left: left.len(), failure })
+    }
+
+    /// Runs tests in this number of threads until none is left, or the sweep is over.
+    fn run_tests(
+        &self,
+        threads: usize,
+        limits: Limits,
+        shared: &Mutex<Shared>,
+        begun: Instant,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) {
+        let workers = Workers::Threads(threads.min(self.left.len() + self.scenario_specs.len()));
+        let tests = iter::from_fn(|| self.next_test(&mut lock(shared), limits, begun, stop));
+
+        parallel::run_each(workers, tests, |test| {
+            let result = self.test(test.number, &test.words, stop, listener);
+
+            let mut state = lock(shared);
+            self.finish(&mut state, test, result, stop.load(Ordering::Relaxed));
+            listener.status(&state.progress(self, begun, limits.time_budget));
+        });
+    }
+
+    /// Takes the next test; `None` if none is left, or the sweep is over.
+    fn next_test(
+        &self,
+        state: &mut Shared,
+        limits: Limits,
+        begun: Instant,
+        stop: &AtomicBool,
+    ) -> Option<NumberedTest> {
+        // A search would spend its whole budget on a system that never starts.
+        let is_hopeless = self.guidance.is_some()
+            && state.errors == state.done
+            && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
+        let is_over = stop.load(Ordering::Relaxed)
+            || is_hopeless
+            || state.failure.is_some()
+            || (limits.fail_fast && state.invalid > 0);
+
+        if let Some(guidance) = &self.guidance {
+            guidance.balance(state, self.specs.len(), self.max_anomalies);
+        }
+        let is_late = limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget);
+        // Only the tests of seeds give the evidence for a pass, so scenarios must leave time for one.
+        let owes_test = state.has_begun_scenario && !state.has_begun_seed;
+        if is_over || (is_late && !owes_test) {
+            None
+        } else if is_late {
+            state.next(self.max_anomalies)
+        } else {
+            state.next_scenario(self.max_anomalies).or_else(|| state.next(self.max_anomalies))
+        }
+    }
+
+    /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
+    /// a signal has ended the sweep.
+    fn finish(
+        &self,
+        state: &mut Shared,
+        test: NumberedTest,
+        result: Result<TestLine, HarnessError>,
+        is_stopped: bool,
+    ) {
+        match result {
+            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat
+            // an anomaly.
+            Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => self.put_back(state, test),
+            Ok(line) => {
+                if line.classic.is_some() {
+                    state.scenarios.count(&line);
+                    state.scenarios_done += 1;
+                } else {
+                    state.done += 1;
+                    state.errors += usize::from(line.is_error());
+                }
+                if self.known.excuses(&line) {
+                    state.known += 1;
+                } else if line.verdict == Conclusion::Invalid {
+                    state.invalid += 1;
+                    state.count(&line);
+                }
+                if let Err(error) = self.file.add(&line) {
+                    state.fail(error);
+                }
+            }
+            Err(error) => {
+                self.put_back(state, test);
+                state.fail(error);
+            }
+        }
+    }
+
+    /// Counts a test as not run. A scenario without a result is due again when the sweep is continued.
+    fn put_back(&self, state: &mut Shared, test: NumberedTest) {
+        if !self.is_scenario(&test.words) {
+            state.left.push_back(test);
+        }
+    }
+
+    /// Returns whether a test is one of the classic scenarios that the sweep has added.
+    fn is_scenario(&self, test: &[String]) -> bool {
+        self.scenario_specs.contains_key(results::combination(test))
+    }
+
+    /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
+    /// of its own.
+    fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
+        let combination = results::combination(test);
+        let spec = self.specs.get(combination).or(self.scenario_specs.get(combination)).or_else(|| {
+            self.specs
+                .iter()
+                .chain(&self.scenario_specs)
+                .find(|(words, _)| passwords::hide(words) == combination)
+                .map(|(_, spec)| spec)
+        });
+        let Some(spec) = spec else {
+            return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));
+        };
+
+        let mut spec = spec.clone()?;
+        spec.store = kept_runs::store_of(&self.directory, number);
+        spec.seed = results::seed(test);
+        // A known anomaly must not end a run before others show.
+        if spec.fail_fast.is_none() && !self.known.0.is_empty() {
+            spec.fail_fast = Some(false);
+        }
+        Ok(spec)
+    }
+
+    /// Runs one test.
+    fn test(
+        &self,
+        number: usize,
+        test: &[String],
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<TestLine, HarnessError> {
+        let spec = self.spec(number, test)?;
+        if self.is_scenario(test) {
+            return classics::run(test, spec, stop, listener);
+        }
+        let begun = Instant::now();
+        if let Some(guidance) = &self.guidance {
+            return guidance.test(test, spec, stop, listener);
+        }
+
+        let preview = one_test::preview(&spec, stop);
+        let ended = one_test::complete(
+            &spec,
+            preview,
+            |anomaly| self.note_anomaly(test, &spec, anomaly),
+            stop,
+            listener,
+        )?;
+        Ok(result_line(test, spec, ended, begun.elapsed()))
+    }
+
+    /// Notes that a test has an anomaly. Returns whether its run needs no files, because a lower seed has
+    /// shown the same anomaly. A swarm finds a planted bug again and again, and the files take longer than
+    /// the run.
+    fn note_anomaly(&self, test: &[String], spec: &TestSpec, anomaly: &str) -> bool {
+        let key = AnomalyOf { combination: results::combination(test).to_vec(), anomaly: anomaly.to_owned() };
+        let mut first_seeds = lock(&self.first_seeds);
+        let first_seed = first_seeds.entry(key).or_insert(spec.seed);
+        *first_seed = spec.seed.min(*first_seed);
+        spec.swarm && spec.bug.is_some() && *first_seed < spec.seed
+    }
+}
+
+/// Returns the record of a test with these arguments, which has ended after this time.
+fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
+    let Ended { verdict, reason, error, run, assertions, reach, signs, .. } = ended;
+    // Advice follows on other lines.
+    let error = error.and_then(|error| error.lines().next().map(str::to_owned));
+
+    TestLine {
+        test: passwords::hide(test),
+        subject: Subject { system: spec.system, bug: spec.bug, seed: spec.seed },
+        verdict: verdict.map_or(Conclusion::Error, Conclusion::from),
+        what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
+        run,
+        assertions,
+        reach,
+        signs,
+        seconds: time.as_secs_f64(),
+        strikes: Vec::new(),
+        learned: Vec::new(),
+        baseline: None,
+        has_killed_first_start: false,
+        classic: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::sweep_plan::{self, PlanOptions};
+    use merge::Merged;
+    use runner::run::Silent;
+    use serde_json::json;
+
+    /// Returns the plan of one part of a sweep over four seeds.
+    pub fn plan(part: u64, parts: u64) -> SweepPlan {
+        let suite = json!({"seeds": "4", "test": [{"systems": ["raft"]}]});
+        serde_json::from_value(json!({"suite": suite, "shard": [part, parts]})).unwrap()
+    }
+
+    #[test]
+    fn a_test_that_ended_with_an_error_runs_again_and_its_later_result_counts() {
+        let store = tempfile::tempdir().unwrap();
+        let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
+        let add = |number: usize, verdict: &str| {
+            let test = plan(0, 1).tests().unwrap().swap_remove(number);
+            let verdict = verdict.to_owned();
+            let what = String::new();
+            let line = TestLine::of(test, &verdict, &what);
+            ResultsFile::open(&directory).unwrap().add(&line).unwrap();
+        };
+        let left = || {
+            let sweep = sweep_plan::open(directory.clone(), &plan(0, 1)).unwrap();
+            sweep.left.into_iter().map(|test| test.number).collect::<Vec<_>>()
+        };
+        add(0, "valid");
+        add(1, "error");
+        assert_eq!(left(), [1, 2, 3]);
+        add(1, "unknown");
+        assert_eq!(left(), [2, 3]);
+        let Merged { results, missing, .. } =
+            Merged::of(std::slice::from_ref(&directory), &Known::default()).unwrap();
+        assert_eq!(
+            (results.len(), missing, results::conclusion(&results, &Known::default())),
+            (2, 2, Conclusion::Unknown)
+        );
+    }
+
+    #[test]
+    fn an_anomaly_that_a_test_had_shown_before_a_signal_is_kept() {
+        let store = tempfile::tempdir().unwrap();
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let options = PlanOptions {
+            seeds: "8-8".to_owned(),
+            systems: words("raft"),
+            bugs: words("reads-without-quorum"),
+            test_options: words("--time-limit 60s --nemesis-interval 1s"),
+            ..PlanOptions::default()
+        };
+        let plan = sweep_plan::new_plan(&options).unwrap();
+        let sweep = sweep_plan::open(directory::create(store.path(), &plan).unwrap(), &plan).unwrap();
+
+        // The signal arrives when the simulation has ended.
+        let NumberedTest { number, words: test } = sweep.left[0].clone();
+        let spec = sweep.spec(number, &test).unwrap();
+        let preview = one_test::preview(&spec, &AtomicBool::new(false));
+        let ended = one_test::complete(&spec, preview, |_| false, &AtomicBool::new(true), &Silent).unwrap();
+        let line = result_line(&test, spec, ended, Duration::ZERO);
+        assert_eq!((line.verdict, line.what.as_str()), (Conclusion::Invalid, "linearizable: stale read"));
+        assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
+
+        let mut state = Shared::default();
+        for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
+            let line = TestLine { verdict, ..line.clone() };
+            sweep.finish(&mut state, NumberedTest { number, words: test.clone() }, Ok(line), true);
+        }
+        let kept = results::read(&sweep.directory).unwrap();
+        assert!(
+            kept.len() == 1 && kept[0].verdict == Conclusion::Invalid && kept[0].run == line.run,
+            "{kept:?}"
+        );
+        assert_eq!((state.left.len(), state.invalid), (3, 1), "the others run again");
+    }
+}

@@ -1,7 +1,0 @@
-//! Runs that were recorded earlier, perhaps by a stranger.
-
-pub mod checks_again;
-pub(crate) mod code;
-pub mod run;
-pub mod scenario_file;
-pub mod trust;
