@@ -1,12 +1,14 @@
 //! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and
 //! faults.
 
+#![expect(missing_docs, reason = "items are public for the other crates of the harness, and not for users")]
+
 pub mod classics;
 pub mod compare;
 pub mod parallel;
 pub mod replay;
 pub mod search;
-mod seeds;
+pub mod seeds;
 pub mod shrink;
 pub mod steps;
 pub mod sweep;

@@ -11,37 +11,38 @@ use std::sync::atomic::AtomicBool;
 /// The number of seeds that are divided among the CPUs at a time.
 const BATCH: usize = 64;
 
-impl Test {
-    /// Runs the test with each of `seeds`, and returns the first run that is not valid; `None` if all are.
-    /// Only that run keeps its directory. Simulated runs use all processors.
-    ///
-    /// # Errors
-    /// Those of [`Test::run`].
-    pub fn sweep(&self, seeds: impl IntoIterator<Item = u64>) -> Result<Option<RunResult>, HarnessError> {
-        let mut seeds = seeds.into_iter().peekable();
-        let stop = AtomicBool::new(false);
-        let executor = Executor::new(&stop);
+/// Runs the test with each of `seeds`, and returns the first run that is not valid; `None` if all are.
+/// Only that run keeps its directory. Simulated runs use all processors.
+///
+/// # Errors
+/// Those of [`Test::run`].
+pub fn first_failure(
+    test: &Test,
+    seeds: impl IntoIterator<Item = u64>,
+) -> Result<Option<RunResult>, HarnessError> {
+    let mut seeds = seeds.into_iter().peekable();
+    let stop = AtomicBool::new(false);
+    let executor = Executor::new(&stop);
 
-        while seeds.peek().is_some() {
-            let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
-            let passed_in_preview = parallel::map(Workers::Pool, &batch, |seed| {
-                executor.preview(&self.clone().seed(*seed)).is_some_and(|run| run.has_passed())
-            });
+    while seeds.peek().is_some() {
+        let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
+        let passed_in_preview = parallel::map(Workers::Pool, &batch, |seed| {
+            executor.preview(&test.clone().seed(*seed)).is_some_and(|run| run.has_passed())
+        });
 
-            for (seed, has_passed) in batch.into_iter().zip(passed_in_preview) {
-                if has_passed {
-                    continue;
-                }
-                let result = self.clone().seed(seed).run()?;
-                if result.verdict() != Verdict::Valid || result.failure.is_some() {
-                    return Ok(Some(result));
-                }
-                let _ = fs::remove_dir_all(&result.run_directory.path);
-                for parent in result.run_directory.path.ancestors().skip(1).take(2) {
-                    remove_if_empty(parent);
-                }
+        for (seed, has_passed) in batch.into_iter().zip(passed_in_preview) {
+            if has_passed {
+                continue;
+            }
+            let result = test.clone().seed(seed).run()?;
+            if result.verdict() != Verdict::Valid || result.failure.is_some() {
+                return Ok(Some(result));
+            }
+            let _ = fs::remove_dir_all(&result.run_directory.path);
+            for parent in result.run_directory.path.ancestors().skip(1).take(2) {
+                remove_if_empty(parent);
             }
         }
-        Ok(None)
     }
+    Ok(None)
 }

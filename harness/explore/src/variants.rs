@@ -215,7 +215,7 @@ impl Rerun {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Target;
+    use runner::spec::Target;
     use std::time::Duration;
 
     #[test]

@@ -13,7 +13,7 @@ use cluster::HarnessError;
 use explore::shrink::candidate::Candidate;
 use explore::shrink::scenario::{self, ScenarioShrinker};
 use explore::shrink::substitutes::Substitute;
-use explore::shrink::{Limits, Shrinker, size_text};
+use explore::shrink::{Limits, Shrinker, needed_faults, size_text};
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
 use runner::report::results;
@@ -83,7 +83,7 @@ fn publish_scenario(search: ScenarioShrinker, smallest: Option<RunResult>) -> Re
     let size = size_text((run.operations.main.len(), run.fault_count()));
     terminal::print(&format!("left after {runs}{stop_note}: {steps} ({size} before the final reads)\n"));
     if !search.is_over() {
-        smallest.store_all_faults_as_needed(search.runs);
+        needed_faults::store_all(&smallest, search.runs);
     }
     if let Err(error) = smallest.run_directory.link_latest() {
         terminal::warn(&error.to_string());
@@ -179,7 +179,7 @@ fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
     let is_minimal = !search.trials.is_over();
     let smallest = search.finish(&mut progress)?;
     if is_minimal {
-        smallest.store_all_faults_as_needed(runs);
+        needed_faults::store_all(&smallest, runs);
     }
 
     let time = budget.map(|budget| (budget / 4).min(scenario::BUDGET_OF_TRANSCRIPT));

@@ -7,6 +7,7 @@ use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
 use checkers::Verdict;
 use cluster::HarnessError;
+use explore::shrink::needed_faults;
 use runner::check::rules;
 use runner::report::text;
 use runner::run::{Deployed, RunResult, Test};
@@ -100,7 +101,7 @@ pub fn run(test: Deployed, auto_reason: Option<&str>, quiet: bool) -> Result<Run
     }
     let mut progress = Progress::new(test.spec().time_limit, !quiet);
     let run = test.run(&mut progress, &*signals::stop_flag()?)?;
-    run.find_needed_faults(signals::stop_flag()?, if quiet { |_| {} } else { progress::show });
+    needed_faults::find(&run, signals::stop_flag()?, if quiet { |_| {} } else { progress::show });
     Ok(run)
 }
 

@@ -10,7 +10,7 @@ pub mod candidate;
 mod experiment;
 mod found_anomaly;
 mod minimize;
-mod needed_faults;
+pub mod needed_faults;
 mod occurrence;
 mod passes;
 mod restarts;
@@ -55,29 +55,26 @@ const TRIES_OF_MOVED: u64 = 3;
 /// The number of seeds with which the whole run is tried, before it counts as not reproducible.
 const TRIES_OF_WHOLE: u32 = 100;
 
-impl RunResult {
-    /// Searches for the smallest run with the first anomaly of this one, with the default budget of
-    /// `tribunal shrink`. The result has a directory of its own.
-    ///
-    /// # Errors
-    /// If this run has no anomaly, or it did not occur again.
-    pub fn shrink(&self) -> Result<RunResult, HarnessError> {
-        let doing = format!("shrink {}", self.run_directory.path.display());
-        let shrinker =
-            Shrinker::new(self.test.clone(), &self.file, &self.history, &self.analysis, Limits::default());
-        let mut shrinker = shrinker.map_err(|why| HarnessError::new(&doing, why))?;
-        if !shrinker.minimize(|_| {}) {
-            let last_error = shrinker.trials.last_error.take();
-            return Err(last_error.unwrap_or_else(|| HarnessError::new(doing, shrinker.why_not_reproduced())));
-        }
-
-        let mut result = shrinker.finish(&mut Silent)?;
-        result.write()?;
-        if !result.file.reproduce.is_empty() && portable::obstacle(&result.test.spec.on).is_none() {
-            Portable::write(&result.run_directory, &result.test.spec.system)?;
-        }
-        Ok(result)
+/// Searches for the smallest run with the first anomaly of `run`, with the default budget of
+/// `tribunal shrink`. The result has a directory of its own.
+///
+/// # Errors
+/// If the run has no anomaly, or it did not occur again.
+pub fn smallest_run(run: &RunResult) -> Result<RunResult, HarnessError> {
+    let doing = format!("shrink {}", run.run_directory.path.display());
+    let shrinker = Shrinker::new(run.test.clone(), &run.file, &run.history, &run.analysis, Limits::default());
+    let mut shrinker = shrinker.map_err(|why| HarnessError::new(&doing, why))?;
+    if !shrinker.minimize(|_| {}) {
+        let last_error = shrinker.trials.last_error.take();
+        return Err(last_error.unwrap_or_else(|| HarnessError::new(doing, shrinker.why_not_reproduced())));
     }
+
+    let mut result = shrinker.finish(&mut Silent)?;
+    result.write()?;
+    if !result.file.reproduce.is_empty() && portable::obstacle(&result.test.spec.on).is_none() {
+        Portable::write(&result.run_directory, &result.test.spec.system)?;
+    }
+    Ok(result)
 }
 
 /// When a shrinker gives up.

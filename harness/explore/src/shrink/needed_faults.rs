@@ -13,16 +13,14 @@ use super::occurrence::Occurrence;
 use super::trials::Effort;
 use super::{Limits, Shrinker, passes};
 use cluster::HarnessError;
-use history::History;
-use history::{Event, Phase, Time};
+use history::{Event, History, Phase, Time};
 use nemesis::{Action, Step, Strike};
 use runner::backends::Cost;
 use runner::check::analyze::Analysis;
 use runner::check::rules;
 use runner::recorded::run::RecordedRun;
 use runner::report::results;
-use runner::run::RunResult;
-use runner::run::Test;
+use runner::run::{RunResult, Test};
 use runner::spec::faults::strikes;
 use runner::store::needed_faults::{self, NeededFaults};
 use runner::store::run_directory::TestFile;
@@ -110,54 +108,50 @@ fn is_wanted(test: &Test) -> bool {
     test.spec.on.properties().cost == Cost::Low && std::env::var_os(super::NEARBY_FAULTS).is_none()
 }
 
-impl RecordedRun {
-    /// Like [`RunResult::find_needed_faults`], and writes the page of the run again.
-    pub fn find_needed_faults(&self, stop: Arc<AtomicBool>) -> Result<(), HarnessError> {
-        let test = Test::from(self.spec.clone());
-        let file = &self.test;
-        let directory = &self.run_directory;
-        if !is_wanted(&test) {
-            return Ok(());
-        }
-        let history = &self.history()?;
-        let analysis = &rules::analyze_run(directory, file, history, self.spec.time_budget)?;
-
-        let Some(needed) = Failed { test, file, history, analysis }.needed_faults(stop, |_| {}) else {
-            return Ok(());
-        };
-        directory.write_json(needed_faults::FILE, &needed)?;
-        results::write(directory, file, analysis, history)
+/// Like [`find`], and writes the page of the run again.
+pub fn find_for_recorded(run: &RecordedRun, stop: Arc<AtomicBool>) -> Result<(), HarnessError> {
+    let test = Test::from(run.spec.clone());
+    let file = &run.test;
+    let directory = &run.run_directory;
+    if !is_wanted(&test) {
+        return Ok(());
     }
+    let history = &run.history()?;
+    let analysis = &rules::analyze_run(directory, file, history, run.spec.time_budget)?;
+
+    let Some(needed) = Failed { test, file, history, analysis }.needed_faults(stop, |_| {}) else {
+        return Ok(());
+    };
+    directory.write_json(needed_faults::FILE, &needed)?;
+    results::write(directory, file, analysis, history)
 }
 
-impl RunResult {
-    /// Leaves out faults of a run that is cheap to repeat, and stores the ones that its first anomaly needs.
-    /// Stores nothing if that is too much work; the page then shows the nearby faults.
-    pub fn find_needed_faults(&self, stop: Arc<AtomicBool>, status: fn(&str)) {
-        let RunResult { test, file, history, analysis, .. } = self;
-        let failed = Failed { test: test.clone(), file, history, analysis };
-        if is_wanted(test)
-            && let Some(needed) = failed.needed_faults(stop, status)
-        {
-            // The results of the run are written next, and report a full disk.
-            let _unwritten = self.run_directory.write_json(needed_faults::FILE, &needed);
-        }
-        status("");
+/// Leaves out faults of a run that is cheap to repeat, and stores the ones that its first anomaly needs.
+/// Stores nothing if that is too much work; the page then shows the nearby faults.
+pub fn find(run: &RunResult, stop: Arc<AtomicBool>, status: fn(&str)) {
+    let RunResult { test, file, history, analysis, .. } = run;
+    let failed = Failed { test: test.clone(), file, history, analysis };
+    if is_wanted(test)
+        && let Some(needed) = failed.needed_faults(stop, status)
+    {
+        // The results of the run are written next, and report a full disk.
+        let _unwritten = run.run_directory.write_json(needed_faults::FILE, &needed);
     }
+    status("");
+}
 
-    /// Stores that this run of servers needs all its faults, because so many `runs` could leave none out.
-    pub fn store_all_faults_as_needed(&self, runs: u32) {
-        let Some(checkers::Anomaly { name, events, .. }) = self.analysis.first_anomaly().cloned() else {
-            return;
-        };
-        let is_of_servers = matches!(self.test.spec.on.properties().cost, Cost::Moderate | Cost::High);
-        let faults = Candidate::recorded(&self.test.spec, &self.file, &self.history).fault_count();
-        if is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
-            let requested = self.analysis.faults.iter().map(|attempt| attempt.at).collect();
-            let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false };
-            // The results of the run are written next, and report a full disk.
-            let _unwritten = self.run_directory.write_json(needed_faults::FILE, &needed);
-        }
+/// Stores that a run of servers needs all its faults, because so many `runs` could leave none out.
+pub fn store_all(run: &RunResult, runs: u32) {
+    let Some(checkers::Anomaly { name, events, .. }) = run.analysis.first_anomaly().cloned() else {
+        return;
+    };
+    let is_of_servers = matches!(run.test.spec.on.properties().cost, Cost::Moderate | Cost::High);
+    let faults = Candidate::recorded(&run.test.spec, &run.file, &run.history).fault_count();
+    if is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
+        let requested = run.analysis.faults.iter().map(|attempt| attempt.at).collect();
+        let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false };
+        // The results of the run are written next, and report a full disk.
+        let _unwritten = run.run_directory.write_json(needed_faults::FILE, &needed);
     }
 }
 

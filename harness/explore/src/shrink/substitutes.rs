@@ -169,7 +169,6 @@ fn ordinary_faults(history: &History, registry: &Registry) -> Vec<Step> {
 }
 
 #[cfg(test)]
-#[cfg(feature = "cli")]
 mod tests {
     use super::*;
     use crate::cli::spec_of_words;

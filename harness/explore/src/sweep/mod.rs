@@ -15,8 +15,6 @@ pub mod directory;
 pub mod findings;
 mod guided;
 pub mod kept_runs;
-// Its archives need the crate `tar`.
-#[cfg(feature = "cli")]
 pub mod kubernetes;
 pub mod merge;
 pub(super) mod one_test;

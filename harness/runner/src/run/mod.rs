@@ -36,7 +36,6 @@ mod without_faults;
 
 pub use crate::backends::nodes::program;
 pub use deployed::Deployed;
-#[cfg(feature = "cli")]
 pub use engine::RunConfig;
 pub use executor::Executor;
 pub use parts::{by_hand, extension, places};
@@ -45,5 +44,4 @@ pub use result::{Reporter, RunResult, Silent};
 pub use simulated::Simulated;
 pub use test::Test;
 pub use trace::NO_RECORDING;
-#[cfg(feature = "cli")]
 pub use without_faults::run_without_faults;

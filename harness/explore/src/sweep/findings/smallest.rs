@@ -7,7 +7,7 @@
 
 use super::{Finding, Shrunk, Triage};
 use crate::shrink::candidate::Candidate;
-use crate::shrink::{Limits, Shrinker};
+use crate::shrink::{Limits, Shrinker, needed_faults};
 use crate::sweep::results::{self, TestLine};
 use crate::sweep::{Sweep, kept_runs};
 use crate::variants::{Files, Variants};
@@ -113,7 +113,7 @@ impl Sweep {
             if let Ok(own) = self.spec(0, &line.test) {
                 run.spec = run.with_secrets_of(&own);
             }
-            let _page_has_nearby_faults = run.find_needed_faults(Arc::clone(stop));
+            let _page_has_nearby_faults = needed_faults::find_for_recorded(&run, Arc::clone(stop));
             Shrinker::of_recorded(&run, path, store, limits(&run.spec, &symptom, stop)).ok()?
         } else {
             // Most runs with a planted bug leave no files.

@@ -29,7 +29,6 @@ mod replicas;
 mod suite;
 mod test_commands;
 
-#[cfg(feature = "cli")]
 pub use assertions::held as assertions_held;
 pub use finding::PRINTED;
 pub use look::environment;

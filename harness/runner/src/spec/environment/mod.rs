@@ -11,9 +11,7 @@ mod parse;
 mod tests;
 
 pub use counts::{Counts, fit, nodes_in_place_of};
-#[cfg(any(feature = "cli", test))]
-pub use items::refuse_repeated;
-pub use items::{DRAWN, ONE_ZONE, with_files_read, without_replaced};
+pub use items::{DRAWN, ONE_ZONE, refuse_repeated, with_files_read, without_replaced};
 pub use parse::SETTINGS;
 
 use super::TestSpec;

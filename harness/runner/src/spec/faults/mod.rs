@@ -15,9 +15,7 @@ mod tolerated;
 
 pub use planned::{FaultPlanner, PlannedFaults, has_outside_load};
 pub use requested::{RequestedFaults, with_hint};
-#[cfg(feature = "cli")]
-pub use tolerated::tolerated_faults;
-pub use tolerated::{DEFAULT_FAULTS, with_rate_of_applications};
+pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
 
 use super::TestSpec;
 use cluster::HarnessError;
@@ -132,5 +130,4 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
 }
 
 #[cfg(test)]
-#[cfg(feature = "cli")]
 mod tests;
