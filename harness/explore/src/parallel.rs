@@ -3,9 +3,9 @@
 //! Tasks begin in their order, and results are returned in that order. So a result depends neither on the
 //! number of threads nor on which of them is fastest.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 /// The threads that run tasks.
@@ -56,7 +56,7 @@ pub fn run_each<T>(workers: Workers, tasks: impl Iterator<Item = T> + Send, run:
 fn work<T>(queue: &Mutex<impl Iterator<Item = T>>, run: impl Fn(T)) {
     loop {
         // In the condition of a `while let`, the lock would be held while the task runs.
-        let Some(task) = lock(queue).next() else { return };
+        let Some(task) = queue.lock().next() else { return };
         run(task);
     }
 }
@@ -83,11 +83,11 @@ pub fn try_map<T: Sync, R: Send, E: Send>(
 ) -> Result<Vec<R>, E> {
     let results =
         Mutex::new(Results { reported: Vec::new(), waiting: BTreeMap::new(), errors: BTreeMap::new() });
-    let until_error = tasks.iter().enumerate().take_while(|_| lock(&results).errors.is_empty());
+    let until_error = tasks.iter().enumerate().take_while(|_| results.lock().errors.is_empty());
 
     run_each(workers, until_error, |(index, task)| match run(task) {
         Ok(result) => {
-            let Results { reported, waiting, .. } = &mut *lock(&results);
+            let Results { reported, waiting, .. } = &mut *results.lock();
             waiting.insert(index, result);
             while let Some(next) = waiting.remove(&reported.len()) {
                 report(&next);
@@ -95,11 +95,11 @@ pub fn try_map<T: Sync, R: Send, E: Send>(
             }
         }
         Err(error) => {
-            lock(&results).errors.insert(index, error);
+            results.lock().errors.insert(index, error);
         }
     });
 
-    let Results { reported, mut errors, .. } = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let Results { reported, mut errors, .. } = results.into_inner();
     match errors.pop_first() {
         Some((_, error)) => Err(error),
         None => Ok(reported),
@@ -120,19 +120,14 @@ pub fn find_first<T: Sync, R: Send>(
     run: impl Fn(&T) -> Option<R> + Sync,
 ) -> Option<(usize, R)> {
     let found = Mutex::new(BTreeMap::new());
-    let until_found = tasks.iter().enumerate().take_while(|_| lock(&found).is_empty());
+    let until_found = tasks.iter().enumerate().take_while(|_| found.lock().is_empty());
 
     run_each(workers, until_found, |(index, task)| {
         if let Some(result) = run(task) {
-            lock(&found).insert(index, result);
+            found.lock().insert(index, result);
         }
     });
-    found.into_inner().unwrap_or_else(PoisonError::into_inner).pop_first()
-}
-
-/// Locks a mutex even after a panic in another worker. That panic is passed on when all workers have ended.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    found.into_inner().pop_first()
 }
 
 #[cfg(test)]
@@ -158,10 +153,10 @@ mod tests {
                 delay_first(*task, &meeting);
                 Ok::<u32, ()>(10 * task)
             },
-            |result| lock(&reported).push(*result),
+            |result| reported.lock().push(*result),
         );
         assert_eq!(results, Ok(vec![0, 10, 20, 30]));
-        assert_eq!(*lock(&reported), [0, 10, 20, 30]);
+        assert_eq!(*reported.lock(), [0, 10, 20, 30]);
         assert_eq!(map(Workers::Pool, &[1, 2, 3], |task| 2 * task), [2, 4, 6]);
     }
 

@@ -7,10 +7,11 @@
 use cluster::HarnessError;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
 /// How often the directory is removed after a signal, while another thread may still create files in it.
@@ -48,20 +49,20 @@ impl Scratch {
 
     /// Runs a process that is killed together with this one.
     pub(super) fn run(&self, command: &mut Command) -> io::Result<Output> {
-        let mut measuring = self.measuring.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut measuring = self.measuring.lock();
         let child = command.process_group(0).stdout(Stdio::piped()).spawn()?;
         *measuring = i32::try_from(child.id()).ok().map(Pid::from_raw);
         drop(measuring);
 
         let output = child.wait_with_output();
-        *self.measuring.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.measuring.lock() = None;
         output
     }
 }
 
 /// Kills the measuring process and removes the directory, before this process exits.
 fn abort(directory: &Path, measuring: &Mutex<Option<Pid>>) {
-    let measuring = measuring.lock().unwrap_or_else(PoisonError::into_inner);
+    let measuring = measuring.lock();
     if let Some(group) = *measuring {
         let _ = killpg(group, Signal::SIGKILL);
     }

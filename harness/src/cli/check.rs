@@ -20,6 +20,7 @@ use checkers::{Budget, Verdict};
 use cluster::HarnessError;
 use formats::{Mapping, Naming, Options};
 use history::{EventNumber, History};
+use parking_lot::Mutex;
 use runner::check::analyze::{self, Analysis, CheckSpec};
 use runner::check::check_file::{self, CheckRequest, CheckedFile};
 use runner::check::read_history::{Unread, read_run, read_with, truncation_note};
@@ -37,7 +38,7 @@ use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit
@@ -60,7 +61,7 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
         let exit =
             check_one(args, path).unwrap_or_else(|Failure { error, exit }| fail(args, path, &error, exit));
         worst = worst.combine(exit);
-        *progress.lock().unwrap_or_else(PoisonError::into_inner) = Progress { worst, files_done };
+        *progress.lock() = Progress { worst, files_done };
     }
     worst
 }
@@ -88,7 +89,7 @@ fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<Progress>>) 
     let args = args.clone();
     memory_watch::start(move |why| {
         // The lock is kept, so that no further file is begun.
-        let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let progress = progress.lock();
         let mut exit = progress.worst;
         for path in args.files.iter().skip(progress.files_done) {
             let error = HarnessError::new(format!("check {}", path.display()), &why);

@@ -2,9 +2,9 @@
 
 use crate::simulated::{TestOptions, each_seed, stress_test, tolerated_except};
 use checkers::Verdict;
+use parking_lot::Mutex;
 use protocols::Bug;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use tribunal::Test;
 use tribunal::spec::Setting;
 
@@ -278,7 +278,7 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
         let (seed, anomaly) =
             find_bug(bug, protocol).ok_or(format!("{bug} of {protocol} not found in {SEEDS} seeds"))?;
         let line = format!("{protocol:12}  {:26}  {seed:4}  {anomaly}", bug.name());
-        table.lock().expect("no test panics").insert(number, line);
+        table.lock().insert(number, line);
         let test = test_for_bug_in(bug, protocol, seed).bug(None);
         let result = test.simulated();
         let not_valid = result.reports.iter().filter(|report| report.verdict != Verdict::Valid);
@@ -289,7 +289,7 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
         }
     });
     println!("protocol      bug                         seed  found by");
-    for line in table.into_inner().expect("no test panics").values() {
+    for line in table.into_inner().values() {
         println!("{line}");
     }
 }

@@ -3,8 +3,8 @@
 use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::{Report, Verdict};
 use history::{FailReason, Outcome};
+use parking_lot::Mutex;
 use protocols::Bug;
-use std::sync::Mutex;
 use tribunal::Test;
 
 /// Runs the workload `commit` without faults.
@@ -69,13 +69,13 @@ fn soak_two_phase_commit_blocks_while_a_coordinator_is_down() {
             Outcome::Fail(FailReason::Other(why)) => why.contains("no decision yet"),
             _ => false,
         });
-        *rejected.lock().unwrap() += blocked.count();
-        let mut longest = longest.lock().unwrap();
+        *rejected.lock() += blocked.count();
+        let mut longest = longest.lock();
         *longest = doubt.max(*longest);
         Ok(())
     });
-    let longest = longest.into_inner().unwrap();
-    let rejected = rejected.into_inner().unwrap();
+    let longest = longest.into_inner();
+    let rejected = rejected.into_inner();
     println!(
         "two-phase: in doubt for up to {longest} ms; {rejected} operations were rejected with this reason"
     );
@@ -90,14 +90,14 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
         each_seed(1..=tiers::scaled(1, 10), |seed| {
             let (report, verdict) = check_atomicity(long_outages(protocol, seed))?;
             let doubt = longest_doubt(&report);
-            let mut longest = longest.lock().unwrap();
+            let mut longest = longest.lock();
             *longest = doubt.max(*longest);
             match verdict == Verdict::Valid && doubt < limit {
                 true => Ok(()),
                 false => Err(format!("{protocol}: {report:?}")),
             }
         });
-        println!("{protocol}: in doubt for up to {} ms", longest.into_inner().unwrap());
+        println!("{protocol}: in doubt for up to {} ms", longest.into_inner());
     }
 }
 

@@ -92,7 +92,7 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
 
 #[test]
 fn swarms_differ_repeat_and_are_valid() {
-    let mixes = std::sync::Mutex::new(BTreeSet::new());
+    let mixes = parking_lot::Mutex::new(BTreeSet::new());
     let seeds = tiers::scaled(2, 30);
     each_seed(1..=seeds, |seed| {
         let result = run_repeatably(short_test("all", seed).with(|spec| {
@@ -103,10 +103,10 @@ fn swarms_differ_repeat_and_are_valid() {
             Event::Inject(fault) => Some(fault.kind()),
             _ => None,
         });
-        mixes.lock().unwrap().insert(kinds.collect::<BTreeSet<_>>());
+        mixes.lock().insert(kinds.collect::<BTreeSet<_>>());
         check_valid(&result)
     });
-    assert!(mixes.into_inner().unwrap().len() as u64 > seeds * 2 / 3);
+    assert!(mixes.into_inner().len() as u64 > seeds * 2 / 3);
 }
 
 #[test]

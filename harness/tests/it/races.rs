@@ -3,10 +3,11 @@
 
 use crate::test_program::{json_file, latest_digest, run};
 use history::{Event, Fault, FaultKind, History, Phase, Time};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tempfile::TempDir;
 use tribunal::spec::{Setting, SimOptions};
@@ -77,7 +78,7 @@ fn the_final_reads_know_the_late_answers_in_place_of_the_timeouts() {
         }
 
         fn observe(&mut self, event: &Event) {
-            self.0.lock().unwrap().extend(matches!(event, Event::Complete { .. }).then(|| event.clone()));
+            self.0.lock().extend(matches!(event, Event::Complete { .. }).then(|| event.clone()));
         }
     }
 
@@ -110,9 +111,7 @@ fn the_final_reads_know_the_late_answers_in_place_of_the_timeouts() {
     }
     assert!(late > 0);
     let events = entries.iter().map(|entry| &entry.event);
-    assert!(
-        events.filter(|event| matches!(event, Event::Complete { .. })).eq(observed.lock().unwrap().iter())
-    );
+    assert!(events.filter(|event| matches!(event, Event::Complete { .. })).eq(observed.lock().iter()));
 }
 
 #[test]

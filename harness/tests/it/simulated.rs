@@ -2,9 +2,9 @@
 
 use checkers::{Report, Verdict};
 use history::{Event, Fault, Injection, Phase, Unsynced};
+use parking_lot::Mutex;
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tribunal::run::Simulated;
@@ -88,9 +88,9 @@ pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> 
     let seeds = Mutex::new(seeds);
     let errors = Mutex::new(Vec::new());
     let worker = || {
-        while let Some(seed) = { seeds.lock().expect("no worker panics").next() } {
+        while let Some(seed) = { seeds.lock().next() } {
             if let Err(error) = work(seed) {
-                errors.lock().expect("no worker panics").push(format!("seed {seed}: {error}"));
+                errors.lock().push(format!("seed {seed}: {error}"));
             }
         }
     };
@@ -99,7 +99,7 @@ pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> 
             scope.spawn(worker);
         }
     });
-    let errors = errors.into_inner().expect("no worker panics");
+    let errors = errors.into_inner();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
@@ -114,10 +114,10 @@ fn the_same_seed_repeats_a_run_exactly() {
         if first != second {
             return Err(format!("digest {first}, then {second}"));
         }
-        digests.lock().unwrap().insert(first);
+        digests.lock().insert(first);
         Ok(())
     });
-    assert_eq!(digests.into_inner().unwrap().len() as u64, seeds, "different seeds are different runs");
+    assert_eq!(digests.into_inner().len() as u64, seeds, "different seeds are different runs");
 }
 
 #[test]

@@ -4,10 +4,10 @@
 use crate::bugs::{VISIBLE_TO_CLIENTS, first_violation, test_for_bug_in};
 use crate::detected_bugs::DETECTED_BUGS;
 use crate::simulated::{TestOptions, each_seed};
+use parking_lot::Mutex;
 use protocols::Bug;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Mutex;
 
 const STORED: &str = include_str!("../seeds/bugs.tsv");
 const HEADER: &str = "bug\tprotocol\tworkload\tseed\tseconds\tviolation\n";
@@ -109,9 +109,9 @@ fn soak_the_stored_seeds_need_no_renewal() {
     each_seed(0..hunts.len() as u64, |number| {
         let hunt = hunts[number as usize];
         let line = hunt.repeat().or_else(|| hunt.search()).ok_or(format!("{hunt} was not found"))?;
-        lines.lock().unwrap().insert(number, line + "\n");
+        lines.lock().insert(number, line + "\n");
         Ok(())
     });
-    let lines: String = lines.into_inner().unwrap().into_values().collect();
+    let lines: String = lines.into_inner().into_values().collect();
     crate::golden::compare("seeds/bugs.tsv", &format!("{HEADER}{lines}"));
 }

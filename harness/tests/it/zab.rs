@@ -3,8 +3,8 @@
 use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::test_program;
 use checkers::{Budget, Checker, Linearizable, Verdict};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 #[test]
 fn local_reads_are_sequentially_consistent_and_not_linearizable() {
@@ -20,11 +20,11 @@ fn local_reads_are_sequentially_consistent_and_not_linearizable() {
         // The same history violates linearizability, which Zab does not guarantee.
         let report = Linearizable::default().check(&result.history, &Budget::default());
         for anomaly in report.anomalies {
-            *names.lock().expect("no test panics").entry(anomaly.name).or_default() += 1;
+            *names.lock().entry(anomaly.name).or_default() += 1;
         }
         Ok(())
     });
-    let names = names.into_inner().expect("no test panics");
+    let names = names.into_inner();
     println!("violations of linearizability: {names:?}");
     assert!(names.contains_key("stale read"), "no stale read but {names:?}");
 }

@@ -10,8 +10,9 @@ use history::{
     Call, Fact, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng,
     ServiceTraffic, Time,
 };
+use parking_lot::Mutex;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes

@@ -5,8 +5,8 @@
 //! node of that zone.
 
 use history::{NodeId, ProcessId};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// The index of a zone in [`Layout::names`].
@@ -62,11 +62,11 @@ impl Zones {
             }
             _ => None,
         };
-        *self.exchanged.lock().unwrap_or_else(PoisonError::into_inner) = exchanged;
+        *self.exchanged.lock() = exchanged;
     }
 
     pub fn of_node(&self, node: NodeId) -> Zone {
-        let place = match *self.exchanged.lock().unwrap_or_else(PoisonError::into_inner) {
+        let place = match *self.exchanged.lock() {
             Some([leader, other]) if node == leader => other,
             Some([leader, other]) if node == other => leader,
             _ => node,

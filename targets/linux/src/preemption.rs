@@ -7,11 +7,11 @@
 #![expect(unsafe_code, reason = "perf_event_open(2), mmap(2), ptrace(2)")]
 
 use crate::process::Process;
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
 use std::ptr::{NonNull, null_mut};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ static TRACING: Mutex<()> = Mutex::new(());
 
 /// Waits until this program traces no other process, and prevents it until the result is dropped.
 pub(crate) fn exclusive_tracing() -> MutexGuard<'static, ()> {
-    TRACING.lock().unwrap_or_else(PoisonError::into_inner)
+    TRACING.lock()
 }
 
 /// Measures how long a thread executes. It becomes readable (poll(2)) when the thread has used the processor

@@ -5,8 +5,9 @@ use crate::faults::{Injector, processes};
 use crate::node::ProcessState;
 use cluster::HarnessError;
 use history::{Injection, NodeId};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -40,7 +41,7 @@ impl LostHosts {
             let shared = Arc::clone(&self);
             restoring.spawn(async move {
                 if let Err(error) = shared.restore(node).await {
-                    *shared.harness_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                    *shared.harness_error.lock() = Some(error);
                 }
             });
         }
@@ -94,7 +95,7 @@ impl LostHosts {
     /// Removes and returns the error because of which a node could not be restarted after the connection to
     /// its host was lost; `None` if there is none.
     pub fn harness_error(&self) -> Option<HarnessError> {
-        self.harness_error.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.harness_error.lock().take()
     }
 
     /// Whether a node would be running if the connection to its host had lasted.

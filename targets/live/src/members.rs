@@ -2,8 +2,8 @@
 
 use cluster::Roster;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 /// The cluster that a node joins with its start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Members {
 
     /// Calls `access` to read or change the list of members, and returns what `access` returns.
     pub fn roster<T>(&self, access: impl FnOnce(&mut Roster) -> T) -> T {
-        access(&mut self.roster.lock().unwrap_or_else(PoisonError::into_inner))
+        access(&mut self.roster.lock())
     }
 
     /// Returns the cluster that `node` joins if it is started now.

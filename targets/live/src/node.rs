@@ -28,6 +28,7 @@ use history::{Membership, NodeId};
 use linux::log_file;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
@@ -35,7 +36,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use sync_count::SyncCount;
@@ -217,7 +218,7 @@ impl Node {
         sender: oneshot::Sender<io::Result<Pid>>,
     ) -> io::Result<()> {
         // Locked first, so that `join_thread` finds the thread even if that ends at once.
-        let mut thread_handle = self.thread_handle();
+        let mut thread_handle = self.thread_handle.lock();
         let may_start = self.state.send_if_modified(|state| {
             let may_start = !state.refuses_starts;
             if may_start {
@@ -240,7 +241,7 @@ impl Node {
     /// the thread that started it ends.
     fn run_process(&self, command: Command, sender: oneshot::Sender<io::Result<Pid>>) {
         if self.hosts.starts_children() {
-            self.sync_count().add_process();
+            self.syncs.lock().add_process();
         }
         let process = match self.hosts.spawn(self.id(), command) {
             Ok(process) => process,
@@ -336,7 +337,7 @@ impl Node {
             // observes it.
             if !expected {
                 let how = describe_exit(state, &last_line);
-                let mut transition = self.transition();
+                let mut transition = self.transition.lock();
                 // While the node joins or leaves, only a crash is reported at once. Other exits are
                 // remembered.
                 match transition.kind {
@@ -361,34 +362,26 @@ impl Node {
         let _over = self.events.send(ClusterEvent::Exited { node: self.id(), how });
     }
 
-    fn sync_count(&self) -> MutexGuard<'_, SyncCount> {
-        self.syncs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts how often the node syncs files to disk, from its next start on.
     pub fn count_syncs(&self) {
-        self.sync_count().enabled = true;
+        self.syncs.lock().enabled = true;
     }
 
     /// Returns how often the node has synced files to disk so far; `None` if that is not counted, as on other
     /// hosts.
     pub fn syncs(&self) -> Option<u64> {
-        if self.hosts.starts_children() { self.sync_count().read() } else { None }
-    }
-
-    fn transition(&self) -> MutexGuard<'_, Transition> {
-        self.transition.lock().unwrap_or_else(PoisonError::into_inner)
+        if self.hosts.starts_children() { self.syncs.lock().read() } else { None }
     }
 
     /// Returns whether the node is joining or leaving the cluster; `None` if its membership does not change.
     pub fn transition_kind(&self) -> Option<TransitionKind> {
-        self.transition().kind
+        self.transition.lock().kind
     }
 
     /// Begins a transition, or ends the current one. Returns a description of the node's last exit during the
     /// previous transition, if there was one.
     pub fn set_transition(&self, kind: Option<TransitionKind>) -> Option<String> {
-        std::mem::replace(&mut *self.transition(), Transition { kind, exit: None }).exit
+        std::mem::replace(&mut *self.transition.lock(), Transition { kind, exit: None }).exit
     }
 
     /// Sends a signal to the node's process, if there is one and `mark` returns true; `mark` also updates the
@@ -500,13 +493,9 @@ impl Node {
     /// this returns, the thread has released everything that belonged to the process, such as its container.
     pub fn join_thread(&self) {
         // Taken in its own statement, so that the lock is not held while waiting.
-        let thread_handle = self.thread_handle().take();
+        let thread_handle = self.thread_handle.lock().take();
         // A panic has released everything as well.
         let _panicked = thread_handle.map(JoinHandle::join);
-    }
-
-    fn thread_handle(&self) -> MutexGuard<'_, Option<JoinHandle<()>>> {
-        self.thread_handle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the node's process with this PID serves clients, and returns the node's status. From then

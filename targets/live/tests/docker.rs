@@ -8,9 +8,10 @@ mod toy;
 
 use cluster::Cluster;
 use history::{Call, FailReason, Fault, FaultKind, Key, Link, LinkFault, Outcome, Pressure, Reply, Value};
+use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start, wait_until};
@@ -25,7 +26,7 @@ fn use_engine() -> (MutexGuard<'static, ()>, DockerOptions) {
         std::env::var_os("TRIBUNAL_STATIC_TOY").expect("TRIBUNAL_STATIC_TOY is set: see .ci/static");
     let options = DockerOptions { program: Some(PathBuf::from(program)), ..DockerOptions::default() };
     options.check_support().unwrap();
-    (ALONE.lock().unwrap_or_else(PoisonError::into_inner), options)
+    (ALONE.lock(), options)
 }
 
 fn bench(options: &DockerOptions, count: u16) -> Bench<DockerCluster> {

@@ -23,6 +23,7 @@ use cluster::{
 };
 use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
 use linux::virtual_time::is_inside;
+use parking_lot::Mutex;
 use protocols::rpc::NodeAddresses;
 use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
@@ -31,8 +32,8 @@ use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -131,7 +132,7 @@ impl DefinedSystem {
 
     /// Determines the status of a node that the user has started. `None` if it does not accept connections.
     fn probe_status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         let port = &self.definition.client.port;
         // The engine shows whether a service is ready, and not all services have the port.
         let is_service = self.is_observed;
@@ -155,7 +156,7 @@ impl DefinedSystem {
     /// Records the settings and the `restore` command of a fault for the node's later starts. Returns a
     /// description of the change.
     fn reconfigure(&self, node: NodeId, fault: &OwnFault) -> String {
-        let mut changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changes = self.changes.lock();
         let Changes { settings, restore } = changes.entry(node).or_default();
         let changed = fault.restart_with.clone().unwrap_or_default();
         let names: Vec<&str> = changed.keys().map(String::as_str).collect();
@@ -172,7 +173,7 @@ impl DefinedSystem {
     }
 
     fn endpoint(&self, node: NodeId, address: SocketAddr) -> Option<ClientEndpoint> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         let StartedNode { variables, directory } = nodes.get(&node)?;
         let variables = Arc::clone(variables);
         let directory = directory.clone();
@@ -251,14 +252,11 @@ impl System for DefinedSystem {
         }
 
         if !self.external && !is_inside() {
-            self.outside
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .begin_start(config.node, &self.definition);
+            self.outside.lock().begin_start(config.node, &self.definition);
         }
 
         let mut variables = self.definition.variables(config);
-        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).get(&config.node).cloned();
+        let changes = self.changes.lock().get(&config.node).cloned();
         let Changes { settings, restore } = changes.unwrap_or_default();
         variables.settings.extend(settings);
         if !restore.is_empty()
@@ -267,7 +265,7 @@ impl System for DefinedSystem {
             first.setup = restore;
         }
 
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.lock();
         let started =
             StartedNode { variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
         nodes.insert(config.node, started);
@@ -300,7 +298,7 @@ impl System for DefinedSystem {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.lock();
         if let (Some(node), Some(directory)) = (nodes.get_mut(&config.node), config.ready.parent()) {
             // If the node runs on another machine, it was started with that one's paths.
             directory.clone_into(&mut node.directory);
@@ -333,7 +331,7 @@ impl System for DefinedSystem {
 
         // The command runs for the first node that serves clients, or else for the first node: the nodes that
         // serve clients may wait for the command.
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         let Some((_, first)) = nodes.iter().min_by_key(|(node, _)| !self.serves_clients(**node)) else {
             return Box::pin(ready(Ok(())));
         };
@@ -359,7 +357,7 @@ impl System for DefinedSystem {
     }
 
     fn start_commands(&self, node: NodeId) -> Vec<String> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         match nodes.get(&node) {
             Some(started) if !self.external => {
                 crate::supervisor::start_commands(&self.definition.processes_of(node), &started.variables)
@@ -372,7 +370,7 @@ impl System for DefinedSystem {
         if !self.definition.application.may_lead(node) {
             return None;
         }
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         self.definition.cluster.leader.as_ref()?.shown(&nodes.get(&node)?.variables)
     }
 
@@ -422,7 +420,7 @@ impl System for DefinedSystem {
             return fault.restart_with.as_ref().map(|_| OwnRestart::Rolling);
         }
         let roles = if roles.is_empty() {
-            let started = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+            let started = self.nodes.lock();
             vec![started.keys().copied().collect()]
         } else {
             roles.iter().map(|(_, nodes)| nodes.to_vec()).collect()
@@ -431,7 +429,7 @@ impl System for DefinedSystem {
     }
 
     fn own_step(&self, name: &str, step: OwnStep, node: NodeId) -> BoxFuture<Result<String, String>> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.nodes.lock();
         let variables = nodes.get(&node).map(|node| Arc::clone(&node.variables));
         let fault = self.definition.application.own.find(name).cloned();
         let state = self.faults.get(name).cloned();
@@ -460,14 +458,11 @@ impl System for DefinedSystem {
     }
 
     fn outside_files(&self, node: NodeId) -> Vec<PathBuf> {
-        self.outside.lock().unwrap_or_else(PoisonError::into_inner).paths_of(node)
+        self.outside.lock().paths_of(node)
     }
 
     fn outside_file_warnings(&self, has_disk_faults: bool) -> Vec<String> {
-        self.outside
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .warnings(&self.definition, has_disk_faults)
+        self.outside.lock().warnings(&self.definition, has_disk_faults)
     }
 
     fn triggers_in(&self, line: &str) -> Vec<MessageKind> {
@@ -488,7 +483,7 @@ impl System for DefinedSystem {
             let line = BufReader::new(stream).lines().next_line().await.ok()??;
             let StatusLine { status, outside } = serde_json::from_str(&line).ok()?;
             if let Some(report) = outside {
-                findings.lock().unwrap_or_else(PoisonError::into_inner).add(report);
+                findings.lock().add(report);
             }
             let SupervisorStatus { leader, clocks } = status;
             let clock = clocks.map(|(wall_ns, monotonic_ns)| ClockTimes { wall_ns, monotonic_ns });

@@ -15,12 +15,12 @@ use crate::variables::Variables;
 use cluster::OwnStep;
 use history::{Access, AwaitedEvent, CallTrigger, CrashPoint, FaultKind, MessageKind};
 use linux::lineage::{Lineage, Role};
+use parking_lot::Mutex;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use toml::Spanned;
 
@@ -257,7 +257,7 @@ impl OwnFault {
         node: &Variables,
         limit: Duration,
     ) -> Result<String, String> {
-        let mut nodes = state.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = state.0.lock();
         let progress = nodes.entry(node.node.id).or_default();
         let (key, words) = match step {
             OwnStep::Inject => ("inject", &self.inject),

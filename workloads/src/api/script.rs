@@ -6,10 +6,11 @@
 
 use crate::{Context, Generator, GeneratorStep};
 use history::{Call, Event, NodeId, Time};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
@@ -58,10 +59,6 @@ struct Phase {
     is_final: bool,
 }
 
-fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Returns the generators of the main and of the final phase.
 pub fn generators<F>(rate: Option<f64>, script: impl FnOnce(Clients) -> F) -> [Box<dyn Generator>; 2]
 where
@@ -79,7 +76,7 @@ where
 
 impl Clients {
     pub fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.state)
+        self.state.lock()
     }
 
     /// Makes calls, each `gap` after the one before, and waits until all have ended.
@@ -111,7 +108,7 @@ impl Clients {
 
 impl Generator for Phase {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         state.now = context.now;
         state.workers = context.workers;
         state.nodes = context.nodes.to_vec();
@@ -120,14 +117,14 @@ impl Generator for Phase {
         }
         drop(state);
 
-        let mut script = locked(&self.script);
+        let mut script = self.script.lock();
         if let Some(future) = script.as_mut()
             && future.as_mut().poll(&mut task::Context::from_waker(Waker::noop())).is_ready()
         {
             *script = None;
         }
 
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         if script.is_none() || (state.ends_main && !self.is_final) {
             return GeneratorStep::Done;
         }
@@ -150,7 +147,7 @@ impl Generator for Phase {
     /// Both generators observe all events, so only one of them records them.
     fn observe(&mut self, event: &Event) {
         if !self.is_final {
-            let mut state = locked(&self.state);
+            let mut state = self.state.lock();
             if matches!(event, Event::Complete { .. }) {
                 state.open = state.open.saturating_sub(1);
             }

@@ -12,11 +12,11 @@ use crate::Listener;
 use crate::search::{self, Guide, Ledger, Promise, Record};
 use checkers::Verdict;
 use cluster::HarnessError;
+use parking_lot::Mutex;
 use runner::run::Test;
 use runner::spec::faults::strikes::NONE;
 use runner::spec::{TestSpec, passwords, preset, setup};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The guide of a search, and the records with which it has begun.
@@ -32,14 +32,10 @@ impl Guidance {
         Guidance { guide: Mutex::new(guide), records }
     }
 
-    fn guide(&self) -> MutexGuard<'_, Guide> {
-        self.guide.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Skips tests, so that the next one is of the combination that has had the least time. It considers as
     /// many tests as there are `combinations`.
     pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
-        let guide = self.guide();
+        let guide = self.guide.lock();
         let next = state.left.iter().take(combinations).enumerate();
         let wanted = next.filter(|(_, test)| state.is_wanted(&passwords::hide(&test.words), max_anomalies));
         let times = wanted.map(|(index, test)| {
@@ -60,19 +56,19 @@ impl Guidance {
         let begun = Instant::now();
         let scope = search::scope(results::combination(test));
         let mut spec = TestSpec { strikes: vec![NONE.to_owned()], ..spec };
-        spec.suite.baseline = self.guide().baseline(&scope);
+        spec.suite.baseline = self.guide.lock().baseline(&scope);
         let system = setup::system(&spec).ok();
         let stock_roles = system.as_ref().map(runner::spec::compose::stock_services).unwrap_or_default();
         let seed = spec.seed.unwrap_or_default();
         let promise = promise_of(&spec, seed, stock_roles, listener);
-        let aim = self.guide().aim(&scope, seed, promise);
+        let aim = self.guide.lock().aim(&scope, seed, promise);
 
         let spec =
             TestSpec { seed: Some(aim.seed), strikes: aim.strikes.clone(), survey: Some(aim.depth), ..spec };
         let mut ended = one_test::complete(
             &spec,
             one_test::preview(&spec, stop),
-            |anomaly| spec.bug.is_some() && !self.guide().is_first(&scope, anomaly),
+            |anomaly| spec.bug.is_some() && !self.guide.lock().is_first(&scope, anomaly),
             stop,
             listener,
         )?;
@@ -95,12 +91,12 @@ impl Guidance {
         let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
         let mut has_new_symptom = false;
         for symptom in ended.signs.symptoms.keys() {
-            has_new_symptom |= self.guide().is_first(&scope, &format!("symptom {symptom}"));
+            has_new_symptom |= self.guide.lock().is_first(&scope, &format!("symptom {symptom}"));
         }
         if ended.verdict == Some(Verdict::Invalid) && !has_new_symptom {
-            seconds *= self.guide().tuning.cost_of_repeats;
+            seconds *= self.guide.lock().tuning.cost_of_repeats;
         }
-        let learned = self.guide().learn(&spec.system, &scope, &aim, explored, seconds);
+        let learned = self.guide.lock().learn(&spec.system, &scope, &aim, explored, seconds);
 
         let baseline = spec.suite.baseline.as_ref().map(ToString::to_string);
         let mut line =

@@ -23,12 +23,13 @@ pub mod report;
 pub mod results;
 pub mod shard;
 
-use super::parallel::{self, Workers, lock};
+use super::parallel::{self, Workers};
 use super::{Conclusion, Listener};
 use child::Ended;
 use cluster::HarnessError;
 use findings::known::Known;
 use guided::Guidance;
+use parking_lot::Mutex;
 use plan::{Specs, SweepPlan};
 use results::{ResultsFile, Subject, TestLine};
 use runner::report::count::counted;
@@ -37,7 +38,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{iter, thread};
 
@@ -330,7 +330,7 @@ impl Sweep {
             let Some(budget) = search_budget else { return };
             let mut has_announced_wait = false;
             while !tests.is_finished() {
-                let done = lock(&shared).done;
+                let done = shared.lock().done;
                 if done == 0 && begun.elapsed() > budget && !has_announced_wait {
                     listener.warning(
                         "the time budget is used up, but the search waits until its first run has ended. \
@@ -354,7 +354,7 @@ impl Sweep {
         });
 
         listener.status("");
-        Ok(shared.into_inner().unwrap_or_else(PoisonError::into_inner))
+        Ok(shared.into_inner())
     }
 
     /// Collects all results after the tests have ended in this state.
@@ -386,12 +386,12 @@ impl Sweep {
         listener: &dyn Listener,
     ) {
         let workers = Workers::Threads(threads.min(self.left.len() + self.scenario_specs.len()));
-        let tests = iter::from_fn(|| self.next_test(&mut lock(shared), limits, begun, stop));
+        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), limits, begun, stop));
 
         parallel::run_each(workers, tests, |test| {
             let result = self.test(test.number, &test.words, stop, listener);
 
-            let mut state = lock(shared);
+            let mut state = shared.lock();
             self.finish(&mut state, test, result, stop.load(Ordering::Relaxed));
             listener.status(&state.progress(self, begun, limits.time_budget));
         });
@@ -537,7 +537,7 @@ impl Sweep {
     /// the run.
     fn note_anomaly(&self, test: &[String], spec: &TestSpec, anomaly: &str) -> bool {
         let key = AnomalyOf { combination: results::combination(test).to_vec(), anomaly: anomaly.to_owned() };
-        let mut first_seeds = lock(&self.first_seeds);
+        let mut first_seeds = self.first_seeds.lock();
         let first_seed = first_seeds.entry(key).or_insert(spec.seed);
         *first_seed = spec.seed.min(*first_seed);
         spec.swarm && spec.bug.is_some() && *first_seed < spec.seed

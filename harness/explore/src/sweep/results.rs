@@ -4,6 +4,7 @@ use super::findings::known::Known;
 use crate::Conclusion;
 use crate::search::Record;
 use cluster::HarnessError;
+use parking_lot::Mutex;
 use runner::check::claims::{self, Claims};
 use runner::check::reach::Reach;
 use runner::check::signs::Signs;
@@ -16,7 +17,6 @@ use std::fmt::Write as _;
 use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// The result of one test of a sweep: a line of `results.jsonl`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -188,7 +188,7 @@ impl ResultsFile {
         text.push(b'\n');
 
         // After an error the file may end inside a line, which a further one would damage.
-        let mut unwritten = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unwritten = self.unwritten.lock();
         let written = if unwritten.is_empty() {
             (&self.file).write_all(&runner::spec::secrets::known().masked_bytes(&text))
         } else {
@@ -202,7 +202,7 @@ impl ResultsFile {
 
     /// Returns the results that were added, but are not in the file.
     pub fn unwritten(&self) -> Vec<TestLine> {
-        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.unwritten.lock().clone()
     }
 }
 

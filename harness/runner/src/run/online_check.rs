@@ -7,11 +7,12 @@
 
 use checkers::{Budget, Checker, OnlineChecker, online};
 use history::{Sequence, TimedEvent, jsonl};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -62,7 +63,7 @@ impl OnlineCheck {
         self.thread.thread().unpark();
         // After a panic there is no result; the final check from disk decides the verdict anyway.
         let _ = self.thread.join();
-        self.violation.lock().ok().and_then(|mut violation| violation.take())
+        self.violation.lock().take()
     }
 }
 
@@ -95,9 +96,7 @@ impl Worker {
             let begin = Instant::now();
             let budget = Budget::new(TIME_BUDGET, MEMORY_BUDGET);
             if let Some(violation) = online_checkers.iter_mut().find_map(|online| online.violation(&budget)) {
-                if let Ok(mut shared) = self.violation.lock() {
-                    *shared = Some(violation);
-                }
+                *self.violation.lock() = Some(violation);
                 self.violation_found.store(true, Ordering::Relaxed);
                 return;
             }

@@ -7,12 +7,12 @@
 use crate::spec::secrets;
 use nix::fcntl::{self, OFlag};
 use nix::sys::stat::Mode;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::iter;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// The size of the largest file other than a history, in bytes. An archive of a few bytes can hold a sparse
 /// file of any size.
@@ -180,7 +180,7 @@ pub fn optional<T>(result: io::Result<T>) -> Option<T> {
 
     if let Err(error) = &result
         && (is_refusal(error) || error.kind() == ErrorKind::OutOfMemory)
-        && WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(error.to_string())
+        && WARNED.lock().insert(error.to_string())
     {
         tracing::warn!("a file is left out: {error}");
     }

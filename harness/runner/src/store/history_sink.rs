@@ -6,10 +6,11 @@ use super::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::Report;
 use cluster::HarnessError;
 use history::{History, jsonl};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tempfile::TempDir;
 
 /// The file `history.jsonl` of a run in progress. Clones share it.
@@ -31,7 +32,7 @@ struct State {
 
 impl Write for HistorySink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let State { file, rest, accepted } = &mut *self.state();
+        let State { file, rest, accepted } = &mut *self.0.lock();
         if rest.is_empty() {
             let written = file.write(bytes);
             // The bytes of a failed write are kept, because the writer may never try again.
@@ -62,18 +63,14 @@ impl HistorySink {
         HistorySink(Arc::new(Mutex::new(State { file, rest: Vec::new(), accepted: 0 })))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the run directory lacks events: a write has failed, or the file was removed.
     pub fn is_missing_in(&self, run: &RunDirectory) -> bool {
-        !self.state().rest.is_empty() || !run.history_path().exists()
+        !self.0.lock().rest.is_empty() || !run.history_path().exists()
     }
 
     /// Passes all that was written to `read`. Nothing may be written afterwards.
     fn with_contents<T>(&self, read: impl FnOnce(&mut dyn Read) -> io::Result<T>) -> io::Result<T> {
-        let State { file, rest, .. } = &mut *self.state();
+        let State { file, rest, .. } = &mut *self.0.lock();
         file.rewind()?;
         read(&mut Read::chain(file, &rest[..]))
     }
@@ -121,7 +118,7 @@ mod tests {
         let mut commit = |phase| writer.add(Time::ZERO, Event::Phase(phase)).and_then(|_| writer.commit());
         commit(Phase::Main).unwrap();
 
-        sink.state().file = File::open(file.path()).unwrap();
+        sink.0.lock().file = File::open(file.path()).unwrap();
         assert!(commit(Phase::Heal).is_err());
         assert_eq!(sink.read().unwrap().len(), 2);
         commit(Phase::Final).unwrap();

@@ -7,13 +7,14 @@
 use super::files;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 /// The open directories in which this process has locks. It is unset in a program that uses the library,
 /// because such a program can outlive any number of stores.
@@ -28,7 +29,7 @@ pub fn begin_command() {
 pub fn hold(directory: &Path) {
     if let Some(parents) = PARENTS.get() {
         // Not every file system has locks.
-        let _unlocked = lock(&mut parents.lock().unwrap_or_else(PoisonError::into_inner), directory);
+        let _unlocked = lock(&mut parents.lock(), directory);
     }
 }
 

@@ -3,10 +3,10 @@
 use super::{Terminal, continue_warning};
 use cluster::HarnessError;
 use explore::Listener;
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{IsTerminal, stderr};
 use std::os::fd::AsFd;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The pause after a line is a fifth of the time so far, within these limits.
@@ -39,7 +39,7 @@ impl Listener for SweepProgress {
         }
 
         let now = self.begun.elapsed();
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         if line.is_empty() {
             *next = self.first;
         } else if now >= *next {

@@ -6,8 +6,8 @@ use super::disk::Disk;
 use super::resource_limit::{Group, ResourceLimit};
 use crate::protocol::{Answer, Request};
 use linux::cgroup::Limit;
+use parking_lot::{Mutex, RwLock};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Injects faults into one node on this machine. The caller ensures that the processes which it names are the
@@ -18,10 +18,6 @@ pub struct NodeFaults {
     /// The lossy disk, if one is mounted.
     disk: RwLock<Option<Disk>>,
     limit: Mutex<ResourceLimit>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl NodeFaults {
@@ -37,17 +33,17 @@ impl NodeFaults {
                 Ok(Answer::Wall(i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)))
             }
             Request::ChangeClock { pid, wall, monotonic } => {
-                let changed = locked(&self.clocks).change(pid.cast_signed(), wall, monotonic);
+                let changed = self.clocks.lock().change(pid.cast_signed(), wall, monotonic);
                 changed.map(Answer::Clocks).map_err(|why| why.to_string())
             }
-            Request::Restore => match locked(&self.clocks).restore() {
+            Request::Restore => match self.clocks.lock().restore() {
                 None => Ok(Answer::Done),
                 Some(restored) => restored.map(Answer::Clocks).map_err(|why| why.to_string()),
             },
             Request::Mount => {
                 let mut disk = Disk::at(data.to_owned());
                 disk.mount()?;
-                *self.disk.write().unwrap_or_else(PoisonError::into_inner) = Some(disk);
+                *self.disk.write() = Some(disk);
                 Ok(Answer::Done)
             }
             Request::LossyDisk(request) => self.with_disk(|disk| disk.run(request)).map(Answer::LossyDisk),
@@ -62,8 +58,8 @@ impl NodeFaults {
             Request::RestoreData => {
                 self.with_disk(|disk| disk.without_faults(|| directory.restore())).map(|()| Answer::Done)
             }
-            Request::Pressure => locked(&self.limit).stats().map(Answer::Pressure),
-            Request::Release => locked(&self.limit).release().map(|()| Answer::Done),
+            Request::Pressure => self.limit.lock().stats().map(Answer::Pressure),
+            Request::Release => self.limit.lock().release().map(|()| Answer::Done),
             other => Err(format!("this is no fault of a node; please report this bug: {other:?}")),
         }
     }
@@ -73,12 +69,12 @@ impl NodeFaults {
     /// # Errors
     /// If the kernel refuses. Then there is no limit.
     pub fn limit(&self, pid: u32, limit: Limit, group: Group<'_>) -> Result<Answer, String> {
-        locked(&self.limit).apply(pid, limit, group).map(Answer::Pressure)
+        self.limit.lock().apply(pid, limit, group).map(Answer::Pressure)
     }
 
     /// Thaws the node's processes if they are frozen, so that they can be killed.
     pub(crate) fn thaw(&self) -> Result<(), String> {
-        locked(&self.limit).thaw()
+        self.limit.lock().thaw()
     }
 
     /// Unmounts the lossy disk, if there is one, after writing out its data.
@@ -86,7 +82,7 @@ impl NodeFaults {
     /// # Errors
     /// If it stays mounted; then it can be tried again.
     pub fn unmount(&self) -> Result<(), String> {
-        let mut disk = self.disk.write().unwrap_or_else(PoisonError::into_inner);
+        let mut disk = self.disk.write();
         if let Some(mounted) = disk.as_mut() {
             mounted.unmount()?;
         }
@@ -96,7 +92,7 @@ impl NodeFaults {
 
     /// Calls `action` with the lossy disk, or else with an ordinary one.
     fn with_disk<T>(&self, action: impl FnOnce(&Disk) -> T) -> T {
-        let disk = self.disk.read().unwrap_or_else(PoisonError::into_inner);
+        let disk = self.disk.read();
         action(disk.as_ref().unwrap_or(&Disk::at("".into())))
     }
 }

@@ -17,13 +17,14 @@ use fuser::{
     ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite,
     ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
@@ -50,10 +51,6 @@ impl LossyFilesystem {
     /// Returns the file system for this volume.
     pub fn new(volume: Arc<Volume>, mappings: Arc<Mappings>) -> LossyFilesystem {
         LossyFilesystem { volume, mappings, listings: Mutex::default(), opened: AtomicU64::new(1) }
-    }
-
-    fn listings(&self) -> MutexGuard<'_, BTreeMap<u64, Listing>> {
-        self.listings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Syncs, at once or, if that has to wait, in a separate thread, so that other requests do not.
@@ -505,7 +502,7 @@ impl Filesystem for LossyFilesystem {
     fn opendir(&self, request: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let listing = answer!(self, request, self.volume.list(number.0), reply);
         let handle = self.opened.fetch_add(1, Ordering::Relaxed);
-        self.listings().insert(handle, listing);
+        self.listings.lock().insert(handle, listing);
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
@@ -517,7 +514,7 @@ impl Filesystem for LossyFilesystem {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let listings = self.listings();
+        let listings = self.listings.lock();
         let entries = listings.get(&handle.0).map_or(&[][..], Vec::as_slice);
         let dots = [".", ".."].map(|name| (number, FileType::Directory, OsStr::new(name)));
         let rest = entries.iter().map(|ListedEntry { number, kind, name }| {
@@ -536,7 +533,7 @@ impl Filesystem for LossyFilesystem {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.listings().remove(&handle.0);
+        self.listings.lock().remove(&handle.0);
         reply.ok();
     }
 

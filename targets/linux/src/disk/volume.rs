@@ -16,13 +16,14 @@ use super::outside::holds_files;
 use super::state::State;
 use super::unsynced::{Unsynced, read_plain};
 use history::Rng;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown};
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The longest file of ext4 with blocks of 4 KiB.
@@ -147,8 +148,7 @@ impl Volume {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // A panic in one request must not block the whole disk.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn serve<T>(&self, request: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
@@ -454,10 +454,11 @@ impl Volume {
         let delay = state.faults.sync_delay;
         if !delay.is_zero() {
             state.counters.delayed_syncs += 1;
-            let waited = self.changed.wait_timeout_while(state, delay, |state| {
-                !state.faults.sync_delay.is_zero() && !request.is_cut_off(state) && !state.is_off
-            });
-            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait_while_for(
+                &mut state,
+                |state| !state.faults.sync_delay.is_zero() && !request.is_cut_off(state) && !state.is_off,
+                delay,
+            );
         }
 
         // During a power cut, the sync must not return to a process that is still running.
@@ -494,8 +495,7 @@ impl Volume {
         condition: impl Fn(&State) -> bool,
     ) -> MutexGuard<'v, State> {
         while condition(&state) && since.elapsed() < HOLD_TIMEOUT && !is_being_killed(caller) {
-            let waited = self.changed.wait_timeout(state, Duration::from_millis(2));
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, Duration::from_millis(2));
         }
         state
     }

@@ -18,10 +18,11 @@ use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
 use crate::net::table::{Comparison, Header, Hook, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
+use parking_lot::Mutex;
 use requests::{Segment, SegmentKind, Tamperer, Verdict};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 /// The offsets of the ports in a TCP header.
@@ -107,7 +108,7 @@ fn handle(
     // A SYN takes up one sequence number, so the data begins one later.
     let position = tcp.sequence.wrapping_add(u32::from(kind == SegmentKind::Connect));
     let segment = Segment { caller, server, is_for_server, kind, position, data: tcp.data };
-    let verdict = tamperer.lock().unwrap_or_else(PoisonError::into_inner).decide(segment, begun.elapsed());
+    let verdict = tamperer.lock().decide(segment, begun.elapsed());
 
     // The receiver gets `changed` in place of the segment. The sender gets `response`, if there is one, which
     // is forged to come from the receiver.

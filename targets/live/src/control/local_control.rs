@@ -8,10 +8,11 @@ use agent::{Group, NodeFaults};
 use history::NodeId;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Injects faults into nodes that run on this machine.
 #[derive(Debug)]
@@ -29,7 +30,7 @@ impl LocalControl {
 
     /// Returns the faults of a node.
     pub fn faults(&self, node: NodeId) -> Arc<NodeFaults> {
-        Arc::clone(self.nodes.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
+        Arc::clone(self.nodes.lock().entry(node).or_default())
     }
 }
 
@@ -55,7 +56,7 @@ impl NodeControl for LocalControl {
     }
 
     fn unmount_disks(&self) -> Vec<String> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let nodes = self.nodes.lock().clone();
         nodes
             .iter()
             .filter_map(|(node, faults)| Some(format!("{node}: {}", faults.unmount().err()?)))

@@ -4,13 +4,14 @@
 use crate::network::local_addresses;
 use history::NodeId;
 use linux::net::{ClientFilter, NameFault, NameTap, Namespace, RequestTap, Rule, Tamperer, TcpSockets};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 /// What is to be done. Nodes that are down are left out.
@@ -80,7 +81,7 @@ impl NamespaceFaults {
     /// # Errors
     /// If the kernel refuses, or a node has no namespace of its own.
     pub fn execute(&self, request: NamespaceRequest, open: OpenNetwork<'_>) -> Result<Value, Box<dyn Error>> {
-        let clients = self.state().clients;
+        let clients = self.0.lock().clients;
 
         Ok(match request {
             NamespaceRequest::View(node) => match open(node)? {
@@ -92,18 +93,19 @@ impl NamespaceFaults {
                 json!(reset(&network, &peers, ports.as_ref(), spared)?)
             }
             NamespaceRequest::CutClients { node, cuts, spared } => {
-                self.state().remove_filter(node);
+                self.0.lock().remove_filter(node);
                 if cuts != [false; 2]
                     && let Some(network) = open(node)?
                 {
                     let clients: Vec<_> = view(&network, clients)?.clients.into_iter().collect();
-                    self.state()
+                    self.0
+                        .lock()
                         .filters
                         .insert(node, ClientFilter::install(&network, &clients, cuts, spared)?);
                 }
                 Value::Null
             }
-            NamespaceRequest::ClientDrops(node) => json!(self.state().client_drops(node)?),
+            NamespaceRequest::ClientDrops(node) => json!(self.0.lock().client_drops(node)?),
 
             NamespaceRequest::Tamper { number, rule, servers } => {
                 let tamperer = Arc::new(Mutex::new(Tamperer::new(rule)));
@@ -118,18 +120,18 @@ impl NamespaceFaults {
                         begun,
                     )?);
                 }
-                self.state().requests.insert(number, RequestFault { _taps: taps, tamperer });
+                self.0.lock().requests.insert(number, RequestFault { _taps: taps, tamperer });
                 Value::Null
             }
             NamespaceRequest::TakeHits { number, ends } => {
-                let mut state = self.state();
+                let mut state = self.0.lock();
                 let Some(fault) = state.requests.get(&number) else { return Ok(json!([])) };
                 let tamperer = Arc::clone(&fault.tamperer);
                 // The taps end first, so that no hit follows the last ones that are taken.
                 if ends {
                     state.requests.remove(&number);
                 }
-                let hits = tamperer.lock().unwrap_or_else(PoisonError::into_inner).take_hits();
+                let hits = tamperer.lock().take_hits();
                 json!(hits)
             }
 
@@ -139,11 +141,11 @@ impl NamespaceFaults {
                     let Some(network) = open(node)? else { continue };
                     taps.push((node, NameTap::install(&network, fault)?));
                 }
-                self.state().names.insert(number, taps);
+                self.0.lock().names.insert(number, taps);
                 Value::Null
             }
             NamespaceRequest::TakeLookups { number, ends } => {
-                let mut state = self.state();
+                let mut state = self.0.lock();
                 let mut lookups = Vec::new();
                 for (node, tap) in state.names.get(&number).into_iter().flatten() {
                     lookups.extend(tap.take_names().into_iter().map(|name| (*node, name)));
@@ -158,11 +160,7 @@ impl NamespaceFaults {
 
     /// Makes faults of clients concern the connections from this address.
     pub fn expect_clients_from(&self, address: IpAddr) {
-        self.state().clients = Some(address);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().clients = Some(address);
     }
 }
 

@@ -12,7 +12,6 @@ use crate::platform::PORTS;
 use crate::zones::ZonedNetwork;
 use history::{End, Link, NodeId};
 use std::collections::BTreeSet;
-use std::sync::{MutexGuard, PoisonError};
 
 /// All links of a cluster: those between its nodes, and those of its clients.
 pub struct AllLinks<'c>(pub &'c Injector);
@@ -35,18 +34,13 @@ impl AllLinks<'_> {
         ZonedNetwork { network: self.0.cluster.hosts.network(), delays: self.0.zone_delays.get() }
     }
 
-    /// Locks the set of the clients' links that are cut.
-    fn cut(&self) -> MutexGuard<'_, BTreeSet<Link>> {
-        self.0.client_links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Replaces the filter of a node. A container that is started again has a new network namespace, and
     /// needs this.
     ///
     /// # Errors
     /// If the kernel refuses, or the node has no namespace of its own.
     pub fn refresh(&self, node: NodeId) -> Result<(), String> {
-        let cuts = links_of(node).map(|link| self.cut().contains(&link));
+        let cuts = links_of(node).map(|link| self.0.client_links.lock().contains(&link));
         in_namespaces(&self.0.cluster, NamespaceRequest::CutClients { node, cuts, spared: PORTS.control })
             .map_err(|why| format!("cannot cut {node} off from its clients: {why}"))
     }
@@ -61,7 +55,7 @@ impl Network for AllLinks<'_> {
         let mut links = self.of_platform().links_where(which);
         let cut = LinkCondition { cut: true, ..LinkCondition::default() };
         if which(cut) {
-            links.extend(self.cut().iter());
+            links.extend(self.0.client_links.lock().iter());
         }
         links
     }
@@ -72,7 +66,7 @@ impl Network for AllLinks<'_> {
             links.iter().partition(|link| needs_filter && node_of(link).is_some());
         self.of_platform().change(&others, change)?;
         for link in &of_clients {
-            let mut cut = self.cut();
+            let mut cut = self.0.client_links.lock();
             let mut condition = LinkCondition { cut: cut.remove(link), ..LinkCondition::default() };
             change(&mut condition);
             if condition.cut {

@@ -12,8 +12,9 @@ use agent::ClocksBeforeAfter;
 use history::{Evidence, Injection, NodeId, fact};
 use linux::clock::{ClockChange, ClockShifts, Jump, Shift};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -136,10 +137,10 @@ impl ClockFaults {
     /// # Errors
     /// If the process has exited or may not be traced. Its clocks are unchanged then.
     pub fn reapply(&self, node: NodeId, pid: Pid) -> Option<Result<AppliedClockChange, String>> {
-        let offsets = *self.skewed().get(&node)?;
+        let offsets = *self.skewed.lock().get(&node)?;
         let Some(offsets) = offsets else {
             // The process with the wrong clocks has exited.
-            self.skewed().remove(&node);
+            self.skewed.lock().remove(&node);
             return None;
         };
         // Monotonic clocks of different processes cannot be compared, so only the rate is taken over.
@@ -156,16 +157,16 @@ impl ClockFaults {
         wall: ClockChange,
         monotonic: ClockChange,
     ) -> Result<AppliedClockChange, String> {
-        *self.changes().entry(node).or_default() += 1;
+        *self.changes.lock().entry(node).or_default() += 1;
         let begin = Instant::now();
         let change = change(begin, self.control.change_clocks(node, pid, wall, monotonic)?);
-        self.skewed().insert(node, Some(change.new));
+        self.skewed.lock().insert(node, Some(change.new));
         Ok(change)
     }
 
     /// Returns the nodes with a clock fault.
     pub fn nodes(&self) -> Vec<NodeId> {
-        self.skewed().keys().copied().collect()
+        self.skewed.lock().keys().copied().collect()
     }
 
     /// Removes the clock fault of a node, whose next process will have true clocks in any case. Returns how
@@ -175,22 +176,14 @@ impl ClockFaults {
     /// If its process has exited or can no longer be traced. The next repair tries again, unless the node was
     /// restarted.
     pub fn repair(&self, node: NodeId) -> Option<Result<AppliedClockChange, String>> {
-        *self.skewed().get_mut(&node)? = None;
-        *self.changes().entry(node).or_default() += 1;
+        *self.skewed.lock().get_mut(&node)? = None;
+        *self.changes.lock().entry(node).or_default() += 1;
         let begin = Instant::now();
         let restored = self.control.restore_clocks(node);
         if !matches!(restored, Some(Err(_))) {
-            self.skewed().remove(&node);
+            self.skewed.lock().remove(&node);
         }
         Some(restored?.map(|changed| change(begin, changed)))
-    }
-
-    fn changes(&self) -> MutexGuard<'_, BTreeMap<NodeId, u64>> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn skewed(&self) -> MutexGuard<'_, BTreeMap<NodeId, Option<ClockOffsets>>> {
-        self.skewed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -357,7 +350,7 @@ impl SkewedNode {
     /// Begins to observe the latest change of a node's clocks.
     fn new(injector: &Injector, node: &Arc<Node>, pid: Pid, change: AppliedClockChange) -> SkewedNode {
         let faults = Arc::clone(&injector.clock_faults);
-        let number = faults.changes().get(&node.id()).copied();
+        let number = faults.changes.lock().get(&node.id()).copied();
         SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None, faults, number }
     }
 
@@ -376,7 +369,7 @@ impl SkewedNode {
             let sample = self.node.read_clocks(self.pid).await;
             // A reading after the next change is no evidence of this one, even if a strobe has returned to
             // the same state.
-            let is_replaced = self.faults.changes().get(&self.node.id()).copied() != self.number;
+            let is_replaced = self.faults.changes.lock().get(&self.node.id()).copied() != self.number;
             if is_replaced {
                 return readings.result().map_err(|why| format!("{why} before the next change"));
             }

@@ -7,7 +7,7 @@
 use crate::cluster_state::ClusterState;
 use history::{Access, CrashPoint, Evidence, Fault, Injection, MessageKind, NodeId, fact};
 use linux::virtual_time::Reached;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 #[derive(Default)]
 pub struct CrashPoints(Mutex<State>);
@@ -20,10 +20,6 @@ struct State {
 }
 
 impl CrashPoints {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes the simulator wait for the triggers that are system calls. They replace the earlier ones.
     pub fn set(&self, cluster: &ClusterState, triggers: &[MessageKind]) {
         let Some(simulation) = cluster.hosts.simulation() else { return };
@@ -31,14 +27,14 @@ impl CrashPoints {
             triggers.iter().filter_map(|trigger| cluster.system.crash_point(*trigger)).collect();
         awaited.dedup();
 
-        if std::mem::replace(&mut self.state().awaited, awaited.clone()) != awaited {
+        if std::mem::replace(&mut self.0.lock().awaited, awaited.clone()) != awaited {
             simulation.await_calls(awaited);
         }
     }
 
     /// Returns the triggers that have happened since the last call, each with its node.
     pub fn take(&self, cluster: &ClusterState) -> Vec<(MessageKind, NodeId)> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let Some(simulation) = cluster.hosts.simulation() else { return Vec::new() };
         if state.awaited.is_empty() {
             return Vec::new();
@@ -55,7 +51,7 @@ impl CrashPoints {
 
     /// Returns a function that adds the call which has triggered the next fault, if one has, to its result.
     pub fn of_next_fault(&self, fault: &Fault) -> impl FnOnce(Injection) -> Injection + use<> {
-        let reached = self.state().reached.pop();
+        let reached = self.0.lock().reached.pop();
         let call = if matches!(fault, Fault::Repair { .. }) { None } else { reached.map(evidence) };
         |result| match (result, call) {
             (Injection::Installed(effect), Some(call)) => Injection::Installed(call.and("; ", effect)),

@@ -5,9 +5,10 @@ use super::{Injector, PendingResult, at_once, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, Node};
 use history::{Evidence, FileCorruption, Injection, NodeId, Rng, fact};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -53,31 +54,31 @@ impl DataCorruption {
     /// # Errors
     /// If there are no files to corrupt, or the file system refuses.
     pub fn corrupt(&self, node: NodeId, data: &Path, damage: &FileCorruption) -> Result<String, String> {
-        self.lock().was_attempted = true;
-        let seed = self.lock().rng.bits();
+        self.state.lock().was_attempted = true;
+        let seed = self.state.lock().rng.bits();
         let done = self.control.corrupt_data(node, data, damage, seed)?;
         // Bit rot is permanent, so it is never repaired.
         if !matches!(damage, FileCorruption::Rot { .. }) {
-            self.lock().damaged.insert(node);
+            self.state.lock().damaged.insert(node);
         }
         Ok(done)
     }
 
     /// Returns whether any corruption was attempted.
     pub fn was_attempted(&self) -> bool {
-        self.lock().was_attempted
+        self.state.lock().was_attempted
     }
 
     /// Records that a node serves clients. From then on its corrupted data is not restored, because that
     /// would lose acknowledged writes.
     pub fn record_serving(&self, node: NodeId) {
-        self.lock().damaged.remove(&node);
+        self.state.lock().damaged.remove(&node);
     }
 
     /// Returns whether there is a corruption of this node's data that [`DataCorruption::restore_data`] would
     /// repair.
     pub fn is_repairable(&self, node: NodeId) -> bool {
-        self.lock().damaged.contains(&node)
+        self.state.lock().damaged.contains(&node)
     }
 
     /// Restores the data that a stopped node had before the corruption. Returns false, and changes nothing,
@@ -91,11 +92,7 @@ impl DataCorruption {
             return Ok(false);
         }
         self.control.restore_data(node, data)?;
-        Ok(self.lock().damaged.remove(&node))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        Ok(self.state.lock().damaged.remove(&node))
     }
 }
 

@@ -17,9 +17,10 @@ use cluster::HarnessError;
 use history::{DiskFault, Evidence, Injection, NodeId, Rng, Unsynced, fact};
 use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 
@@ -75,7 +76,7 @@ impl LossyDisks {
             let error = HarnessError::new(format!("prepare {node} for crash and disk faults"), why);
             error.advise("`tribunal doctor` shows whether these faults are available, and what they need")
         })?;
-        self.mounted().lossy.insert(node);
+        self.mounted.lock().lossy.insert(node);
         Ok(())
     }
 
@@ -84,7 +85,7 @@ impl LossyDisks {
     /// # Errors
     /// If one does not accept it.
     pub fn set_model(&self, model: DiskModel) -> Result<(), HarnessError> {
-        let lossy = self.mounted().lossy.clone();
+        let lossy = self.mounted.lock().lossy.clone();
         for node in lossy {
             self.control
                 .request_of_disk(node, DiskRequest::SetModel(model))
@@ -104,7 +105,7 @@ impl LossyDisks {
             FirstStart::Synced | FirstStart::Killed(_) => {
                 self.set_model(model).map_err(|error| self.check().unwrap_or(error))?
             }
-            FirstStart::Unsynced => self.mounted().started = Some(now),
+            FirstStart::Unsynced => self.mounted.lock().started = Some(now),
             FirstStart::Untracked => {}
         }
         Ok(())
@@ -112,12 +113,12 @@ impl LossyDisks {
 
     /// Asks every disk whether it has failed itself, and returns [`LossyDisks::failure`].
     pub fn check(&self) -> Option<HarnessError> {
-        let lossy = self.mounted().lossy.clone();
+        let lossy = self.mounted.lock().lossy.clone();
         for node in lossy {
             // A host that does not answer is reported elsewhere.
             if let Ok(DiskAnswer::Failed(why)) = self.control.request_of_disk(node, DiskRequest::Check) {
                 let error = HarnessError::new(format!("simulate the disk of {node}"), why);
-                self.mounted().failure.get_or_insert(error.advise(DISK_FAILURE_ADVICE));
+                self.mounted.lock().failure.get_or_insert(error.advise(DISK_FAILURE_ADVICE));
             }
         }
         self.failure()
@@ -125,12 +126,12 @@ impl LossyDisks {
 
     /// Returns the error with which the run must end, if a disk itself is known to have failed.
     pub fn failure(&self) -> Option<HarnessError> {
-        self.mounted().failure.clone()
+        self.mounted.lock().failure.clone()
     }
 
     /// Returns a remark if a limitation of the lossy disks may have made the verdict wrong.
     pub fn limit(&self) -> Option<String> {
-        if !self.mounted().may_have_missed_syncs {
+        if !self.mounted.lock().may_have_missed_syncs {
             return None;
         }
         Some(UNSEEN_SYNCS.to_owned())
@@ -138,7 +139,7 @@ impl LossyDisks {
 
     /// Whether a node has a lossy disk, which power cuts and disk faults need.
     pub fn has(&self, node: NodeId) -> bool {
-        self.mounted().lossy.contains(&node)
+        self.mounted.lock().lossy.contains(&node)
     }
 
     /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them
@@ -153,9 +154,9 @@ impl LossyDisks {
         unsynced: Option<Unsynced>,
         may_sync_all: bool,
     ) -> Result<(Evidence, PowerCut), String> {
-        let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
+        let tear = PowerCut::draw_tear(unsynced, &mut self.mounted.lock().rng);
         let torn = tear.is_some();
-        let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
+        let since_start = self.mounted.lock().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
         let answer = self.control.request_of_disk(node, DiskRequest::CutPower(tear)).inspect_err(|_| {
@@ -171,7 +172,7 @@ impl LossyDisks {
         let seen = cut.evidence(torn);
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
-            self.mounted().may_have_missed_syncs = true;
+            self.mounted.lock().may_have_missed_syncs = true;
             return Ok((seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())), cut));
         }
         Ok((seen, cut))
@@ -179,7 +180,7 @@ impl LossyDisks {
 
     /// Returns whether the disk of any real node has a file.
     fn hold_files(&self) -> bool {
-        let lossy = self.mounted().lossy.clone();
+        let lossy = self.mounted.lock().lossy.clone();
         lossy.into_iter().any(|node| {
             self.control.request_of_disk(node, DiskRequest::HoldsFiles) == Ok(DiskAnswer::HoldsFiles(true))
         })
@@ -191,19 +192,19 @@ impl LossyDisks {
     /// # Errors
     /// If the node has no lossy disk, or it cannot be changed.
     pub fn set_disk_faults(&self, node: NodeId, fault: DiskFault) -> Result<DiskCounters, String> {
-        self.mounted().faulty.insert(node);
+        self.mounted.lock().faulty.insert(node);
         self.control.set_disk_faults(node, fault.into())
     }
 
     /// Repairs every disk that had a fault since it was last repaired. Returns the nodes with such disks, and
     /// whether each could be repaired.
     pub fn repair(&self) -> Vec<(NodeId, Result<(), String>)> {
-        let faulty = self.mounted().faulty.clone();
+        let faulty = self.mounted.lock().faulty.clone();
         let mut results = Vec::new();
         for node in faulty {
             let repaired = self.control.set_disk_faults(node, DiskFaults::default()).map(drop);
             if repaired.is_ok() {
-                self.mounted().faulty.remove(&node);
+                self.mounted.lock().faulty.remove(&node);
             }
             results.push((node, repaired));
         }
@@ -212,13 +213,9 @@ impl LossyDisks {
 
     /// Records that the disks of these nodes were repaired. Returns all nodes whose disks were ever repaired.
     pub fn record_repaired(&self, nodes: &[NodeId]) -> BTreeSet<NodeId> {
-        let mut mounted = self.mounted();
+        let mut mounted = self.mounted.lock();
         mounted.repaired.extend(nodes);
         mounted.repaired.clone()
-    }
-
-    fn mounted(&self) -> MutexGuard<'_, Mounted> {
-        self.mounted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -239,7 +236,7 @@ const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk,
 /// Watches the lossy disks until one has failed itself. The request that met the failure is not answered
 /// meanwhile.
 pub async fn watch(injector: Arc<Injector>) {
-    while !injector.lossy_disks.mounted().lossy.is_empty() && injector.lossy_disks.failure().is_none() {
+    while !injector.lossy_disks.mounted.lock().lossy.is_empty() && injector.lossy_disks.failure().is_none() {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let shared = Arc::clone(&injector);
         let _recorded = spawn_blocking(move || shared.lossy_disks.check()).await;

@@ -11,9 +11,10 @@ use super::resource_limits::ResourceLimits;
 use crate::cluster_state::ClusterState;
 use cluster::HarnessError;
 use history::{Link, Rng};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex};
 
 /// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets
 /// again.

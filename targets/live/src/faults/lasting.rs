@@ -8,8 +8,8 @@
 
 use super::{Injector, PendingResult};
 use history::{Evidence, Fault, FaultKind, Injection, fact};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -44,12 +44,6 @@ pub struct Hits {
     result: Option<oneshot::Sender<Injection>>,
     /// Is closed when the fault is repaired.
     ended: watch::Receiver<()>,
-}
-
-impl LastingFaults {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<FaultKind, Vec<Lasting>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Hits {
@@ -112,7 +106,7 @@ where
     let (report, result) = oneshot::channel();
     let task =
         tokio::spawn(follow(Hits { all: Vec::new(), spared: Vec::new(), result: Some(report), ended }));
-    injector.lasting.lock().entry(fault.kind()).or_default().push(Lasting {
+    injector.lasting.0.lock().entry(fault.kind()).or_default().push(Lasting {
         fault: fault.clone(),
         _guard: Box::new(guard),
         _alive: alive,
@@ -124,12 +118,12 @@ where
 
 /// Ends the faults of a kind, and names what they have hit. `what` is the word for these things.
 pub fn repair(injector: &Injector, kind: FaultKind, what: &'static str) -> PendingResult {
-    end(injector.lasting.lock().remove(&kind).unwrap_or_default(), what)
+    end(injector.lasting.0.lock().remove(&kind).unwrap_or_default(), what)
 }
 
 /// Ends one fault, and leaves the others of its kind.
 pub fn repair_alone(injector: &Injector, fault: &Fault, what: &'static str) -> PendingResult {
-    let mut all = injector.lasting.lock();
+    let mut all = injector.lasting.0.lock();
     let of_kind = all.entry(fault.kind()).or_default();
     let mut repaired = Vec::new();
     if let Some(index) = of_kind.iter().rposition(|lasting| lasting.fault == *fault) {

@@ -12,7 +12,7 @@ use crate::node::ProcessState;
 use cluster::{OwnRestart, OwnStep};
 use history::{Evidence, Injection, NodeId, fact};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// The faults of the user in a cluster. They and their repairs take turns, in the order of their requests.
@@ -26,20 +26,16 @@ pub struct OwnFaults {
     pending: BTreeSet<String>,
 }
 
-fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
-    injector.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Injects the fault `name` on `nodes`, or repairs it if `nodes` is `None`. That may take long, so faults of
 /// other kinds do not wait for it.
 pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
-    if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
+    if nodes.is_some() && !injector.own_faults.lock().pending.insert(name.clone()) {
         return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
     }
 
     let injector = Arc::clone(injector);
     let (turn, done) = oneshot::channel();
-    let before = state(&injector).last.replace(done);
+    let before = injector.own_faults.lock().last.replace(done);
     Box::pin(async move {
         let _turn = turn;
         if let Some(before) = before {
@@ -49,9 +45,9 @@ pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>)
         let seen = match nodes {
             None => repair_nodes(&injector, &name).await,
             Some(nodes) => {
-                state(&injector).affected.entry(name.clone()).or_default().extend(&nodes);
+                injector.own_faults.lock().affected.entry(name.clone()).or_default().extend(&nodes);
                 let seen = inject(&injector, &name, &nodes).await;
-                state(&injector).pending.remove(&name);
+                injector.own_faults.lock().pending.remove(&name);
                 seen
             }
         };
@@ -68,12 +64,12 @@ pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>)
 /// Repairs the faults that are still in force when the cluster stops, as after an error or with `--no-heal`.
 /// They may have changed something that outlives the nodes.
 pub async fn repair_all(injector: Arc<Injector>) {
-    let last = state(&injector).last.take();
+    let last = injector.own_faults.lock().last.take();
     if let Some(last) = last {
         let _closed = last.await;
     }
 
-    let names: Vec<String> = state(&injector).affected.keys().cloned().collect();
+    let names: Vec<String> = injector.own_faults.lock().affected.keys().cloned().collect();
     for name in names {
         if let Err(why) = repair_nodes(&injector, &name).await {
             tracing::warn!("the fault {name} may still be in force: {why}");
@@ -83,14 +79,14 @@ pub async fn repair_all(injector: Arc<Injector>) {
 
 /// Repairs a fault on all its nodes, even if that fails on one. The next repair tries those again.
 async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<Evidence>, String> {
-    let nodes = state(injector).affected.get(name).cloned().unwrap_or_default();
+    let nodes = injector.own_faults.lock().affected.get(name).cloned().unwrap_or_default();
     let mut seen = Vec::new();
     let mut errors = Vec::new();
     for node in nodes {
         match steps(injector, name, OwnStep::Repair, &[node]).await {
             Ok(shown) => {
                 seen.extend(shown);
-                state(injector).affected.entry(name.to_owned()).or_default().remove(&node);
+                injector.own_faults.lock().affected.entry(name.to_owned()).or_default().remove(&node);
             }
             Err(why) => errors.push(why),
         }

@@ -9,7 +9,8 @@ use crate::node::ProcessState;
 use crate::platform::Orchestrator;
 use history::{Evidence, Injection, NodeId, PodFault, fact};
 use nix::unistd::Pid;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -74,7 +75,7 @@ pub fn repair(injector: &Arc<Injector>) -> PendingResult {
 /// Returns a future that waits for all earlier requests. Later ones wait until its output is dropped.
 fn take_turn(injector: &Injector) -> impl Future<Output = oneshot::Sender<()>> + use<> {
     let (turn, done) = oneshot::channel();
-    let before = injector.pod_turns.last.lock().unwrap_or_else(PoisonError::into_inner).replace(done);
+    let before = injector.pod_turns.last.lock().replace(done);
     async move {
         if let Some(before) = before {
             let _closed = before.await;

@@ -11,8 +11,9 @@ use crate::run_id::RunId;
 use history::{Evidence, Injection, NodeId, Pressure, fact};
 use linux::cgroup::{self, CgroupStats, Limit};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -46,7 +47,7 @@ impl ResourceLimits {
     /// # Errors
     /// If the kernel refuses.
     pub fn limit(&self, node: NodeId, pid: Pid, pressure: Pressure) -> Result<CgroupStats, String> {
-        let mut limits = self.lock();
+        let mut limits = self.limits.lock();
         let limited = self.control.limit_resource(node, pid, limit(pressure));
         if limited.is_ok() {
             limits.insert(node, NodeLimit { pressure, lasts: true });
@@ -62,7 +63,7 @@ impl ResourceLimits {
     /// Returns the current limit of a node, which also applies after a restart; `None` if no resource of it
     /// is limited.
     pub fn of(&self, node: NodeId) -> Option<Pressure> {
-        self.lock().get(&node).filter(|limit| limit.lasts).map(|limit| limit.pressure)
+        self.limits.lock().get(&node).filter(|limit| limit.lasts).map(|limit| limit.pressure)
     }
 
     /// Returns the kernel's current statistics of a node's cgroup; `None` if no resource of the node
@@ -76,7 +77,7 @@ impl ResourceLimits {
 
     /// Whether a node is frozen. It does not react to signals then.
     pub fn is_frozen(&self, node: NodeId) -> bool {
-        self.lock().get(&node).is_some_and(|limit| limit.pressure == Pressure::Freeze)
+        self.limits.lock().get(&node).is_some_and(|limit| limit.pressure == Pressure::Freeze)
     }
 
     /// Thaws a node if it is frozen, so that it can be killed.
@@ -91,23 +92,19 @@ impl ResourceLimits {
     /// Removes all limits. Returns each limited node with its limit, and whether that could be removed. If
     /// not, the next call tries again.
     pub fn remove_all(&self) -> Vec<(NodeId, Pressure, Result<(), String>)> {
-        let limits = self.lock().clone();
+        let limits = self.limits.lock().clone();
         limits.into_iter().map(|(node, limit)| (node, limit.pressure, self.remove(node))).collect()
     }
 
     fn remove(&self, node: NodeId) -> Result<(), String> {
         let removed = self.control.remove_limit(node);
-        let mut limits = self.lock();
+        let mut limits = self.limits.lock();
         if removed.is_ok() {
             limits.remove(&node);
         } else if let Some(limit) = limits.get_mut(&node) {
             limit.lasts = false;
         }
         removed
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, NodeLimit>> {
-        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

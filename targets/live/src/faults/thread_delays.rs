@@ -16,13 +16,14 @@ use linux::process::{self, Process};
 use linux::scheduling;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
@@ -69,7 +70,7 @@ impl ThreadDelays {
 
     /// Lets all later delays follow from `rng`.
     pub fn reseed(&self, rng: Rng) {
-        *self.next_rng.lock().unwrap_or_else(PoisonError::into_inner) = Some(rng);
+        *self.next_rng.lock() = Some(rng);
     }
 }
 
@@ -128,7 +129,7 @@ impl DelayLoop {
                 self.time_new_threads();
                 self.next_search = Instant::now() + SEARCH_INTERVAL;
             }
-            if let Some(rng) = self.next_rng.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            if let Some(rng) = self.next_rng.lock().take() {
                 self.rng = rng;
             }
             let wait = self.next_search.min(self.end).saturating_duration_since(Instant::now());

@@ -4,9 +4,10 @@
 //! busy for ever, with a body that hardly grows.
 
 use super::budget::too_large;
+use parking_lot::Mutex;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -31,27 +32,23 @@ struct Counts {
 }
 
 impl Framing {
-    fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Begins to count for the response to a request that is about to be sent.
     pub fn follow<B>(&self, request: &mut hyper::Request<B>) {
-        *self.counts() = Counts::default();
+        *self.0.lock() = Counts::default();
         let framing = self.clone();
-        hyper::ext::on_informational(request, move |_| framing.counts().interim_responses += 1);
+        hyper::ext::on_informational(request, move |_| framing.0.lock().interim_responses += 1);
     }
 
     /// Records that so many bytes were a piece of the body.
     pub fn note_body(&self, bytes: usize) {
-        let mut counts = self.counts();
+        let mut counts = self.0.lock();
         counts.bytes = counts.bytes.saturating_sub(bytes);
         counts.tiny_chunks += usize::from(bytes < TINY);
     }
 
     /// Fails if the response has exceeded a limit.
     pub fn check(&self) -> io::Result<()> {
-        let counts = self.counts();
+        let counts = self.0.lock();
         let excess = if counts.interim_responses > MAX_INTERIM {
             format!("{MAX_INTERIM} interim responses, such as `100 Continue`")
         } else if counts.tiny_chunks > MAX_TINY {
@@ -80,7 +77,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
         self.framing.check()?;
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        self.framing.counts().bytes += buffer.filled().len() - before;
+        self.framing.0.lock().bytes += buffer.filled().len() - before;
         read
     }
 }

@@ -14,12 +14,13 @@ use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, connection_failure, is_open};
 use cluster::{Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, Key, Outcome, ProcessId, Reply, UnknownReason, Value};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -185,7 +186,8 @@ impl Connection {
             in_step: true,
         };
 
-        let seen = process.and_then(|process| connection.seen().get(&process).copied()).unwrap_or(0);
+        let seen =
+            process.and_then(|process| connection.options.seen.lock().get(&process).copied()).unwrap_or(0);
         let timeout = SESSION.as_millis() as i32;
         // A ConnectRequest: protocol version, last zxid seen, timeout, session id (0 for a new one),
         // password.
@@ -200,10 +202,6 @@ impl Connection {
         connection.session = Duration::from_millis(u64::from(timeout.unsigned_abs()));
         connection.last = Instant::now();
         Ok(connection)
-    }
-
-    fn seen(&self) -> std::sync::MutexGuard<'_, BTreeMap<ProcessId, i64>> {
-        self.options.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn execute(&mut self, call: &Call) -> Result<Reply> {
@@ -355,7 +353,7 @@ impl Connection {
         }
         self.in_step = true;
         if let Some(process) = self.process {
-            let mut all = self.seen();
+            let mut all = self.options.seen.lock();
             let last = all.entry(process).or_default();
             *last = seen.max(*last);
         }
@@ -530,7 +528,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_connects_again_has_seen_its_last_state() {
         let driver = ZooKeeper::default();
-        driver.seen.lock().unwrap().insert(mock_server::PROCESS, 7);
+        driver.seen.lock().insert(mock_server::PROCESS, 7);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = mock_server::endpoint(listener.local_addr().unwrap());
         let server = async {

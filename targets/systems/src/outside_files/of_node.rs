@@ -11,10 +11,11 @@ use crate::variables::Variables;
 use history::NodeId;
 use linux::disk::outside::{DEFINITION_LABEL, NODE_LABEL, OutsideFile, labelled, may_hold_data};
 use linux::process;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
@@ -69,7 +70,7 @@ pub fn watch(variables: &Variables, processes: &[Process]) -> Arc<Mutex<Report>>
         let mut pause = FIRST_PAUSE;
         loop {
             let files = search.run();
-            shared.lock().unwrap_or_else(PoisonError::into_inner).files = files;
+            shared.lock().files = files;
             thread::sleep(pause);
             pause = LONGEST_PAUSE.min(2 * pause);
         }

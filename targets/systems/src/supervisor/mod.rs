@@ -46,8 +46,8 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use unit::SystemdUnit;
@@ -583,9 +583,7 @@ impl NodeSpec {
                 let times = clocks.iter_mut().find_map(ClockObserver::times);
                 let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
                 let status = SupervisorStatus { leader, clocks };
-                let outside = outside
-                    .as_ref()
-                    .map(|report| report.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                let outside = outside.as_ref().map(|report| report.lock().clone());
                 let line = serde_json::to_string(&StatusLine { status, outside }).unwrap_or_default() + "\n";
                 // The harness may have stopped waiting.
                 let Ok(mut stream) = stream else { continue };

@@ -17,6 +17,7 @@ use crate::sweep::{Limits, NumberedTest, Shared, Sweep};
 use cluster::HarnessError;
 use live::kubernetes::kubectl::{self, Kubectl};
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use runner::report::count::counted;
 use runner::spec::passwords;
 use serde_json::Value;
@@ -26,7 +27,6 @@ use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
@@ -85,8 +85,7 @@ pub(super) fn run(
     };
     remove_or_warn(job, listener);
 
-    let State { mut shared, left, .. } =
-        controller.state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let State { mut shared, left, .. } = controller.state.into_inner();
     let left = left.into_iter().map(|(number, words)| NumberedTest { number, words });
     shared.left = left.filter(|test| shared.is_wanted(&test.words, sweep.max_anomalies)).collect();
     // Ctrl-C also ends kubectl.
@@ -229,12 +228,8 @@ struct Wait {
 }
 
 impl<'c> Controller<'c> {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_over(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let is_out_of_time = state.served.is_empty()
             && self.limits.time_budget.is_some_and(|budget| self.begun.elapsed() >= budget);
         self.stop.load(Ordering::Relaxed)
@@ -276,9 +271,9 @@ impl<'c> Controller<'c> {
             if let Ok(status) = &status {
                 // The node of a pod may vanish without closing its connection.
                 connections.retain(|part, connection| status.running.get(part) == Some(&connection.pod));
-                self.state().ended.extend(&status.succeeded);
+                self.state.lock().ended.extend(&status.succeeded);
                 for (part, pod) in &status.running {
-                    if !connections.contains_key(part) && !self.state().ended.contains(part) {
+                    if !connections.contains_key(part) && !self.state.lock().ended.contains(part) {
                         let connection = self
                             .connect(scope, *part, pod)
                             .map_err(|error| HarnessError::new("start kubectl exec", error))?;
@@ -296,7 +291,7 @@ impl<'c> Controller<'c> {
     }
 
     fn show_progress(&self) {
-        let State { shared, served, ended, .. } = &*self.state();
+        let State { shared, served, ended, .. } = &*self.state.lock();
         let parts = format!(
             "{}, {} of {} have ended",
             counted(served.len(), "part runs", "parts run"),
@@ -314,7 +309,7 @@ impl<'c> Controller<'c> {
     /// # Errors
     /// If it has failed, or its pods have not run for too long for a cause that waiting does not remove.
     fn has_ended(&self, status: Result<Status, HarnessError>, wait: &mut Wait) -> Result<bool, HarnessError> {
-        if !self.state().served.is_empty() {
+        if !self.state.lock().served.is_empty() {
             wait.since = Instant::now();
             wait.has_served = true;
             wait.broken = None;
@@ -369,7 +364,7 @@ impl<'c> Controller<'c> {
 
         let thread = thread::Builder::new().spawn_scoped(scope, move || {
             let served = self.serve(part, BufReader::new(from_pod), to_pod);
-            self.state().served.remove(&part);
+            self.state.lock().served.remove(&part);
             served
         })?;
         Ok(Connection { pod: pod.to_owned(), process, errors, thread: Some(thread) })
@@ -389,20 +384,20 @@ impl<'c> Controller<'c> {
                     messages::send(&mut output, &self.assignment(part), files)?;
                 }
                 (Report::Result(number, line), store) => {
-                    self.state().served.insert(part);
+                    self.state.lock().served.insert(part);
                     self.record(number, *line, store);
                 }
                 (Report::Alive, _) => {
-                    self.state().served.insert(part);
+                    self.state.lock().served.insert(part);
                 }
                 (Report::End(failure), _) => {
                     if let Some((doing, why, advice)) = failure {
-                        self.state().shared.fail(HarnessError { doing, why, advice });
+                        self.state.lock().shared.fail(HarnessError { doing, why, advice });
                     }
                     // A pod that does not get this stays, and is connected again.
                     output.write_all(b"\n")?;
                     io::copy(&mut input, &mut io::sink())?;
-                    self.state().ended.insert(part);
+                    self.state.lock().ended.insert(part);
                     return Ok(());
                 }
             }
@@ -410,7 +405,7 @@ impl<'c> Controller<'c> {
     }
 
     fn assignment(&self, part: usize) -> Assignment {
-        let State { shared, left, .. } = &*self.state();
+        let State { shared, left, .. } = &*self.state.lock();
         let tests = left.iter().filter(|(number, test)| {
             self.job.part_of(**number) == part && shared.is_wanted(test, self.sweep.max_anomalies)
         });
@@ -426,7 +421,7 @@ impl<'c> Controller<'c> {
 
     /// Records the result of a test, unless it has one.
     fn record(&self, number: usize, line: TestLine, store: Option<File>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(test) = state.left.get(&number).filter(|test| **test == line.test).cloned() else { return };
 
         let mut run = None;

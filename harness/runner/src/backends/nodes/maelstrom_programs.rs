@@ -10,9 +10,9 @@ use crate::backends::Request;
 use cluster::{Cluster, HarnessError};
 use history::{MessageKind, ProcessId, Rng};
 use maelstrom::{Config, Options, Programs};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use systems::{Definition, SystemSpec};
 use workloads::{Context, Generator, GeneratorStep};
@@ -142,7 +142,7 @@ fn usual_messages(config: &Config, calls: Box<dyn Generator>) -> Vec<MessageKind
         (&config.command, &config.environment, &config.workload, &config.names, &config.options)
     );
 
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     known.entry(key).or_insert_with(|| observe_messages(config, calls).unwrap_or_default()).clone()
 }
 

@@ -4,9 +4,9 @@ use crate::backends::EngineOptions;
 use cluster::HarnessError;
 use linux::virtual_time::containers::{COMPLETED, Container, Containers, RESTARTED, TEST_TEMPLATES};
 use live::{ComposeFile, Purpose, SimulatedProject};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use systems::Application;
 
 /// The variable from which the controller gets the definition that stands for a Compose file.
@@ -47,7 +47,7 @@ pub fn load(
     // A test looks up its system many times, and each time would start the engine once for each image.
     static KNOWN: Mutex<BTreeMap<String, (Containers, BTreeSet<String>)>> = Mutex::new(BTreeMap::new());
     let key = format!("{project:?}");
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     if !known.contains_key(&key) {
         known.insert(key.clone(), project.load(&EngineOptions::default().command).map_err(failed)?);
     }

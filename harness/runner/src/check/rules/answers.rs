@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
-use std::sync::PoisonError;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -97,7 +96,7 @@ fn listen(mut taps: Vec<Tap>, ended: &mpsc::Receiver<()>) -> Answer<Instant> {
 pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
     let begin = Instant::now();
     let result = work();
-    let last = *pods.last_answer.lock().unwrap_or_else(PoisonError::into_inner);
+    let last = *pods.last_answer.lock();
     (result, answer_since(begin, last))
 }
 

@@ -13,12 +13,13 @@ use super::operations::{argument, as_json};
 use crate::spec::rules::Check;
 use checkers::{Budget, OperationLog, Report, Specification, Verdict};
 use history::{History, Op};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Debug, Formatter};
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 use systems::{Variables, command};
@@ -167,7 +168,7 @@ pub fn check(
     drop(tether);
     let _reaped = child.wait();
 
-    let error = model.lock().unwrap_or_else(PoisonError::into_inner).error.take();
+    let error = model.lock().error.take();
     if let Some(why) = error {
         let mut text = String::new();
         let _unreadable = errors.rewind().and_then(|()| errors.take(MAX_LINE).read_to_string(&mut text));
@@ -279,9 +280,7 @@ fn search(model: Arc<Mutex<Model>>, parts: &[Vec<Op<'_>>], history: &History, bu
     let initial = Text("null".to_owned());
     let specification = Specification::nondeterministic(
         initial,
-        move |state: &Text, input: &Input, result: Option<&Text>| {
-            model.lock().unwrap_or_else(PoisonError::into_inner).step(state, input, result)
-        },
+        move |state: &Text, input: &Input, result: Option<&Text>| model.lock().step(state, input, result),
     );
 
     let mut anomalies = Vec::new();

@@ -4,7 +4,8 @@
 //! as its system is read, and the two ways out, `cli/terminal/` and `store/files.rs`, mask all of them.
 
 use super::{Kind, Secrets};
-use std::sync::{Arc, LazyLock, PoisonError, RwLock};
+use parking_lot::RwLock;
+use std::sync::{Arc, LazyLock};
 
 /// The number of the latest tokens of logins that are kept. Each run has new ones, and a token can only
 /// appear in the output about its own run.
@@ -14,12 +15,12 @@ static KNOWN: LazyLock<RwLock<Arc<Secrets>>> = LazyLock::new(RwLock::default);
 
 /// Returns the secrets that this process has met.
 pub fn known() -> Arc<Secrets> {
-    Arc::clone(&KNOWN.read().unwrap_or_else(PoisonError::into_inner))
+    Arc::clone(&KNOWN.read())
 }
 
 /// Keeps these secrets out of all that this process prints or stores from now on.
 pub fn remember(secrets: &Secrets) {
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.write();
     let mut all = known.all.clone();
     for secret in &secrets.all {
         if !known.all.iter().any(|other| other.text == secret.text) {

@@ -1,11 +1,12 @@
 //! The thread that delivers the traffic of impaired links: those that delay, lose or change packets.
 
 use super::packet;
+use parking_lot::Mutex;
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -63,7 +64,7 @@ impl<T: Traffic> DeliveryThread<T> {
     /// Calls `change` with the traffic and its sockets, for example to change faults, and returns the result.
     /// The thread waits meanwhile.
     pub fn change<R>(&self, change: impl FnOnce(&mut T, &[T::Socket]) -> R) -> R {
-        let result = change(&mut self.shared.traffic(), &self.shared.sockets);
+        let result = change(&mut self.shared.traffic.lock(), &self.shared.sockets);
         // If the thread has ended, there is nothing to wake.
         let _ended = (&self.wake).write(&[1]);
         result
@@ -81,18 +82,12 @@ impl<T: Traffic> Drop for DeliveryThread<T> {
 }
 
 impl<T: Traffic> Shared<T> {
-    fn traffic(&self) -> MutexGuard<'_, T> {
-        // Every change of links and counts is complete before the lock is released, so a poisoned lock does
-        // no harm.
-        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Delivers traffic until the [`DeliveryThread`] is dropped.
     fn deliver(&self, mut woken: &UnixStream) {
         let mut all = vec![woken.as_fd()];
         all.extend(self.sockets.iter().map(AsFd::as_fd));
         loop {
-            let alarm = self.traffic().next_due();
+            let alarm = self.traffic.lock().next_due();
             let limit = alarm.map(|alarm| alarm.saturating_duration_since(Instant::now()));
             let Ok(ready) = packet::wait(&all, limit) else {
                 thread::sleep(Duration::from_millis(1));
@@ -103,9 +98,9 @@ impl<T: Traffic> Shared<T> {
                 return;
             }
             for (which, _) in ready[1..].iter().enumerate().filter(|(_, ready)| **ready) {
-                self.traffic().admit(&self.sockets, which, Instant::now());
+                self.traffic.lock().admit(&self.sockets, which, Instant::now());
             }
-            self.traffic().deliver(&self.sockets, Instant::now());
+            self.traffic.lock().deliver(&self.sockets, Instant::now());
         }
     }
 }

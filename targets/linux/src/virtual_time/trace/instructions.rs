@@ -20,11 +20,11 @@
 use super::tracee::{Mapping, Registers, Tracee};
 use crate::elf;
 use iced_x86::{Decoder, Instruction, Mnemonic, Register, RflagsBits};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::sync::{Mutex, PoisonError};
 
 const BREAKPOINT: u8 = 0xcc;
 /// The byte after the breakpoint in a patch for `cpuid`, and in one for `rdrand` or `rdseed`. Neither is a
@@ -67,7 +67,7 @@ pub fn prepare_program(tracee: Tracee) {
 pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
     let Ok(status) = file.metadata() else { return };
     let key = [status.ino(), status.len(), status.ctime() as u64, status.ctime_nsec() as u64];
-    let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut searched = SEARCHED.lock();
 
     for (position, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
         let Some(distance) = position.checked_sub(offset) else { continue };
@@ -224,7 +224,7 @@ pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
 /// a virtual machine.
 fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
     static KNOWN: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
-    *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry((leaf, subleaf)).or_insert_with(|| {
+    *KNOWN.lock().entry((leaf, subleaf)).or_insert_with(|| {
         #[allow(unused_unsafe, clippy::allow_attributes, reason = "older versions of Rust need it")]
         // SAFETY: each processor of this kind has the instruction.
         let mut result = unsafe { std::arch::x86_64::__cpuid_count(leaf, subleaf) };

@@ -5,12 +5,12 @@
 #![expect(unsafe_code, reason = "sched_setaffinity(2), timer_create(2), sigaction(2)")]
 
 use super::tracee::Tracee;
+use parking_lot::RwLock;
 use std::cell::RefCell;
 use std::io;
 use std::mem::zeroed;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::sync::RwLock;
 
 /// Is held for reading while a new child has copies of all descriptors of this process, including those of
 /// other supervisors. Taking it for writing waits until those copies are closed.

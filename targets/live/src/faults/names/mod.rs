@@ -13,7 +13,8 @@ use crate::control::namespaces::NamespaceRequest;
 use history::{DnsFault, Evidence, Fault, Injection, NodeId, fact};
 use linux::net::NameFault;
 use name_server::NameServer;
-use std::sync::{Arc, Mutex, Weak};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// The default delay. It is shorter than the timeout after which the resolver of glibc repeats a query.
@@ -66,7 +67,7 @@ async fn follow(injector: Arc<Injector>, lookups: Lookups, fault: NameFault, mut
                 in_namespaces(&injector.cluster, request).unwrap_or_default()
             }
             Lookups::Served(server) => {
-                server.upgrade().and_then(|server| Some(server.lock().ok()?.serve())).unwrap_or_default()
+                server.upgrade().map(|server| server.lock().serve()).unwrap_or_default()
             }
         };
         for (node, name) in found {

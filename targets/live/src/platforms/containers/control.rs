@@ -13,10 +13,11 @@ use history::NodeId;
 use linux::cgroup::{CgroupError, Limit, SavedSettings};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Injects faults into nodes in containers, but only into processes that were verified to belong to the
 /// container.
@@ -35,7 +36,7 @@ impl Default for ContainerControl {
 impl ContainerControl {
     /// Registers the init process of a node's container. Only registered processes are signalled or changed.
     pub fn register(&self, node: NodeId, process: &Arc<ContainerProcess>) {
-        self.processes().insert(node, Arc::clone(process));
+        self.processes.lock().insert(node, Arc::clone(process));
     }
 
     /// Returns the process of a node's container, which must have this PID.
@@ -49,7 +50,7 @@ impl ContainerControl {
 
     /// Like [`ContainerControl::process`], but the process may have ended.
     pub(super) fn registered(&self, node: NodeId, pid: Pid) -> io::Result<Arc<ContainerProcess>> {
-        let process = self.processes().get(&node).filter(|process| process.pid() == pid).cloned();
+        let process = self.processes.lock().get(&node).filter(|process| process.pid() == pid).cloned();
         process.ok_or_else(|| {
             io::Error::other(format!("process {pid} was not verified to be in the container of {node}"))
         })
@@ -75,10 +76,6 @@ impl ContainerControl {
             note(before)
         });
         self.local.faults(node).limit(pid.as_raw().cast_unsigned(), limit, group)
-    }
-
-    fn processes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<ContainerProcess>>> {
-        self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

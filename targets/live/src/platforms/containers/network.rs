@@ -13,11 +13,12 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit, local_addresses};
 use history::{Link, LinkFault, NodeId};
 use linux::net::{InputFilter, Namespace, NetError, Silence, Traffic};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -117,7 +118,7 @@ impl ContainerNetwork {
 
     /// Makes the peers from which a node is cut off drop its replies.
     pub(super) fn block_replies(&self, node: NodeId) -> Result<(), NetError> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let addresses = state.of(node);
         let return_links = state.return_links(node);
         state.blocked.insert(node, return_links.clone());
@@ -141,14 +142,14 @@ impl ContainerNetwork {
         if !process.is_alive() {
             return Err(io::Error::other("its process has exited immediately"));
         }
-        if self.state().continue_filter(node, process, &namespace) {
+        if self.state.lock().continue_filter(node, process, &namespace) {
             return self.unblock_replies(node).map_err(io::Error::other);
         }
         let mut filter = InputFilter::open(&network, TABLE).map_err(io::Error::other)?;
         let (probe, current) =
             network.inside(|| Ok::<_, io::Error>((Probe::open()?, local_addresses()?)))??;
 
-        let mut state = self.state();
+        let mut state = self.state.lock();
         // Extend the peers' filters to the node's new addresses, and install the faults of its incoming
         // links.
         self.add_addresses(&mut state, node, current).map_err(io::Error::other)?;
@@ -168,7 +169,7 @@ impl ContainerNetwork {
     /// Gives a node these addresses in place of all earlier ones, which may now be those of another node or
     /// of a stranger.
     pub(super) fn readdress(&self, node: NodeId, addresses: BTreeSet<IpAddr>) -> Result<(), NetError> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let old = state.of(node);
 
         let State { ingresses, past_counts, .. } = &mut *state;
@@ -185,7 +186,7 @@ impl ContainerNetwork {
 
     /// Returns the faults of each link that was ever changed.
     pub(super) fn conditions(&self) -> BTreeMap<Link, LinkCondition> {
-        self.state().conditions.clone()
+        self.state.lock().conditions.clone()
     }
 
     /// Makes the container of a node as silent as a machine without power, for as long as it exists.
@@ -193,7 +194,7 @@ impl ContainerNetwork {
     /// # Errors
     /// If the kernel refuses.
     pub fn silence(&self, node: NodeId) -> Result<(), String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(ingress) = state.ingresses.get_mut(&node).filter(|ingress| ingress.silence.is_none()) {
             ingress.silence = Some(Silence::of_machine(&ingress.network).map_err(|why| why.to_string())?);
         }
@@ -203,7 +204,7 @@ impl ContainerNetwork {
     /// Makes the peers of a node accept its replies again, which they dropped while the node was being
     /// started.
     pub(super) fn unblock_replies(&self, node: NodeId) -> Result<(), NetError> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         // Links may have been repaired or cut since then.
         let mut blocked = state.blocked.remove(&node).unwrap_or_default();
         blocked.retain(|link| state.conditions.get(link).is_none_or(|condition| !condition.cut));
@@ -324,11 +325,6 @@ impl ContainerNetwork {
             }
         }
         Ok(())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // After a panic elsewhere, both the kernel's rules and this state are still valid.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -466,12 +462,12 @@ impl Network for ContainerNetwork {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let state = self.state();
+        let state = self.state.lock();
         state.conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         // Work out what changes. Cuts and repairs are grouped by the receiving node, which has the filter.
         let mut cut = BTreeMap::<NodeId, Vec<Link>>::new();
         let mut repaired = BTreeMap::<NodeId, Vec<Link>>::new();
@@ -520,15 +516,15 @@ impl Network for ContainerNetwork {
         // The probes that verify a cut are no traffic of the system.
         let cut: Vec<Link> = cut.into_values().flatten().collect();
         let before = self.counts(&cut)?;
-        let verified = self.verify_cut(&mut self.state(), &cut);
+        let verified = self.verify_cut(&mut self.state.lock(), &cut);
         for ((link, now), before) in cut.iter().zip(self.counts(&cut)?).zip(before) {
-            self.state().excluded.entry(*link).or_default().dropped += now.dropped - before.dropped;
+            self.state.lock().excluded.entry(*link).or_default().dropped += now.dropped - before.dropped;
         }
         verified
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let State { ingresses, past_counts, addresses, excluded, .. } = &mut *state;
         let mut now = BTreeMap::new();
         for (node, ingress) in ingresses {
@@ -590,7 +586,7 @@ mod tests {
 
     /// Returns the addresses from which a node drops everything.
     fn cut_off_from(network: &ContainerNetwork, node: NodeId) -> Vec<IpAddr> {
-        let mut state = network.state();
+        let mut state = network.state.lock();
         let ingress = state.ingresses.get_mut(&node).unwrap();
         ingress.filter.dropped_by_address().unwrap().into_keys().collect()
     }
@@ -606,7 +602,7 @@ mod tests {
         let restarted = Sleeper::start(&pod);
         network.register(first, &restarted.process()).unwrap();
         assert_eq!(cut_off_from(&network, first), [address(second)]);
-        let is_alive = network.state().ingresses[&first].process.is_alive();
+        let is_alive = network.state.lock().ingresses[&first].process.is_alive();
         assert!(is_alive, "the filter belongs to the new process");
     }
 

@@ -20,12 +20,13 @@ use linux::net::Namespace;
 use linux::process::Process;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -178,7 +179,7 @@ impl Site {
                 self.network()?.register(node, &process)?;
                 self.control.register(node, &process);
                 let clocks = ClockObserver::new(process.pid().as_raw());
-                self.nodes().insert(node, RegisteredNode { process: Arc::clone(&process), clocks });
+                self.nodes.lock().insert(node, RegisteredNode { process: Arc::clone(&process), clocks });
                 json!(process.identity())
             }
             SiteRequest::IsAlive(process) => json!(!process.is_gone()),
@@ -212,7 +213,8 @@ impl Site {
             SiteRequest::HasStopped(node, pid) => json!(self.control.is_stopped(node, Pid::from_raw(pid))),
             SiteRequest::Clocks(node) => {
                 let times = self
-                    .nodes()
+                    .nodes
+                    .lock()
                     .get_mut(&node)
                     .filter(|node| node.process.is_alive())
                     .and_then(|node| node.clocks.times());
@@ -228,7 +230,7 @@ impl Site {
     /// Sends a signal, and keeps track of paused processes so that [`Site::release`] can resume them.
     fn signal(&self, process: Arc<ContainerProcess>, signal: i32, only_first: bool) -> io::Result<()> {
         let signal = Signal::try_from(signal)?;
-        let mut paused = self.paused();
+        let mut paused = self.paused.lock();
         if signal == Signal::SIGSTOP {
             paused.insert(process.identity(), Arc::clone(&process));
         } else if signal == Signal::SIGCONT {
@@ -238,17 +240,13 @@ impl Site {
         if only_first { process.signal_init(signal) } else { process.signal(signal) }
     }
 
-    fn paused(&self) -> MutexGuard<'_, BTreeMap<Process, Arc<ContainerProcess>>> {
-        self.paused.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Ends all pauses, and removes all limits of resources. An engine cannot remove a frozen container.
     pub fn release(&self) {
-        for process in std::mem::take(&mut *self.paused()).into_values() {
+        for process in std::mem::take(&mut *self.paused.lock()).into_values() {
             let _ended = process.signal(Signal::SIGCONT);
         }
 
-        let nodes: Vec<_> = self.nodes().keys().copied().collect();
+        let nodes: Vec<_> = self.nodes.lock().keys().copied().collect();
         for node in nodes {
             let _ended = self.control.request(node, agent::protocol::Request::Release, None);
         }
@@ -256,16 +254,12 @@ impl Site {
 
     /// Opens the network namespace of a node, which [`ContainerNetwork::register`] has found to be its own.
     fn network_of(&self, node: NodeId) -> io::Result<Option<Namespace>> {
-        let Some(process) = self.nodes().get(&node).map(|node| Arc::clone(&node.process)) else {
+        let Some(process) = self.nodes.lock().get(&node).map(|node| Arc::clone(&node.process)) else {
             return Ok(None);
         };
         let network = Namespace::of_process(process.identity().pid);
         // It is the container's only if the process was still running when it was opened.
         if process.is_alive() { network.map(Some) } else { Ok(None) }
-    }
-
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, RegisteredNode>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -21,12 +21,13 @@ use linux::cgroup::{CgroupError, Limit};
 use linux::process::{self, Process};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -201,10 +202,6 @@ impl ExternalContainers {
     fn identity(&self, node: NodeId, pid: Pid) -> Result<Option<Process>, String> {
         self.control.process(node, pid).map(|process| Some(process.identity()))
     }
-
-    fn attached_commands(&self) -> MutexGuard<'_, BTreeMap<NodeId, AttachedCommand>> {
-        self.attached_commands.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn join_addresses(attachments: &[Attachment]) -> String {
@@ -365,7 +362,7 @@ impl Hosts for ExternalContainers {
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
         let started = self.network.start_node(node, || self.run(node, command))?;
-        self.attached_commands().insert(node, started.attached_command()?);
+        self.attached_commands.lock().insert(node, started.attached_command()?);
         // Entries for the previous process are obsolete, but the new cgroup has the same name, so its
         // limits stay recorded.
         self.record(node, |changes| {
@@ -418,7 +415,7 @@ impl Hosts for ExternalContainers {
 
     /// Ends only the command that reads the container's output; the container keeps running.
     fn detach(&self, node: NodeId) {
-        if let Some(command) = self.attached_commands().remove(&node) {
+        if let Some(command) = self.attached_commands.lock().remove(&node) {
             command.detach();
         }
     }

@@ -21,12 +21,13 @@ use crate::platforms::runtime;
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, NodeId, Rng};
 use linux::portable_program;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -218,7 +219,7 @@ impl ContainerHosts {
     fn on_start(&self, node: NodeId, process: &Arc<ContainerProcess>) -> io::Result<()> {
         self.network.register(node, process)?;
         self.control.register(node, process);
-        let data = self.data_dirs().get(&node).cloned().unwrap_or_default();
+        let data = self.data_dirs.lock().get(&node).cloned().unwrap_or_default();
         match linux::disk::is_visible_to(process.identity().pid, &data) {
             Ok(true) => Ok(()),
             Ok(false) => Err(io::Error::other(format!(
@@ -256,7 +257,7 @@ impl ContainerHosts {
             return Ok(vec![(std::path::absolute(program)?, PROGRAM)]);
         }
 
-        let mut kept = self.program_copy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.program_copy.lock();
         let copy = match kept.take() {
             Some(copy) => copy,
             None => {
@@ -269,10 +270,6 @@ impl ContainerHosts {
         let mounts =
             [PROGRAM, portable_program::FOLDER].map(|to| (root.join(to.trim_start_matches('/')), to));
         Ok(mounts.into_iter().filter(|(from, _)| from.exists()).collect())
-    }
-
-    fn data_dirs(&self) -> MutexGuard<'_, BTreeMap<NodeId, PathBuf>> {
-        self.data_dirs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -297,7 +294,7 @@ impl Hosts for ContainerHosts {
         let directory = std::path::absolute(config.data.parent().unwrap_or(&config.data))?;
         let image = self.image(&directory)?;
         let directory = directory.display();
-        self.data_dirs().insert(config.node, std::path::absolute(&config.data)?);
+        self.data_dirs.lock().insert(config.node, std::path::absolute(&config.data)?);
         let owner = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
 
         let mut options = vec![
@@ -370,7 +367,7 @@ impl Hosts for ContainerHosts {
     }
 
     fn clean_up(&self) -> Result<(), String> {
-        self.program_copy.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.program_copy.lock().take();
         self.resources.clean_up()
     }
 }

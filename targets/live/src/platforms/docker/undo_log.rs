@@ -16,13 +16,13 @@ use linux::cgroup::SavedSettings;
 use linux::clock::{ClockError, Skew};
 use linux::process::Process;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -133,7 +133,7 @@ impl UndoLog {
     /// # Errors
     /// If it cannot be written; then nothing has changed.
     pub fn record(&self, name: &str, change: impl FnOnce(&mut ContainerChanges)) -> io::Result<()> {
-        let mut contents = self.contents();
+        let mut contents = self.contents.lock();
         let mut new = contents.clone();
         if let Some(changes) = new.containers.get_mut(name) {
             change(changes);
@@ -154,12 +154,8 @@ impl UndoLog {
     /// # Errors
     /// What could not be reverted, and why. It stays in the file.
     pub fn close(&self) -> Result<(), String> {
-        let reverted = revert(&self.engine, &self.file, &mut self.contents());
+        let reverted = revert(&self.engine, &self.file, &mut self.contents.lock());
         reverted.map(drop)
-    }
-
-    fn contents(&self) -> MutexGuard<'_, LogFile> {
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

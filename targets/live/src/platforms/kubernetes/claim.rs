@@ -2,14 +2,14 @@
 //! run ends.
 
 use super::footprint::Footprint;
-use super::lock::locked;
 use super::logs;
 use super::volumes::Storage;
 use super::watch::Watch;
 use crate::controller_pipe::Warden;
 use cluster::HarnessError;
+use parking_lot::Mutex;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// Removes the footprint when it is released or dropped. Its warden does that if this process is killed.
 pub struct Claim {
@@ -45,7 +45,7 @@ impl Claim {
     /// # Errors
     /// If something is left: what, and how to remove it.
     pub fn release(&self) -> Result<(), String> {
-        let Some(warden) = locked(&self.warden).take() else { return Ok(()) };
+        let Some(warden) = self.warden.lock().take() else { return Ok(()) };
         if let Some(watch) = &self.watch {
             watch.end();
             if let Err(why) = logs::keep_the_rest(&self.footprint, &self.logs, watch) {

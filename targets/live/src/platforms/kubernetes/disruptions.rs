@@ -8,16 +8,16 @@
 
 use super::footprint::{Footprint, REPLICAS, scaling};
 use super::kubectl::{RawPods, is_refusal, until_no_conflict};
-use super::lock::locked;
 use super::objects::{Owner, Pod};
 use super::roster::Roster;
 use super::watch::Watch;
 use crate::run_id::LABEL;
 use cluster::HarnessError;
 use history::{Evidence, Injection, NodeId, PodFault, fact};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use std::thread;
 use std::time::Duration;
 
@@ -109,9 +109,9 @@ impl Disruptions {
     /// # Errors
     /// If no pod has become ready for too long.
     pub fn settle(&self) -> Result<Vec<Evidence>, String> {
-        let Unsettled { before, going, is_scaled } = std::mem::take(&mut *locked(&self.state));
+        let Unsettled { before, going, is_scaled } = std::mem::take(&mut *self.state.lock());
         if is_scaled && let Err(error) = self.footprint.restore_replicas() {
-            *locked(&self.state) = Unsettled { before, going, is_scaled };
+            *self.state.lock() = Unsettled { before, going, is_scaled };
             return Err(error.to_string());
         }
 
@@ -177,7 +177,7 @@ impl Disruptions {
         let is_of_workload = matches!(kind, PodFault::Rollout | PodFault::Scale);
         let affected: BTreeMap<_, _> =
             peers.into_iter().filter(|(other, _)| is_of_workload || *other == node).collect();
-        locked(&self.state).before.extend(affected.clone());
+        self.state.lock().before.extend(affected.clone());
 
         let limit = if doubt.is_some() { LATE_EFFECT.min(self.patience) } else { self.patience };
         let first = self.watch.wait(limit, |roster| affected.iter().find(|(_, pod)| !roster.stays(&pod.uid)));
@@ -187,9 +187,9 @@ impl Disruptions {
         // have arrived.
         let all_go = kind != PodFault::Scale && (first.is_some() || doubt.is_none());
         if all_go {
-            locked(&self.state).going.extend(affected.values().map(|pod| pod.uid.clone()));
+            self.state.lock().going.extend(affected.values().map(|pod| pod.uid.clone()));
         } else if let Some((_, pod)) = first {
-            locked(&self.state).going.insert(pod.uid.clone());
+            self.state.lock().going.insert(pod.uid.clone());
         }
 
         let Some((node, Pod { name: pod, uid, .. })) = first else {
@@ -276,7 +276,7 @@ impl Disruptions {
         // is killed.
         let patch =
             scaling(&workload, after, &json!({LABEL: self.footprint.run, REPLICAS: before.to_string()}));
-        locked(&self.state).is_scaled = true;
+        self.state.lock().is_scaled = true;
         let what = format!("{owner} was scaled from {before} to {after}");
         self.send(&["patch", &resource, "--type=merge", &patch], &Value::Null, what)
     }

@@ -9,7 +9,6 @@
 use super::claim::Claim;
 use super::disruptions::Disruptions;
 use super::helper_pods::HelperPods;
-use super::lock::locked;
 use super::logs::Logs;
 use super::machines::Machines;
 use super::objects::Pod;
@@ -24,11 +23,12 @@ use crate::platforms::containers::site::SiteRequest;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig, Orchestration};
 use history::{Evidence, Injection, NodeId};
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Command;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
@@ -152,7 +152,7 @@ impl PodHosts {
         });
 
         let following = Arc::downgrade(&hosts);
-        *locked(&hosts.follower) = Some(thread::spawn(move || {
+        *hosts.follower.lock() = Some(thread::spawn(move || {
             while !watch.is_over() {
                 if let Some(hosts) = following.upgrade() {
                     hosts.follow(&mut logs);
@@ -305,7 +305,7 @@ impl Hosts for PodHosts {
     }
 
     fn spawn(&self, node: NodeId, _: Command) -> io::Result<Box<dyn ChildProcess>> {
-        locked(&self.ready).remove(&node);
+        self.ready.lock().remove(&node);
         let processes = &self.processes;
         let patience = self.setting.helpers.patience;
         let pod = processes.watch.wait(patience, |roster| processes.new_container(roster, node));
@@ -317,7 +317,7 @@ impl Hosts for PodHosts {
 
     fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
         if self.pod(config.node).is_some_and(|pod| pod.is_ready) && self.listens(config.node) {
-            locked(&self.ready).insert(config.node);
+            self.ready.lock().insert(config.node);
         } else {
             sleep(POLL_INTERVAL);
         }
@@ -330,7 +330,7 @@ impl Hosts for PodHosts {
             Some(_) => self.mirror.entrance(node.0 as u8, PORTS.control).ok()?,
             None => clients,
         };
-        if !locked(&self.ready).contains(&node) {
+        if !self.ready.lock().contains(&node) {
             return None;
         }
         Some(Addresses { peers: clients, clients, control })
@@ -423,7 +423,7 @@ impl Hosts for PodHosts {
     fn clean_up(&self) -> Result<(), String> {
         // What pods log while they are removed must not reach the checks of logs.
         self.processes.watch.end();
-        if let Some(follower) = locked(&self.follower).take() {
+        if let Some(follower) = self.follower.lock().take() {
             let _panicked = follower.join();
         }
 

@@ -4,10 +4,10 @@
 //! call is slow, its standard error is shown while it runs, because a credential plugin may be waiting for
 //! the user to log in.
 
-use super::lock::locked;
 use super::objects::{list, text};
 use cluster::HarnessError;
 use http::Uri;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -15,7 +15,6 @@ use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -108,7 +107,7 @@ impl Kubectl {
     pub fn log_in(&self) {
         static DONE: Mutex<BTreeSet<Option<String>>> = Mutex::new(BTreeSet::new());
         // Other threads wait for the login.
-        let mut done = locked(&DONE);
+        let mut done = DONE.lock();
         if !done.insert(self.context.clone()) || self.configuration()["users"][0]["user"]["exec"].is_null() {
             return;
         }

@@ -2,7 +2,6 @@
 //! arrive, so each helper knows all addresses and faults, and applies them to the pods on its machine.
 
 use super::helper_pods::HelperPods;
-use super::lock::locked;
 use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
@@ -11,11 +10,12 @@ use crate::platforms::containers::site::{Reported, SiteRequest, changed_links};
 use cluster::HarnessError;
 use history::{Link, NodeId};
 use linux::process::Process;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The helpers of a run.
 pub struct Machines {
@@ -62,17 +62,17 @@ impl Machines {
     /// # Errors
     /// If it does not start.
     pub fn helper(&self, machine: &str) -> Result<Option<Arc<Helper>>, HarnessError> {
-        let _alone = locked(&self.starting);
+        let _alone = self.starting.lock();
         let Some(pods) = &self.pods else { return Ok(None) };
-        if let Some(helper) = locked(&self.state).helpers.get(machine) {
+        if let Some(helper) = self.state.lock().helpers.get(machine) {
             return Ok(Some(Arc::clone(helper)));
         }
         // A failure is recorded and ends the run. Otherwise the node on this machine would stay out of it.
         let started = pods.start_helper(machine);
-        let helper = started.inspect_err(|error| locked(&self.state).failure = Some(error.to_string()))?;
+        let helper = started.inspect_err(|error| self.state.lock().failure = Some(error.to_string()))?;
 
         // Bring the new helper up to date with all addresses and link faults.
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         let addresses =
             state.addresses.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
         let faults = state
@@ -105,7 +105,7 @@ impl Machines {
         let reported = Reported { container: container.to_owned(), pid };
         let process: Option<Process> = helper.ask(&SiteRequest::Register(node, reported))?;
 
-        locked(&self.state).of_nodes.insert(node, helper);
+        self.state.lock().of_nodes.insert(node, helper);
         Ok(process.map(|process| process.pid))
     }
 
@@ -118,7 +118,7 @@ impl Machines {
         &self,
         current: impl FnOnce() -> BTreeMap<NodeId, BTreeSet<IpAddr>>,
     ) -> Result<(), String> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         let mut changed = current();
         changed.retain(|node, addresses| state.addresses.get(node) != Some(addresses));
 
@@ -137,7 +137,7 @@ impl Machines {
     /// # Errors
     /// If it fails there.
     pub fn ask<T: DeserializeOwned>(&self, node: NodeId, request: &SiteRequest) -> Result<T, String> {
-        let helper = locked(&self.state).of_nodes.get(&node).cloned();
+        let helper = self.state.lock().of_nodes.get(&node).cloned();
         helper.ok_or("the run has no privileged helper on the machine of its pod")?.ask(request)
     }
 
@@ -152,19 +152,19 @@ impl Machines {
         if let View(node) | ClientDrops(node) | Reset { node, .. } | CutClients { node, .. } = request {
             return self.ask(*node, &whole);
         }
-        let lists: Vec<Option<Vec<Value>>> = locked(&self.state).ask_all(&whole)?;
+        let lists: Vec<Option<Vec<Value>>> = self.state.lock().ask_all(&whole)?;
         Ok(lists.into_iter().collect::<Option<Vec<_>>>().map(|lists| lists.concat()).into())
     }
 
     /// Returns why a helper takes no more requests; `None` while all do.
     pub fn loss(&self) -> Option<String> {
-        let state = locked(&self.state);
+        let state = self.state.lock();
         state.failure.clone().or_else(|| state.helpers.values().find_map(|helper| helper.loss()))
     }
 
     /// Ends all helpers and their faults.
     pub fn close(&self) {
-        for helper in locked(&self.state).helpers.values() {
+        for helper in self.state.lock().helpers.values() {
             helper.close();
         }
     }
@@ -176,7 +176,8 @@ impl Network for Machines {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        locked(&self.state)
+        self.state
+            .lock()
             .conditions
             .iter()
             .filter(|(_, condition)| which(**condition))
@@ -185,7 +186,7 @@ impl Network for Machines {
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         for (condition, links) in changed_links(links, |link| state.conditions.get(link).copied(), change) {
             // Recorded first, so that what only some helpers have done is repaired.
             state.conditions.extend(links.iter().map(|link| (*link, condition)));
@@ -196,7 +197,7 @@ impl Network for Machines {
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         let of_helpers: Vec<Vec<LinkCounts>> =
-            locked(&self.state).ask_all(&SiteRequest::Counts(links.to_vec()))?;
+            self.state.lock().ask_all(&SiteRequest::Counts(links.to_vec()))?;
         let mut sums = vec![LinkCounts::default(); links.len()];
         for of_helper in of_helpers {
             for (sum, counts) in sums.iter_mut().zip(of_helper) {

@@ -18,7 +18,6 @@ mod footprint;
 mod helper_pods;
 mod hosts;
 pub mod kubectl;
-mod lock;
 mod logs;
 mod machines;
 mod manifests;

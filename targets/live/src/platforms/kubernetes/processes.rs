@@ -5,7 +5,6 @@
 //! Signals go through that helper to all running containers of the pod. The exit of the first container is
 //! observed through the watch of the pods (`watch.rs`).
 
-use super::lock::locked;
 use super::machines::Machines;
 use super::objects::{FORGOTTEN_AFTER, Pod};
 use super::roster::{End, Roster};
@@ -17,13 +16,14 @@ use agent::protocol::{Answer, Request};
 use history::NodeId;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The kubelet restarts a container at once, then after 10 s, 20 s and so on up to five minutes. So it is
@@ -68,7 +68,7 @@ impl Processes {
     /// Returns the pod of a node if it runs a container that was not taken over yet.
     pub fn new_container(&self, roster: &Roster, node: NodeId) -> Option<Pod> {
         let pod = roster.pod(node)?;
-        let latest = locked(&self.latest);
+        let latest = self.latest.lock();
         if !pod.stays() || pod.addresses.is_empty() {
             return None;
         }
@@ -84,7 +84,7 @@ impl Processes {
     /// If it has exited, or cannot get its faults.
     pub fn take_over(self: &Arc<Self>, node: NodeId, pod: &Pod) -> Result<PodProcess, String> {
         let container = pod.running().unwrap_or_default().to_owned();
-        let mut latest = locked(&self.latest);
+        let mut latest = self.latest.lock();
         let exits = match latest.get(&node).filter(|taken| taken.pod == pod.uid) {
             Some(before) if before.since.elapsed() < FORGOTTEN_AFTER => before.exits + 1,
             Some(_) => 1,
@@ -127,7 +127,7 @@ impl NodeControl for Processes {
     }
 
     fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
-        let taken = locked(&self.latest).get(&node).cloned().ok_or(io::ErrorKind::NotFound)?;
+        let taken = self.latest.lock().get(&node).cloned().ok_or(io::ErrorKind::NotFound)?;
         let stops = matches!(signal, Signal::SIGKILL | Signal::SIGTERM);
         if stops && taken.exits >= MOST_STOPS && taken.since.elapsed() < FORGOTTEN_AFTER {
             return Err(io::Error::other(format!(

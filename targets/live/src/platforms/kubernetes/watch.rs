@@ -7,19 +7,19 @@
 //! with exponential backoff, until the API server has been absent for too long.
 
 use super::kubectl::{self, Kubectl, RawPods};
-use super::lock::locked;
 use super::objects::{Pod, explanation, list, text};
 use super::roster::Roster;
 use cluster::HarnessError;
 use linux::process::Process;
 use nix::sys::signal::Signal;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -70,7 +70,7 @@ impl Watch {
     }
 
     pub fn roster(&self) -> MutexGuard<'_, Roster> {
-        locked(&self.roster)
+        self.roster.lock()
     }
 
     /// Waits at most `limit` until `find` returns something. It does not wait after the end of the watch.
@@ -83,7 +83,7 @@ impl Watch {
             if found.is_some() || left.is_zero() || self.is_over() {
                 return found;
             }
-            roster = self.changed.wait_timeout(roster, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut roster, left);
         }
     }
 
@@ -99,7 +99,7 @@ impl Watch {
     /// Ends the watch and all waits.
     pub fn end(&self) {
         self.change(|_| self.is_over.store(true, Ordering::SeqCst));
-        if let Some(command) = *locked(&self.command) {
+        if let Some(command) = *self.command.lock() {
             let _ended = command.signal(Signal::SIGKILL as i32);
         }
     }
@@ -188,7 +188,7 @@ impl Watch {
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         linux::process::kill_on_parent_exit(&mut command);
         let mut child = command.spawn()?;
-        *locked(&self.command) = Process::of(child.id());
+        *self.command.lock() = Process::of(child.id());
 
         // The pipe stays open until kubectl has exited, which would otherwise fail to write.
         let mut output = child.stdout.take();

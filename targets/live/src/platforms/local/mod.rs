@@ -12,12 +12,13 @@ use cluster::{Framing, HarnessError, Ports};
 use history::{NodeId, Rng};
 use linux::tether::Tether;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use proxied_link::ProxiedLink;
 use proxies::Proxies;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, ExitStatus};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -114,7 +115,7 @@ impl ChildProcess for TetheredChild {
     /// Processes that the node has started must be gone before it is started again.
     fn await_exit(&self) -> io::Result<()> {
         process::await_exit(self.pid())?;
-        drop(self.tether.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.tether.lock().take());
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use crate::link::{LinkCondition, LinkCounts};
 use cluster::Framing;
 use history::Rng;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// A link that runs through a proxy: one direction between two nodes, over all its connections.
@@ -62,7 +62,6 @@ impl ProxiedLink {
 
     /// Locks the link's random number generator and counts, and returns them.
     pub fn state(&self) -> MutexGuard<'_, TrafficState> {
-        // A panic elsewhere cannot leave these in an invalid state.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -11,11 +11,12 @@ use cluster::{Framing, HarnessError};
 use history::{Link, LinkFault, NodeId, Rng};
 use linux::net::{IsolatedProcess, Machine, MachinePair, Silence, VirtualNetwork};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Command, ExitStatus};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::runtime::Runtime;
 
 /// The PID of the init process that starts the node in each PID namespace.
@@ -72,17 +73,12 @@ struct NetworkState {
 }
 
 impl NamespaceHosts {
-    fn state(&self) -> MutexGuard<'_, NetworkState> {
-        // After a panic elsewhere, both the kernel's rules and this state are still valid.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn index(&self, node: NodeId) -> usize {
         self.nodes.iter().position(|known| *known == node).expect("only members have a host")
     }
 
     fn machine<T>(&self, node: NodeId, read: impl FnOnce(&Machine) -> T) -> T {
-        read(&self.state().network.machines()[self.index(node)])
+        read(&self.state.lock().network.machines()[self.index(node)])
     }
 
     fn address(&self, node: NodeId) -> Ipv4Addr {
@@ -114,7 +110,7 @@ impl Hosts for NamespaceHosts {
     }
 
     fn silence(&self, node: NodeId) -> Result<(), String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !state.silences.contains_key(&node) {
             let silence = Silence::of_machine(&state.network.machines()[self.index(node)].network);
             state.silences.insert(node, silence.map_err(|refused| refused.to_string())?);
@@ -123,7 +119,7 @@ impl Hosts for NamespaceHosts {
     }
 
     fn end_silence(&self, node: NodeId) -> Result<(), String> {
-        let Some(silence) = self.state().silences.remove(&node) else { return Ok(()) };
+        let Some(silence) = self.state.lock().silences.remove(&node) else { return Ok(()) };
         silence.end().map_err(|refused| refused.to_string())
     }
 
@@ -155,12 +151,12 @@ impl Network for NamespaceHosts {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let state = self.state();
+        let state = self.state.lock();
         state.conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let NetworkState { network, conditions, .. } = &mut *state;
         // Group the links by what changes, so that each group needs only one call.
         let mut cut = Vec::new();
@@ -199,7 +195,7 @@ impl Network for NamespaceHosts {
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        self.state().network.counts(&self.pairs(links)).map_err(|refused| refused.to_string())
+        self.state.lock().network.counts(&self.pairs(links)).map_err(|refused| refused.to_string())
     }
 }
 

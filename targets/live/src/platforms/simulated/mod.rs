@@ -18,13 +18,14 @@ use linux::net::{Hit, Rule};
 use linux::virtual_time::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
 use network::{SimulatedNetwork, host_of};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
@@ -103,7 +104,7 @@ impl Hosts for Machines {
 
     fn command_on_host(&self, config: &NodeConfig, mut launch: NodeCommand) -> io::Result<NodeCommand> {
         let log = config.ready.with_file_name(crate::node::LOG);
-        self.logs.lock().unwrap_or_else(PoisonError::into_inner).insert(config.node, log);
+        self.logs.lock().insert(config.node, log);
 
         launch.env.push(("HOSTNAME".to_owned(), config.node.to_string()));
         launch.env.push((cluster::OWN_HOSTS_FILE.to_owned(), "1".to_owned()));
@@ -119,7 +120,7 @@ impl Hosts for Machines {
                 .get_envs()
                 .filter_map(|(name, value)| Some((name.into(), value?.into())))
                 .collect(),
-            log: self.logs.lock().unwrap_or_else(PoisonError::into_inner).remove(&node).unwrap_or_default(),
+            log: self.logs.lock().remove(&node).unwrap_or_default(),
         };
         match request.send().map_err(io::Error::other)? {
             Answer::Started(pid) => Ok(Box::new(SimulatedProcess { node, pid })),

@@ -6,8 +6,8 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use history::{End, Link};
 use linux::virtual_time::{Answer, CONTROLLER, Host, LinkFaults, Request};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 #[derive(Default)]
 pub struct SimulatedNetwork {
@@ -34,12 +34,12 @@ impl Network for SimulatedNetwork {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        let conditions = self.conditions.lock();
         conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let mut conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut conditions = self.conditions.lock();
         let mut faults = Vec::with_capacity(links.len());
         for link in links {
             let condition = conditions.entry(*link).or_default();

@@ -8,10 +8,10 @@ use super::SshOptions;
 use super::keys::key_file::{IN_HARDWARE, KeyFile, KeyStatus, in_hardware};
 use super::keys::passphrase::{WrongPassphrase, with_passphrase};
 use super::route::Route;
+use parking_lot::Mutex;
 use ssh2::{Agent, Error, ErrorCode, KeyboardInteractivePrompt, Prompt, PublicKey, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// libssh2's errors if the server closed the connection: its socket cannot be written or read, or is closed.
 const DISCONNECTED: [i32; 4] = [-7, -13, -43, -45];
@@ -171,7 +171,7 @@ impl<'a> Login<'a> {
                 Ok(()) => {
                     // A server may require a key and then the password: the key stays first.
                     if identity != Identity::Password {
-                        accepted().insert(self.account(), identity);
+                        ACCEPTED.lock().insert(self.account(), identity);
                     }
                     return AttemptResult::LoggedIn;
                 }
@@ -231,7 +231,7 @@ impl<'a> Login<'a> {
             all.push((Rank::Password, Identity::Password));
         }
 
-        let last = accepted().get(&self.account()).cloned();
+        let last = ACCEPTED.lock().get(&self.account()).cloned();
         all.sort_by_key(|(rank, identity)| (last.as_ref() != Some(identity), *rank));
         all.into_iter()
             .map(|(_, identity)| identity)
@@ -301,10 +301,6 @@ impl KeyboardInteractivePrompt for Answers<'_> {
     fn prompt(&mut self, _: &str, _: &str, prompts: &[Prompt]) -> Vec<String> {
         prompts.iter().map(|prompt| if prompt.echo { String::new() } else { self.0.to_owned() }).collect()
     }
-}
-
-fn accepted() -> std::sync::MutexGuard<'static, BTreeMap<Account, Identity>> {
-    ACCEPTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn agent_keys(session: &Session, socket: &Path) -> Result<AgentKeys, Error> {

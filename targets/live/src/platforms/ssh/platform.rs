@@ -16,12 +16,13 @@ use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, Link, NodeId, Rng};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 use tokio::runtime::Runtime;
@@ -201,10 +202,6 @@ impl SshHosts {
         })
     }
 
-    fn links(&self) -> MutexGuard<'_, Links> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Link faults apply only to packets from a host's data address. Returns the reasons why packets from
     /// these nodes to the given addresses may have another source address.
     fn wrong_sources(&self, destinations: BTreeMap<NodeId, Vec<IpAddr>>) -> Vec<String> {
@@ -276,7 +273,7 @@ impl Hosts for SshHosts {
     }
 
     fn reconnect(&self, node: NodeId) -> Result<(), HarnessError> {
-        let mut links = self.links();
+        let mut links = self.links.lock();
         // The new agent counts from zero, so the counts so far become the base.
         let Links { last, past, .. } = &mut *links;
         for (link, counts) in last.iter().filter(|(link, _)| link.to == node) {
@@ -299,12 +296,12 @@ impl Hosts for SshHosts {
     fn silence(&self, node: NodeId) -> Result<(), String> {
         let peers = self.hosts.values().filter(|peer| peer.node != node).map(|peer| peer.listen).collect();
         // This is recorded first: if only the answer is lost, the node is silent and must be repaired.
-        self.links().silent.insert(node);
+        self.links.lock().silent.insert(node);
         block_in_place(|| self.host(node).request(Request::Silence { peers })).map(drop)
     }
 
     fn end_silence(&self, node: NodeId) -> Result<(), String> {
-        if !self.links().silent.remove(&node) {
+        if !self.links.lock().silent.remove(&node) {
             return Ok(());
         }
         block_in_place(|| self.host(node).request(Request::EndSilence)).map(drop)
@@ -335,7 +332,7 @@ impl Network for SshHosts {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let links = self.links();
+        let links = self.links.lock();
         let conditions = links.conditions.iter().chain(&links.unchanged);
         let selected = conditions.filter(|(_, condition)| which(**condition)).map(|(link, _)| *link);
         selected.collect::<BTreeSet<Link>>().into_iter().collect()
@@ -347,7 +344,7 @@ impl Network for SshHosts {
         let mut faults_by_receiver: BTreeMap<NodeId, BTreeMap<IpAddr, protocol::SourceFaults>> =
             BTreeMap::new();
         let mut destinations: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
-        let mut state = self.links();
+        let mut state = self.links.lock();
         let Links { conditions, unchanged, .. } = &mut *state;
         for link in links {
             let condition = conditions.entry(*link).or_default();
@@ -373,9 +370,11 @@ impl Network for SshHosts {
             let mut failures = Vec::new();
             for (host, pending) in sent {
                 match pending.and_then(|pending| pending.wait()) {
-                    Ok(_) => {
-                        self.links().unchanged.retain(|link, _| link.to != host.node || !links.contains(link))
-                    }
+                    Ok(_) => self
+                        .links
+                        .lock()
+                        .unchanged
+                        .retain(|link, _| link.to != host.node || !links.contains(link)),
                     Err(why) => failures.push(format!("{}: {why}", host.label())),
                 }
             }
@@ -394,7 +393,7 @@ impl Network for SshHosts {
                 .map(|(node, pending)| (node, pending.and_then(|pending| pending.wait())));
             answers.collect::<BTreeMap<_, _>>()
         });
-        let mut state = self.links();
+        let mut state = self.links.lock();
         let Links { last, past, .. } = &mut *state;
         let mut counts = Vec::new();
         for link in links {
@@ -497,7 +496,7 @@ mod tests {
         let hosts = SshHosts { hosts, options: Arc::default(), links: Mutex::default() };
         let link = Link { from: NodeId(1), to: NodeId(2) };
         let is_cut = |condition: LinkCondition| condition.cut;
-        hosts.links().conditions.insert(link, LinkCondition { cut: true, ..LinkCondition::default() });
+        hosts.links.lock().conditions.insert(link, LinkCondition { cut: true, ..LinkCondition::default() });
         for _ in 0..2 {
             assert_eq!(hosts.links_where(&is_cut), [link]);
             let error = hosts.change(&[link], &|condition| condition.cut = false).unwrap_err();

@@ -15,6 +15,7 @@ use cluster::HarnessError;
 use history::NodeId;
 use linux::disk::{DiskFaults, DiskModel};
 use nix::unistd::Pid;
+use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -23,8 +24,8 @@ use std::net::IpAddr;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
@@ -92,11 +93,6 @@ struct ActiveFaults {
     disk_model: DiskModel,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Only single values are read and written under these locks, so their state is always valid.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn lossy(word: &OsStr) -> String {
     word.to_string_lossy().into_owned()
 }
@@ -138,7 +134,7 @@ impl RemoteHost {
 
     /// From now on, sends the node's id to this channel when the connection to the agent is lost.
     pub fn watch(&self, sender: UnboundedSender<NodeId>) {
-        locked(&self.events).sender = Some(sender);
+        self.events.lock().sender = Some(sender);
     }
 
     /// Connects to the host, copies the program there and starts an agent.
@@ -157,7 +153,7 @@ impl RemoteHost {
             silence_timeout: self.options.silence_timeout,
         };
         let connection = {
-            let mut events = locked(&self.events);
+            let mut events = self.events.lock();
             events.attempts += 1;
             events.attempts
         };
@@ -168,13 +164,13 @@ impl RemoteHost {
                     host.handle_event(event, connection);
                 }
             })?;
-        locked(&self.events).connection = connection;
-        *locked(&self.agent) = Some(Arc::new(remote));
+        self.events.lock().connection = connection;
+        *self.agent.lock() = Some(Arc::new(remote));
         Ok(())
     }
 
     fn handle_event(&self, event: AgentEvent, connection: u64) {
-        let mut events = locked(&self.events);
+        let mut events = self.events.lock();
         match event {
             AgentEvent::Ended(end) => {
                 events.ended.insert(end.pid, end.status);
@@ -197,19 +193,19 @@ impl RemoteHost {
 
     /// Whether the host is connected, as far as is known.
     pub fn is_connected(&self) -> bool {
-        let has_agent = locked(&self.agent).is_some();
-        let events = locked(&self.events);
+        let has_agent = self.agent.lock().is_some();
+        let events = self.events.lock();
         has_agent && !events.is_lost(events.connection)
     }
 
     /// Whether the host's agent still has to answer a request, for example because it copies the node's data.
     pub fn is_busy(&self) -> bool {
-        locked(&self.agent).as_ref().is_some_and(|remote| remote.is_busy())
+        self.agent.lock().as_ref().is_some_and(|remote| remote.is_busy())
     }
 
     /// Disconnects from the agent, which then repairs all faults, kills the node and exits.
     pub fn disconnect(&self) {
-        let remote = locked(&self.agent).take();
+        let remote = self.agent.lock().take();
         drop(remote);
     }
 
@@ -239,7 +235,7 @@ impl RemoteHost {
         action: impl Fn() -> Result<(), HarnessError>,
         is_late: impl Fn(Instant) -> bool,
     ) -> Result<(), HarnessError> {
-        let _alone = locked(&self.reconnecting);
+        let _alone = self.reconnecting.lock();
         let begin = Instant::now();
         let mut delay = FIRST_DELAY;
         loop {
@@ -256,7 +252,7 @@ impl RemoteHost {
 
     /// Installs the faults that should be active on a new agent.
     fn install_faults(&self) -> Result<(), String> {
-        let active = locked(&self.active);
+        let active = self.active.lock();
         let paths = Request::Paths { conditions: active.paths.clone(), seed: active.seed };
         let disk = active.disk;
         drop(active);
@@ -265,7 +261,7 @@ impl RemoteHost {
         if let Some(faults) = disk {
             self.request(Request::Mount)?;
             self.request(Request::SetDiskFaults(faults))?;
-            let model = locked(&self.active).disk_model;
+            let model = self.active.lock().disk_model;
             self.request_of_disk(DiskRequest::SetModel(model))?;
         }
         Ok(())
@@ -289,7 +285,7 @@ impl RemoteHost {
 
     /// Returns the connection to the agent, or an error if there is none.
     pub(super) fn agent(&self) -> Result<Arc<AgentConnection>, String> {
-        locked(&self.agent).clone().ok_or_else(|| "the node's host is disconnected".to_owned())
+        self.agent.lock().clone().ok_or_else(|| "the node's host is disconnected".to_owned())
     }
 
     /// Requests the agent to set the link faults for packets from these addresses, without waiting for the
@@ -302,7 +298,7 @@ impl RemoteHost {
         conditions: BTreeMap<IpAddr, SourceFaults>,
     ) -> Result<PendingAnswer, String> {
         let seed = {
-            let mut active = locked(&self.active);
+            let mut active = self.active.lock();
             active.paths.extend(&conditions);
             active.seed
         };
@@ -315,14 +311,14 @@ impl RemoteHost {
     /// If it cannot be mounted.
     pub fn mount(&self) -> Result<(), String> {
         self.request(Request::Mount)?;
-        locked(&self.active).disk = Some(DiskFaults::default());
+        self.active.lock().disk = Some(DiskFaults::default());
         Ok(())
     }
 
     /// Sends a request to the node's lossy disk, and waits for the answer.
     pub(crate) fn request_of_disk(&self, request: DiskRequest) -> Result<DiskAnswer, String> {
         if let DiskRequest::SetModel(model) = request {
-            locked(&self.active).disk_model = model;
+            self.active.lock().disk_model = model;
         }
         match self.request(Request::LossyDisk(request))? {
             Answer::LossyDisk(answer) => Ok(answer),
@@ -338,7 +334,7 @@ impl RemoteHost {
     /// # Errors
     /// If the request fails. If the host is not connected, the faults are installed after the next reconnect.
     pub fn set_disk_faults(&self, faults: DiskFaults) -> Result<Answer, String> {
-        if let Some(disk) = &mut locked(&self.active).disk {
+        if let Some(disk) = &mut self.active.lock().disk {
             *disk = faults;
         }
         self.request(Request::SetDiskFaults(faults))
@@ -346,7 +342,7 @@ impl RemoteHost {
 
     /// Returns the PID of the agent, which starts the node; 0 if the host is not connected.
     pub fn agent_pid(&self) -> u32 {
-        locked(&self.agent).as_ref().map_or(0, |remote| remote.hello.pid)
+        self.agent.lock().as_ref().map_or(0, |remote| remote.hello.pid)
     }
 
     /// Requests the agent to start the node's process by this command.
@@ -360,7 +356,7 @@ impl RemoteHost {
             args: command.get_args().map(lossy).collect(),
             env: env.collect(),
         };
-        let connection = locked(&self.events).connection;
+        let connection = self.events.lock().connection;
         match self.request(Request::Start(line)).map_err(io::Error::other)? {
             Answer::Started(pid) => Ok(RemoteProcess { host: Arc::clone(self), pid, connection }),
             other => Err(io::Error::other(format!(
@@ -423,16 +419,15 @@ impl ChildProcess for RemoteProcess {
     }
 
     fn await_exit(&self) -> io::Result<()> {
-        let events = locked(&self.host.events);
-        let waited = self.host.event_arrived.wait_while(events, |events| {
+        let mut events = self.host.events.lock();
+        self.host.event_arrived.wait_while(&mut events, |events| {
             !events.ended.contains_key(&self.pid) && !events.is_lost(self.connection)
         });
-        drop(waited.unwrap_or_else(PoisonError::into_inner));
         Ok(())
     }
 
     fn reported_exit_status(&self) -> Option<ExitStatus> {
-        let status = locked(&self.host.events).ended.get(&self.pid).copied().flatten();
+        let status = self.host.events.lock().ended.get(&self.pid).copied().flatten();
         status.map(ExitStatus::from_raw)
     }
 
@@ -442,7 +437,7 @@ impl ChildProcess for RemoteProcess {
             return Ok(());
         }
         let mut file = File::options().append(true).open(log)?;
-        let mut begin = locked(&self.host.log_offset);
+        let mut begin = self.host.log_offset.lock();
         loop {
             let piece = self.host.send_request(Request::Log(*begin));
             let piece = piece.and_then(|piece| piece.wait_with_progress(on_progress));
@@ -457,7 +452,7 @@ impl ChildProcess for RemoteProcess {
     }
 
     fn connection_loss(&self) -> Option<String> {
-        let events = locked(&self.host.events);
+        let events = self.host.events.lock();
         if events.ended.contains_key(&self.pid) || !events.is_lost(self.connection) {
             return None;
         }
@@ -465,7 +460,7 @@ impl ChildProcess for RemoteProcess {
     }
 
     fn wait(&mut self) -> io::Result<ExitStatus> {
-        let ended = locked(&self.host.events).ended.remove(&self.pid).flatten();
+        let ended = self.host.events.lock().ended.remove(&self.pid).flatten();
         ended.map(ExitStatus::from_raw).ok_or_else(|| io::Error::other("the exit status is unknown"))
     }
 }

@@ -8,11 +8,11 @@ use super::{HostLine, SshOptions};
 use cluster::HarnessError;
 use history::typed::shell_word;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use ssh2::{Channel, HashType, MethodType, Session};
 use std::error::Error;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
-use std::sync::{Mutex, PoisonError};
 
 /// An SSH connection to one host. Only one thread can use it; doing two things at once takes two connections.
 pub struct Connection {
@@ -239,7 +239,7 @@ fn verify_host_key(session: &Session, route: &Route, place: &str) -> Result<(), 
     let fingerprint = session.host_key_hash(HashType::Sha256).map(base64::encode).unwrap_or_default();
     let fingerprint = format!("SHA256:{}", fingerprint.trim_end_matches('='));
     let presented = format!("{} key {fingerprint}", key_type(key).unwrap_or("unknown"));
-    let _alone = KNOWN_HOSTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = KNOWN_HOSTS.lock();
     let known = known(route)?;
     match known.check(key) {
         Trust::Known => Ok(()),

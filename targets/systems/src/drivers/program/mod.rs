@@ -12,6 +12,7 @@ use super::{ClientEndpoint, Driver, RunFacts};
 use crate::json_lines::CALLS;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome};
+use parking_lot::Mutex;
 use pool::Pool;
 use process::{Program, State};
 use std::collections::BTreeMap;
@@ -19,8 +20,8 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The driver for clients in any language: it runs a program of the user for each client.
 #[derive(Clone)]
@@ -49,7 +50,7 @@ impl ClientProgram {
     }
 
     fn pool(&self, node: NodeId) -> Arc<Pool> {
-        let mut pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pools = self.pools.lock();
         let pool = pools.entry(node).or_insert_with(Pool::open);
         // A cluster that is started again has another runtime.
         if pool.is_closed() {

@@ -8,10 +8,11 @@
 //! ones start one by one, with pauses.
 
 use super::process::{Program, State};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::future::{Future, pending};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -62,7 +63,7 @@ struct OnDrop {
 
 impl Drop for OnDrop {
     fn drop(&mut self) {
-        (self.change)(&mut self.pool.lock());
+        (self.change)(&mut self.pool.programs.lock());
         self.pool.changed.notify_waiters();
     }
 }
@@ -86,13 +87,9 @@ impl Pool {
         pool
     }
 
-    fn lock(&self) -> MutexGuard<'_, Programs> {
-        self.programs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the runtime of the pool has ended.
     pub fn is_closed(&self) -> bool {
-        self.lock().is_closed
+        self.programs.lock().is_closed
     }
 
     /// Returns what a new program of the node must hold as long as it exists, so that it is counted.
@@ -106,7 +103,7 @@ impl Pool {
         tokio::spawn(async move {
             let begin = Instant::now();
             let started = start.await;
-            let mut programs = pool.lock();
+            let mut programs = pool.programs.lock();
             programs.starting -= 1;
             let pause = begin.elapsed().saturating_sub(CHEAP_START) * PAUSE_FACTOR;
             programs.paused_until = Some(Instant::now() + pause.min(MAX_PAUSE));
@@ -124,7 +121,7 @@ impl Pool {
     where
         F: Future<Output = io::Result<Program>> + Send + 'static,
     {
-        let mut programs = self.lock();
+        let mut programs = self.programs.lock();
         let missing = clients.saturating_sub(programs.idle.len() + programs.starting);
         programs.clients = clients;
         programs.starting += missing;
@@ -138,7 +135,7 @@ impl Pool {
     pub async fn wait_for_starts(&self) {
         loop {
             let changed = self.changed.notified();
-            if self.lock().starting == 0 {
+            if self.programs.lock().starting == 0 {
                 return;
             }
             changed.await;
@@ -154,12 +151,12 @@ impl Pool {
     where
         F: Future<Output = io::Result<Program>> + Send + 'static,
     {
-        self.lock().waiting += 1;
+        self.programs.lock().waiting += 1;
         let _waiting = OnDrop { pool: Arc::clone(self), change: |programs| programs.waiting -= 1 };
         loop {
             let changed = self.changed.notified();
             let (is_needed, pause) = {
-                let mut programs = self.lock();
+                let mut programs = self.programs.lock();
                 if let Some(program) = programs.idle.pop() {
                     programs.error = None;
                     return Ok(program);
@@ -198,7 +195,7 @@ impl Pool {
     pub fn put(self: &Arc<Self>, mut program: Program) {
         match (program.state_for_others(), Handle::try_current()) {
             (State::Idle, _) => {
-                let mut programs = self.lock();
+                let mut programs = self.programs.lock();
                 if !programs.is_closed {
                     programs.idle.push(program);
                 }
@@ -211,7 +208,7 @@ impl Pool {
                     let _late = program.response().await;
                     pool.put(program);
                 });
-                let mut programs = self.lock();
+                let mut programs = self.programs.lock();
                 programs.late.retain(|task| !task.is_finished());
                 programs.late.push_back(late.abort_handle());
                 if programs.late.len() > programs.clients.max(1)

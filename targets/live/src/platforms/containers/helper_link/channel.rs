@@ -1,8 +1,9 @@
 //! The frames between the controller and its helper. A frame is its kind (1 byte), a number (4 bytes), the
 //! length of its payload (4 bytes), and the payload. Integers are big-endian.
 
+use parking_lot::Mutex;
 use std::io::{self, Read, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The length of the longest frame. Anything longer is the output of another program.
 const LONGEST: u32 = 64 << 20;
@@ -37,13 +38,13 @@ impl Sender {
     pub fn send(&self, frame: Frame, number: u32, bytes: &[u8]) {
         let all =
             [&[frame as u8][..], &number.to_be_bytes(), &(bytes.len() as u32).to_be_bytes(), bytes].concat();
-        if let Some(to) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(to) = &mut *self.0.lock() {
             let _ended = to.write_all(&all).and_then(|()| to.flush());
         }
     }
 
     pub fn close(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.0.lock() = None;
     }
 }
 

@@ -8,12 +8,13 @@
 use super::Helper;
 use super::streams::{Streams, reset_on_close};
 use nix::sys::socket::{Shutdown, shutdown};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::os::fd::AsRawFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ impl Mirror {
 
     /// Forwards new connections for a place to this address. With `None`, they are reset.
     pub fn lead(&self, place: u8, to: Option<IpAddr>) {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.places.lock();
         match to {
             Some(address) => places.insert(place, address),
             None => places.remove(&place),
@@ -86,7 +87,7 @@ impl Mirror {
 
     /// Listens at this port of a place's loopback address, unless some port leads to its port `to` already.
     fn listen(&self, place: u8, port: u16, to: u16) -> io::Result<SocketAddr> {
-        let mut listeners = self.listeners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = self.listeners.lock();
         if let Some(listener) = listeners.get(&(place, to)) {
             return listener.local_addr();
         }
@@ -99,8 +100,7 @@ impl Mirror {
             loop {
                 match accepting.accept() {
                     Ok((socket, _)) => {
-                        let address =
-                            places.lock().unwrap_or_else(PoisonError::into_inner).get(&place).copied();
+                        let address = places.lock().get(&place).copied();
                         match address {
                             Some(address) => streams.forward(socket, SocketAddr::new(address, to)),
                             None => reset_on_close(&socket),
@@ -118,7 +118,7 @@ impl Mirror {
 
 impl Drop for Mirror {
     fn drop(&mut self) {
-        for listener in self.listeners.get_mut().unwrap_or_else(PoisonError::into_inner).values() {
+        for listener in self.listeners.get_mut().values() {
             let _closed = shutdown(listener.as_raw_fd(), Shutdown::Both);
         }
     }

@@ -13,6 +13,7 @@ pub use service::serve;
 use super::site::SiteRequest;
 use channel::{Frame, Sender};
 use history::NodeId;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use streams::Streams;
@@ -115,7 +116,7 @@ impl Helper {
     pub fn execute(&self, request: &SiteRequest) -> Result<Value, String> {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let (report, answer) = mpsc::channel();
-        self.shared.waiting().insert(number, report);
+        self.shared.waiting.lock().insert(number, report);
         if let Some(why) = self.loss() {
             return Err(why);
         }
@@ -151,7 +152,7 @@ impl Helper {
         let begin = Instant::now();
         self.execute(&SiteRequest::Version)?;
 
-        let mut longest = self.longest_wait.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut longest = self.longest_wait.lock();
         *longest = begin.elapsed().max(*longest);
         Ok(*longest)
     }
@@ -169,7 +170,7 @@ impl Helper {
     /// Ends the helper and its faults.
     pub fn close(&self) {
         self.sender.close();
-        let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut client = self.client.lock();
         let begin = Instant::now();
         while matches!(client.try_wait(), Ok(None)) && begin.elapsed() < EXIT_TIMEOUT {
             sleep(Duration::from_millis(20));
@@ -191,7 +192,7 @@ impl Shared {
         while let Ok((frame, number, bytes)) = channel::receive(&mut output) {
             if frame != Frame::Message {
                 self.streams.receive(frame, number, bytes);
-            } else if let Some(caller) = self.waiting().remove(&number) {
+            } else if let Some(caller) = self.waiting.lock().remove(&number) {
                 let _not_waiting = caller.send(bytes);
             }
         }
@@ -204,11 +205,7 @@ impl Shared {
         let why = if lines.is_empty() { String::new() } else { format!(": {}", lines.join("; ")) };
         self.end.get_or_init(|| format!("the helper container has ended{why}"));
 
-        self.waiting().clear();
+        self.waiting.lock().clear();
         self.streams.reset_all();
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, BTreeMap<u32, mpsc::Sender<Vec<u8>>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

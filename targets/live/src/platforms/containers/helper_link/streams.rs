@@ -7,11 +7,12 @@
 
 use super::channel::{Frame, Sender};
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Instant;
 
@@ -48,7 +49,7 @@ impl Streams {
     /// Handles a frame about a connection.
     pub fn receive(self: &Arc<Self>, frame: Frame, number: u32, bytes: Vec<u8>) {
         if frame == Frame::Data {
-            *self.last_data.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.last_data.lock() = Some(Instant::now());
         }
 
         match frame {
@@ -58,23 +59,23 @@ impl Streams {
                 )
             }),
             Frame::Data | Frame::End => {
-                if let Some(queue) = self.open().get(&number) {
+                if let Some(queue) = self.open.lock().get(&number) {
                     let _closed = queue.send(bytes);
                 }
             }
             Frame::Reset | Frame::Message => {
-                self.open().remove(&number);
+                self.open.lock().remove(&number);
             }
         }
     }
 
     pub fn reset_all(&self) {
-        self.open().clear();
+        self.open.lock().clear();
     }
 
     fn add(&self, number: u32) -> mpsc::Receiver<Vec<u8>> {
         let (sender, queue) = mpsc::channel();
-        self.open().insert(number, sender);
+        self.open.lock().insert(number, sender);
         queue
     }
 
@@ -115,7 +116,7 @@ impl Streams {
         if has_failed.into_inner() {
             self.reset(number);
         } else {
-            self.open().remove(&number);
+            self.open.lock().remove(&number);
         }
     }
 
@@ -134,14 +135,10 @@ impl Streams {
     }
 
     fn reset(&self, number: u32) {
-        let was_open = self.open().remove(&number).is_some();
+        let was_open = self.open.lock().remove(&number).is_some();
         if was_open {
             self.sender.send(Frame::Reset, number, &[]);
         }
-    }
-
-    fn open(&self) -> MutexGuard<'_, BTreeMap<u32, mpsc::Sender<Vec<u8>>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,11 +9,11 @@ use super::json::{fields, fields_mut, items, remove, text};
 use super::{isolation, sources};
 use crate::platforms::docker::engine::Engine;
 use crate::run_id::LABEL;
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The contents of a Compose file, with its variables, includes and relative paths resolved.
@@ -111,7 +111,7 @@ impl ComposeFile {
             .collect();
         let key = format!("{command} {contents:?}");
 
-        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = LAST.lock();
         if let Some(recent) = &*last
             && recent.key == key
             && recent.read_at.elapsed() < RECENT
@@ -134,7 +134,7 @@ impl ComposeFile {
         let isolated = isolation::isolate(&mut self.model)?;
         let notes = [isolated, self.notes.clone(), self.unapplied_keys()].concat();
 
-        let mut announced = ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut announced = ANNOUNCED.lock();
         for note in notes.into_iter().chain(self.inactive_profiles(&Engine::new(command))) {
             if announced.insert(note.clone()) {
                 tracing::warn!("{note}");

@@ -21,12 +21,13 @@ use cluster::{Addresses, ClockTimes, HarnessError, NodeCommand, NodeConfig};
 use history::NodeId;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -133,10 +134,6 @@ impl ComposeHosts {
     fn block_replies(&self, node: NodeId, is_blocked: bool) -> io::Result<()> {
         self.access.ask(SiteRequest::BlockReplies(node, is_blocked)).map_err(io::Error::other)
     }
-
-    fn attached_commands(&self) -> MutexGuard<'_, BTreeMap<NodeId, AttachedCommand>> {
-        self.attached_commands.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Hosts for ComposeHosts {
@@ -203,7 +200,7 @@ impl Hosts for ComposeHosts {
     fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
         // The first command reads the output from its beginning, because all of it belongs to the run. After
         // a restart, it reads from now on, by the clock of the engine's machine, which may differ from ours.
-        let is_new = !self.attached_commands().contains_key(&config.node);
+        let is_new = !self.attached_commands.lock().contains_key(&config.node);
         let now = if is_new { 0 } else { self.wall_clock(config.node).map_err(io::Error::other)? };
         Ok(output_command(
             &self.engine,
@@ -222,7 +219,7 @@ impl Hosts for ComposeHosts {
                 return Err(why);
             }
         };
-        self.attached_commands().insert(node, started.attached_command()?);
+        self.attached_commands.lock().insert(node, started.attached_command()?);
         Ok(Box::new(started))
     }
 
@@ -272,7 +269,7 @@ impl Hosts for ComposeHosts {
 
     /// Ends only the command that reads the container's output.
     fn detach(&self, node: NodeId) {
-        if let Some(command) = self.attached_commands().remove(&node) {
+        if let Some(command) = self.attached_commands.lock().remove(&node) {
             command.detach();
         }
     }

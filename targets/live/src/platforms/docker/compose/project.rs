@@ -14,10 +14,11 @@ use crate::platforms::docker::engine::Engine;
 use crate::platforms::docker::{leftovers, resources};
 use crate::run_id::{LABEL, RunId};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -298,7 +299,7 @@ impl Project {
     pub fn observe(&self, node: NodeId) {
         let info = ContainerInfo::of(&self.engine, &self.container(node));
         if info.and_then(|info| self.listens_if_ready(node, &info)).is_ok() {
-            self.ready.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+            self.ready.lock().insert(node);
         } else {
             sleep(POLL_INTERVAL);
         }
@@ -306,12 +307,12 @@ impl Project {
 
     /// Returns whether a node was seen to be ready since its last start.
     pub fn is_ready(&self, node: NodeId) -> bool {
-        self.ready.lock().unwrap_or_else(PoisonError::into_inner).contains(&node)
+        self.ready.lock().contains(&node)
     }
 
     /// Records that a node is started.
     pub fn record_start(&self, node: NodeId) {
-        self.ready.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+        self.ready.lock().remove(&node);
     }
 
     /// Returns the port of a node to which clients connect, if they do.

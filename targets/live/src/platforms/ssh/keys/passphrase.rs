@@ -2,12 +2,12 @@
 
 use nix::sys::signal::{Signal, raise};
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 
 /// How many wrong passphrases are accepted, as in ssh.
 const ATTEMPTS: usize = 3;
@@ -38,7 +38,7 @@ pub fn with_passphrase<T>(
     may_ask: bool,
     mut attempt: impl FnMut(&str) -> Result<T, WrongPassphrase>,
 ) -> Result<T, String> {
-    let mut known = ACCEPTED_PHRASES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = ACCEPTED_PHRASES.lock();
     let before = known.get(key).cloned();
     let first =
         before.iter().flatten().map(String::as_str).chain(given).find_map(|phrase| attempt(phrase).ok());
