@@ -32,7 +32,7 @@ fn inject(cluster: &mut dyn Cluster, fault: Fault) -> Duration {
     loop {
         let limit = cluster.now() + Duration::from_secs(20);
         match cluster.next(limit).expect("it goes on").expect("it is answered") {
-            ClusterEvent::Injected { fault: made, result, .. } if made == fault => {
+            ClusterEvent::Injected { fault: made, result } if made == fault => {
                 assert!(matches!(result, Injection::Installed(_)), "{fault}: {result}");
                 return begin.elapsed();
             }

@@ -41,7 +41,7 @@ impl TestCluster {
         self.local.inject(fault.clone()).unwrap();
         let limit = self.local.now() + Duration::from_secs(20);
         match self.local.next(limit).unwrap() {
-            Some(ClusterEvent::Injected { fault: made, result, .. }) if made == fault => result,
+            Some(ClusterEvent::Injected { fault: made, result }) if made == fault => result,
             other => panic!("{other:?} instead of {fault}"),
         }
     }

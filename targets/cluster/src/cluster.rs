@@ -7,8 +7,8 @@
 
 use crate::{Abilities, HarnessError};
 use history::{
-    Call, Fact, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng,
-    ServiceTraffic, Time,
+    Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, ServiceTraffic,
+    Time,
 };
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -18,6 +18,9 @@ use std::time::{Duration, Instant};
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes
 /// of calls and the results of faults arrive there, each as a [`ClusterEvent`].
 pub trait Cluster {
+    /// Returns what does not change while the cluster runs.
+    fn facts(&self) -> Facts;
+
     /// Returns the current members (the nodes that are meant to run), sorted by id.
     fn nodes(&self) -> Vec<NodeId>;
 
@@ -42,17 +45,11 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Returns the operations and faults that the cluster supports.
+    /// Finds out which operations and faults the cluster supports. This may probe the machine.
     fn abilities(&self) -> Abilities;
 
     /// Returns the nodes that currently report to be leader: none, one or, during an election, several.
     fn primaries(&self) -> Vec<NodeId>;
-
-    /// Returns whether nodes report which of them is the leader. If not, [`Cluster::primaries`] is always
-    /// empty.
-    fn has_leader(&self) -> bool {
-        true
-    }
 
     /// Returns the nodes that currently run and serve clients. A paused node is still one of them.
     fn serving(&self) -> Vec<NodeId>;
@@ -105,15 +102,9 @@ pub trait Cluster {
     /// If the harness itself fails.
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError>;
 
-    /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are
-    /// missing.
-    fn clocks(&self) -> Vec<ClockReading> {
-        Vec::new()
-    }
-
-    /// Returns the term, epoch or view that each running node reported last; empty if the system has none.
-    fn terms(&self) -> Vec<(NodeId, u64)> {
-        Vec::new()
+    /// Returns what the nodes have last reported of themselves.
+    fn readings(&self) -> Readings {
+        Readings::default()
     }
 
     /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which
@@ -147,16 +138,6 @@ pub trait Cluster {
         false
     }
 
-    /// Returns where the nodes are, if the name of the target does not say that.
-    fn place(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns the details of the deployment if an orchestrator, such as Kubernetes, runs the nodes.
-    fn orchestration(&self) -> Option<Orchestration> {
-        None
-    }
-
     /// Returns how the relay between the clients and the nodes has failed during the run, if it has. The
     /// system is not to blame for that.
     fn relay_failure(&self) -> Option<String> {
@@ -174,6 +155,20 @@ pub trait Cluster {
     /// # Errors
     /// If something may be left behind; the error names it and where it is.
     fn stop(&mut self) -> Result<(), HarnessError>;
+}
+
+/// What does not change while a cluster runs.
+#[derive(Debug, Clone, Default)]
+pub struct Facts {
+    /// Whether nodes report which of them is the leader. If not, [`Cluster::primaries`] is always empty.
+    pub has_leader: bool,
+    /// Where the nodes are, if the name of the target does not say that.
+    pub place: Option<String>,
+    /// The details of the deployment after its start, if an orchestrator such as Kubernetes runs the nodes.
+    pub orchestration: Option<Orchestration>,
+    /// The timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds since 1970,
+    /// unless they have the true time of day.
+    pub log_epoch_ns: Option<i64>,
 }
 
 /// What commands of the user need to know about nodes that an orchestrator runs.
@@ -199,9 +194,15 @@ pub struct Records {
     /// The longest time for which a replicated participant has held the locks of a transaction. Other
     /// participants report it in the history.
     pub longest_time_in_doubt: Option<Duration>,
-    /// The timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds since 1970,
-    /// unless they have the true time of day.
-    pub log_epoch_ns: Option<i64>,
+}
+
+/// What the nodes have last reported of themselves. A node that does not report a value is missing.
+#[derive(Debug, Default)]
+pub struct Readings {
+    /// The term, epoch or view of each running node.
+    pub terms: Vec<(NodeId, u64)>,
+    /// The latest reading of each node's own clock.
+    pub clocks: Vec<ClockReading>,
 }
 
 /// A reading of a node's own wall clock, compared with the clock of the harness.
@@ -261,8 +262,6 @@ pub enum ClusterEvent {
         /// Whether the fault took effect (installed), was not injected (skipped) or may have had no effect
         /// (doubtful), with the evidence or the reason.
         result: Injection,
-        /// The evidence as data, if the fault or the repair has taken effect.
-        facts: Vec<Fact>,
     },
     /// The cluster has injected a fault by itself, because a node has reached a place that was watched.
     Triggered {
@@ -270,8 +269,6 @@ pub enum ClusterEvent {
         fault: Fault,
         /// Its evidence.
         result: Injection,
-        /// The evidence as data.
-        facts: Vec<Fact>,
     },
     /// A node exited although the harness had not stopped it.
     Exited {
@@ -283,15 +280,4 @@ pub enum ClusterEvent {
     /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in
     /// the cluster.
     Violated(InvariantViolation),
-}
-
-impl ClusterEvent {
-    /// Reports the result of a fault or a repair.
-    pub fn injected(fault: Fault, mut result: Injection) -> ClusterEvent {
-        let facts = match &mut result {
-            Injection::Installed(evidence) => std::mem::take(&mut evidence.facts),
-            Injection::Skipped(_) | Injection::Doubtful(_) => Vec::new(),
-        };
-        ClusterEvent::Injected { fault, result, facts }
-    }
 }

@@ -18,7 +18,9 @@ mod zones;
 
 pub use abilities::Abilities;
 pub use cache::cache_folder;
-pub use cluster::{ClockReading, Cluster, ClusterEvent, Orchestration, Records, ResourceUsage, SentMessage};
+pub use cluster::{
+    ClockReading, Cluster, ClusterEvent, Facts, Orchestration, Readings, Records, ResourceUsage, SentMessage,
+};
 pub use colours::without_colours;
 pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};

@@ -20,8 +20,8 @@ use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
 use crate::{earlier_runs, message_logs};
 use cluster::{
-    Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, Orchestration, Records, ResourceUsage,
-    Retry, SentMessage, System, Zones,
+    Abilities, Cluster, ClusterEvent, Facts, HarnessError, Readings, Records, ResourceUsage, Retry,
+    SentMessage, System, Zones,
 };
 use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
@@ -438,6 +438,16 @@ impl<G: Platform> LiveCluster<G> {
 }
 
 impl<G: Platform> Cluster for LiveCluster<G> {
+    fn facts(&self) -> Facts {
+        let orchestrator = self.running.as_ref().and_then(|running| running.cluster.hosts.orchestrator());
+        Facts {
+            has_leader: self.system.has_leader(),
+            place: self.platform.place(),
+            orchestration: orchestrator.map(|orchestrator| orchestrator.for_commands()),
+            log_epoch_ns: None,
+        }
+    }
+
     fn nodes(&self) -> Vec<NodeId> {
         match &self.running {
             Some(running) => running.cluster.members.roster(|roster| roster.members()),
@@ -481,10 +491,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn primaries(&self) -> Vec<NodeId> {
         self.running.as_ref().map_or_else(Vec::new, |running| running.cluster.primaries())
-    }
-
-    fn has_leader(&self) -> bool {
-        self.system.has_leader()
     }
 
     fn serving(&self) -> Vec<NodeId> {
@@ -547,19 +553,15 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn clocks(&self) -> Vec<ClockReading> {
-        let nodes = self.running.iter().flat_map(|running| running.cluster.nodes.values());
-        let mut readings = Vec::new();
-        for node in nodes {
+    fn readings(&self) -> Readings {
+        let Some(Running { cluster, .. }) = &self.running else { return Readings::default() };
+        let mut clocks = Vec::new();
+        for node in cluster.nodes.values() {
             if let Some(observation) = node.state(|state| state.serving.as_ref()?.wall_clock_offset) {
-                readings.push(observation.to_clock_reading(node.id(), self.clock));
+                clocks.push(observation.to_clock_reading(node.id(), self.clock));
             }
         }
-        readings
-    }
-
-    fn terms(&self) -> Vec<(NodeId, u64)> {
-        self.running.as_ref().map_or_else(Vec::new, |running| running.cluster.terms())
+        Readings { terms: cluster.terms(), clocks }
     }
 
     fn reseed(&mut self, rng: &Rng) {
@@ -674,14 +676,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         self.running.as_ref().is_some_and(|running| running.injector.pending.load(Ordering::SeqCst) > 0)
     }
 
-    fn place(&self) -> Option<String> {
-        self.platform.place()
-    }
-
-    fn orchestration(&self) -> Option<Orchestration> {
-        Some(self.running.as_ref()?.cluster.hosts.orchestrator()?.for_commands())
-    }
-
     fn relay_failure(&self) -> Option<String> {
         self.running.as_ref()?.cluster.hosts.relay_failure()
     }
@@ -691,7 +685,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         let messages = self.take_messages();
         let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
         let traffic = simulation.map_or_else(Vec::new, |simulation| simulation.traffic());
-        Records { remarks, messages, traffic, ..Records::default() }
+        Records { remarks, messages, traffic, longest_time_in_doubt: None }
     }
 
     fn stop(&mut self) -> Result<(), HarnessError> {

@@ -106,7 +106,7 @@ fn a_start_waits_for_the_kill_before_it() {
         bench.cluster.inject(start(2)).unwrap();
         // The two results may arrive in either order.
         let mut events = [bench.next_event(), bench.next_event()].map(|arrival| match arrival {
-            ClusterEvent::Injected { fault, result, .. } => (fault, installed(result)),
+            ClusterEvent::Injected { fault, result } => (fault, installed(result)),
             other => panic!("{other:?}"),
         });
         events.sort_by_key(|(fault, _)| fault.is_repair());
@@ -137,7 +137,7 @@ fn a_node_that_has_not_exited_since_sigterm_is_killed() {
     bench.cluster.inject(kill(2)).unwrap();
     let results = [bench.next_event(), bench.next_event()];
     let is_installed = |event: &ClusterEvent| match event {
-        ClusterEvent::Injected { fault, result: Injection::Installed(_), .. } => *fault == kill(2),
+        ClusterEvent::Injected { fault, result: Injection::Installed(_) } => *fault == kill(2),
         _ => false,
     };
     assert!(results.iter().any(is_installed), "{results:?}");
@@ -163,7 +163,7 @@ fn data_is_restored_only_after_a_terminated_node_has_exited() {
     bench.cluster.inject(Fault::Repair { kind: FaultKind::Damage }).unwrap();
     // The three results arrive in any order.
     for _ in 0..3 {
-        if let ClusterEvent::Injected { fault: Fault::Repair { .. }, result, .. } = bench.next_event() {
+        if let ClusterEvent::Injected { fault: Fault::Repair { .. }, result } = bench.next_event() {
             installed(result);
         }
     }
@@ -231,7 +231,7 @@ fn a_cut_is_installed_when_messages_were_blocked() {
     bench.cluster.inject(idle.clone()).unwrap();
     bench.cluster.inject(Fault::Repair { kind: FaultKind::Partition }).unwrap();
     let is_doubtful = |event: &ClusterEvent| {
-        matches!(event, ClusterEvent::Injected { fault, result: Injection::Doubtful(why), .. }
+        matches!(event, ClusterEvent::Injected { fault, result: Injection::Doubtful(why) }
             if *fault == idle && why.contains("sent nothing"))
     };
     let events = [bench.next_event(), bench.next_event()];

@@ -181,7 +181,7 @@ impl Bench {
     fn inject(&mut self, fault: Fault) -> Injection {
         self.cluster.inject(fault.clone()).unwrap();
         match self.next_event() {
-            ClusterEvent::Injected { fault: made, result, .. } if made == fault => result,
+            ClusterEvent::Injected { fault: made, result } if made == fault => result,
             other => panic!("{other:?}"),
         }
     }

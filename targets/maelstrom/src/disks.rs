@@ -156,7 +156,7 @@ impl Programs {
                 .schedule(self.now() + OBSERVATION_INTERVAL, Event::ObserveDisks(Box::new(observation)));
             return Ok(());
         };
-        self.reported.push_back(ClusterEvent::injected(observation.fault, result));
+        self.reported.push_back(ClusterEvent::Injected { fault: observation.fault, result });
         Ok(())
     }
 
@@ -213,7 +213,7 @@ impl Programs {
         if is_damaged {
             return self.start_nodes(&nodes, fault, Some(Evidence::join(seen, "; ")));
         }
-        self.reported.push_back(ClusterEvent::injected(fault, Injection::skipped(&seen)));
+        self.reported.push_back(ClusterEvent::Injected { fault, result: Injection::skipped(&seen) });
         for node in nodes {
             self.start_node(node)?;
         }

@@ -97,7 +97,7 @@ impl Programs {
                     | FaultKind::Custom(_),
             } => Injection::Skipped("these nodes do not support it".to_owned()),
         };
-        self.reported.push_back(ClusterEvent::injected(fault, result));
+        self.reported.push_back(ClusterEvent::Injected { fault, result });
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl Programs {
             } else {
                 Injection::Installed(Evidence::join(seen, "; "))
             };
-            self.reported.push_back(ClusterEvent::injected(fault, result));
+            self.reported.push_back(ClusterEvent::Injected { fault, result });
         }
     }
 }

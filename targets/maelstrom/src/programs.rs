@@ -14,7 +14,7 @@ use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
 use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
-use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, Records, ResourceUsage};
+use cluster::{Abilities, Cluster, ClusterEvent, Facts, HarnessError, Records, ResourceUsage};
 use history::{
     Call, CallKind, Evidence, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time,
 };
@@ -198,6 +198,10 @@ fn cannot_simulate(why: String) -> HarnessError {
 }
 
 impl Cluster for Programs {
+    fn facts(&self) -> Facts {
+        Facts { log_epoch_ns: Some(EPOCH_NS), ..Facts::default() }
+    }
+
     fn nodes(&self) -> Vec<NodeId> {
         NodeId::all(self.names.len() as u16)
     }
@@ -221,10 +225,6 @@ impl Cluster for Programs {
 
     fn primaries(&self) -> Vec<NodeId> {
         Vec::new()
-    }
-
-    fn has_leader(&self) -> bool {
-        false
     }
 
     fn serving(&self) -> Vec<NodeId> {
@@ -339,7 +339,6 @@ impl Cluster for Programs {
         Records {
             remarks,
             messages: self.routes.recorded.as_mut().map(std::mem::take).unwrap_or_default(),
-            log_epoch_ns: Some(EPOCH_NS),
             ..Records::default()
         }
     }

@@ -111,7 +111,7 @@ impl<P: Protocol> Simulation<P> {
             true => Injection::skipped(&seen),
             false => Injection::Installed(Evidence::join(seen, ", ")),
         };
-        self.report(ClusterEvent::injected(fault, result));
+        self.report(ClusterEvent::Injected { fault, result });
     }
 
     /// Ends a node because its disk rejected a write. The reference node exits then, too, because it is

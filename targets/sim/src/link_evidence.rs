@@ -23,12 +23,12 @@ impl UnconfirmedFaults {
         if let Fault::Repair { kind } = &fault {
             for (idle, _) in self.waiting.extract_if(.., |(waiting, _)| waiting.kind() == *kind) {
                 let why = format!("it affected no message on its {} links", links(&idle).len());
-                reports.push_back(ClusterEvent::injected(idle, Injection::Doubtful(why)));
+                reports.push_back(ClusterEvent::Injected { fault: idle, result: Injection::Doubtful(why) });
             }
         }
         match fault {
             Fault::Cut { .. } | Fault::Impair { .. } => self.waiting.push((fault, result)),
-            _ => reports.push_back(ClusterEvent::injected(fault, result)),
+            _ => reports.push_back(ClusterEvent::Injected { fault, result }),
         }
     }
 
@@ -36,7 +36,7 @@ impl UnconfirmedFaults {
     pub fn confirm(&mut self, kind: FaultKind, link: Link) {
         let confirmed =
             self.waiting.extract_if(.., |(fault, _)| fault.kind() == kind && links(fault).contains(&link));
-        self.confirmed.extend(confirmed.map(|(fault, result)| ClusterEvent::injected(fault, result)));
+        self.confirmed.extend(confirmed.map(|(fault, result)| ClusterEvent::Injected { fault, result }));
     }
 }
 

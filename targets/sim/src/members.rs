@@ -37,7 +37,7 @@ impl<P: Protocol> Simulation<P> {
             let result = before
                 .result(&self.roster, self.now)
                 .unwrap_or_else(|| before.superseded_result(&self.roster));
-            self.report(ClusterEvent::injected(before.fault().clone(), result));
+            self.report(ClusterEvent::Injected { fault: before.fault().clone(), result });
         }
         self.change_number += 1;
         self.controller = MembershipController::new(fault, self.initial_members.len(), self.now);
@@ -63,7 +63,7 @@ impl<P: Protocol> Simulation<P> {
             }
         }
         match controller.result(&self.roster, self.now) {
-            Some(result) => self.report(ClusterEvent::injected(controller.fault().clone(), result)),
+            Some(result) => self.report(ClusterEvent::Injected { fault: controller.fault().clone(), result }),
             None => {
                 self.controller = Some(controller);
                 self.events.schedule(self.now + INTERVAL, Event::ChangeMembers { change_number });

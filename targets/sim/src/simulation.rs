@@ -18,8 +18,8 @@ use crate::network::Network;
 use crate::trace::Tracer;
 use crate::{Conditions, Environment};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Records, Redirect, ResourceUsage,
-    Retry, Roster, Zone,
+    Abilities, Cluster, ClusterEvent, Facts, HarnessError, MembershipController, Readings, Records, Redirect,
+    ResourceUsage, Retry, Roster, Zone,
 };
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
@@ -567,6 +567,10 @@ impl<P: Protocol> Simulation<P> {
 }
 
 impl<P: Protocol> Cluster for Simulation<P> {
+    fn facts(&self) -> Facts {
+        Facts { has_leader: true, ..Facts::default() }
+    }
+
     fn nodes(&self) -> Vec<NodeId> {
         self.roster.members()
     }
@@ -590,12 +594,12 @@ impl<P: Protocol> Cluster for Simulation<P> {
         self.machines.iter().filter(|machine| machine.is_leader()).map(|machine| machine.id).collect()
     }
 
-    fn terms(&self) -> Vec<(NodeId, u64)> {
+    fn readings(&self) -> Readings {
         let running = self
             .machines
             .iter()
             .filter_map(|machine| Some((machine.id, machine.core.as_ref()?.status().term)));
-        running.filter(|(_, term)| *term > 0).collect()
+        Readings { terms: running.filter(|(_, term)| *term > 0).collect(), clocks: Vec::new() }
     }
 
     fn serving(&self) -> Vec<NodeId> {

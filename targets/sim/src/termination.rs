@@ -48,7 +48,7 @@ impl<P: Protocol> Simulation<P> {
             self.drive(node, Input::Stop);
         }
         if remaining.is_empty() {
-            return self.report(ClusterEvent::injected(fault, Injection::skipped(&seen)));
+            return self.report(ClusterEvent::Injected { fault, result: Injection::skipped(&seen) });
         }
         self.check_termination(Termination { fault, requested_at, remaining, seen, doubts: Vec::new() });
     }
@@ -92,7 +92,7 @@ impl<P: Protocol> Simulation<P> {
             return self.events.schedule(self.now + INTERVAL, Event::Terminate(Box::new(termination)));
         }
         let Termination { fault, seen, doubts, .. } = termination;
-        self.report(ClusterEvent::injected(fault, Injection::conclude(seen, doubts, ", ")));
+        self.report(ClusterEvent::Injected { fault, result: Injection::conclude(seen, doubts, ", ") });
     }
 
     /// Ends a node, and restarts it at once if a start was requested in the meantime.

@@ -37,7 +37,7 @@ impl Deployed {
             .deploy(Some(&files.directory.path))
             .map_err(|error| files.secrets.masked_error(error))?;
         let place = match &nodes {
-            Created::Cluster(cluster) => cluster.place(),
+            Created::Cluster(cluster) => cluster.facts().place,
             Created::Enclosure(_) => None,
         };
         Ok(Deployed {

@@ -148,7 +148,7 @@ fn run_workload(
     }
     observed.observations = observer.finish(records.messages);
     observed.longest_time_in_doubt = records.longest_time_in_doubt;
-    observed.observations.epoch_ns = records.log_epoch_ns.or(observed.observations.epoch_ns);
+    observed.observations.epoch_ns = cluster.facts().log_epoch_ns.or(observed.observations.epoch_ns);
     if let Err(error) = traffic::write(&context.files.directory.path, &records.traffic) {
         reporter.warning(&format!("cannot write {}: {error}", traffic::FILE));
     }
@@ -240,7 +240,7 @@ fn listen_for_faults(
         cluster,
         run,
         |variables, namespace| {
-            if let Some(orchestration) = cluster.orchestration() {
+            if let Some(orchestration) = cluster.facts().orchestration {
                 reporter.services(&orchestration.environment);
             }
             reporter.nodes(&variables.nodes, namespace.as_deref());

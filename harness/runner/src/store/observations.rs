@@ -112,14 +112,15 @@ impl Observer {
             self.leaders.push((now, leaders));
         }
         let Some(clocks) = &mut self.clocks else { return Ok(()) };
-        for (node, term) in cluster.terms() {
+        let readings = cluster.readings();
+        for (node, term) in readings.terms {
             if self.last_terms.insert(node, term) != Some(term) {
                 self.terms.push((now, node, term));
             }
         }
         if now >= self.clocks_read_at + CLOCK_INTERVAL {
             self.clocks_read_at = now;
-            clocks.record(&cluster.clocks())?;
+            clocks.record(&readings.clocks)?;
             if let Some(sizes) = &mut self.log_sizes {
                 sizes.record(now, &cluster.nodes());
             }

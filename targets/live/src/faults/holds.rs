@@ -32,7 +32,7 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
     let node = NodeId(host);
     let milliseconds = ambush.held.as_millis() as u64;
     let there = if location.is_empty() { place.clone() } else { format!("{place} ({location})") };
-    let mut evidence = match milliseconds {
+    let evidence = match milliseconds {
         0 => fact!("place", "{node} has reached {there}", node, place, location),
         _ => fact!(
             "held",
@@ -45,6 +45,5 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEven
     };
 
     let fault = Fault::Hold { nodes: vec![node], hit: Some(StrikeHit { place, strike: ambush.fault }) };
-    let facts = std::mem::take(&mut evidence.facts);
-    ClusterEvent::Triggered { fault, result: Injection::Installed(evidence), facts }
+    ClusterEvent::Triggered { fault, result: Injection::Installed(evidence) }
 }

@@ -95,7 +95,7 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
         tokio::spawn(async move {
             let result = with_crash_point(observation.instrument(span).await);
             // If the receiver is gone, the run is over.
-            let _over = events.send(ClusterEvent::injected(fault, result));
+            let _over = events.send(ClusterEvent::Injected { fault, result });
         });
     }
 }

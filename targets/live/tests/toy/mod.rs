@@ -197,7 +197,7 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
     /// Waits for the result of this fault, which must be the next event.
     pub fn injected(&mut self, expected: &Fault) -> Injection {
         match self.next_event() {
-            ClusterEvent::Injected { fault, result, .. } if fault == *expected => result,
+            ClusterEvent::Injected { fault, result } if fault == *expected => result,
             other => panic!("{other:?}"),
         }
     }

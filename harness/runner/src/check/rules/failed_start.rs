@@ -36,7 +36,7 @@ pub fn check(definition: &Definition, cluster: &dyn Cluster, run: &Path) -> Resu
 
     let application = definition.application();
     let begin = Instant::now();
-    let is_restarted = application.compose.is_some() || cluster.orchestration().is_some();
+    let is_restarted = application.compose.is_some() || cluster.facts().orchestration.is_some();
     let node = loop {
         let serving = cluster.serving();
         match cluster.nodes().into_iter().find(|node| !serving.contains(node)) {

@@ -163,7 +163,7 @@ impl LiveChecks {
 
         let is_relayed = definition.has_containers()
             && cluster.addresses().iter().any(|(_, ip)| ip.is_loopback() || ip.is_multicast());
-        let pods = cluster.orchestration();
+        let pods = cluster.facts().orchestration;
 
         // Start a thread for each check. Replica checks need no thread.
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
@@ -435,7 +435,8 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
     let share_loopback = addresses.len() > 1 && addresses.iter().any(|(_, ip)| ip.is_loopback());
     // Answers prove less if the nodes also answer others: clients, other nodes on the loopback interface, or
     // the probe for the leader, which uses the same relay as the suite.
-    let has_others = if cluster.orchestration().is_some() { cluster.has_leader() } else { share_loopback };
+    let facts = cluster.facts();
+    let has_others = if facts.orchestration.is_some() { facts.has_leader } else { share_loopback };
     let is_shared = has_others || history.ops().len() > 0;
 
     // The pass after the repair suffices to show a recovery, if it has reached the system.

@@ -8,9 +8,7 @@
 use super::part::{Notice, Part};
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use cluster::{ClusterEvent, HarnessError};
-use history::{
-    Call, Event, Fact, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason,
-};
+use history::{Call, Event, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
 use nemesis::{Due, Executor, Plan};
 use std::time::Duration;
 use workloads::{Context, GeneratorStep, Workload};
@@ -249,15 +247,15 @@ impl Engine<'_> {
     fn handle(&mut self, event: ClusterEvent) -> Result<(), HarnessError> {
         match event {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
-            ClusterEvent::Injected { fault, result, facts } => {
+            ClusterEvent::Injected { fault, result } => {
                 self.state.faults.in_progress = self.state.faults.in_progress.saturating_sub(1);
-                self.handle_fault_result(fault, result, &facts)
+                self.handle_fault_result(fault, result)
             }
-            ClusterEvent::Triggered { fault, result, facts } => {
+            ClusterEvent::Triggered { fault, result } => {
                 // The engine has not requested this fault, so it records the request just before the result.
                 self.notify(&Notice::FaultBegins)?;
                 self.record(Event::Inject(Box::new(fault.clone())))?;
-                self.handle_fault_result(fault, result, &facts)
+                self.handle_fault_result(fault, result)
             }
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             ClusterEvent::Violated(violation) => {
@@ -292,18 +290,19 @@ impl Engine<'_> {
         self.write(event)
     }
 
-    fn handle_fault_result(
-        &mut self,
-        fault: Fault,
-        result: Injection,
-        facts: &[Fact],
-    ) -> Result<(), HarnessError> {
+    fn handle_fault_result(&mut self, fault: Fault, mut result: Injection) -> Result<(), HarnessError> {
         // The members may have changed.
         self.state.clients.nodes = self.state.cluster.client_nodes();
         if matches!(result, Injection::Skipped(_)) {
             self.state.faults.skipped.push(fault.clone());
         }
-        self.notify(&Notice::FaultResult { fault: &fault, result: &result, facts })?;
+
+        // A history has only the sentence of the evidence, in memory as in its file.
+        let facts = match &mut result {
+            Injection::Installed(evidence) => std::mem::take(&mut evidence.facts),
+            Injection::Skipped(_) | Injection::Doubtful(_) => Vec::new(),
+        };
+        self.notify(&Notice::FaultResult { fault: &fault, result: &result, facts: &facts })?;
         self.record_result(fault, result)
     }
 

@@ -31,6 +31,8 @@ pub struct State<'r> {
     pub stop: &'r AtomicBool,
     /// Whether a simulated protocol has violated one of its invariants.
     pub is_violated: bool,
+    /// Whether nodes report which of them is the leader.
+    has_leader: bool,
 }
 
 /// What parts request for the current iteration of the loop.
@@ -65,6 +67,7 @@ impl<'r> State<'r> {
         stop: &'r AtomicBool,
     ) -> State<'r> {
         State {
+            has_leader: cluster.facts().has_leader,
             cluster,
             config,
             clients,
@@ -92,7 +95,7 @@ impl<'r> State<'r> {
 
     /// Returns whether the system elects a leader, and currently has none.
     pub fn is_leaderless(&self) -> bool {
-        self.cluster.has_leader() && self.cluster.primaries().is_empty()
+        self.has_leader && self.cluster.primaries().is_empty()
     }
 
     /// Returns what the plan needs to choose the nodes of a fault.

@@ -1,7 +1,7 @@
 //! Every operation, fault and repair is recorded before it is executed, and everything recorded is executed.
 
 use super::{Clients, EndReason, Engine, Journal, RunConfig, State};
-use cluster::{Abilities, Cluster, ClusterEvent, HarnessError};
+use cluster::{Abilities, Cluster, ClusterEvent, Facts, HarnessError};
 use history::{
     Call, Event, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Outcome, Phase, ProcessId,
     Reply, Rng, Time, jsonl,
@@ -62,6 +62,10 @@ struct MockCluster {
 }
 
 impl Cluster for MockCluster {
+    fn facts(&self) -> Facts {
+        Facts { has_leader: true, ..Facts::default() }
+    }
+
     fn nodes(&self) -> Vec<NodeId> {
         NodeId::all(3)
     }
@@ -122,7 +126,7 @@ impl Cluster for MockCluster {
             _ => 0,
         };
         let due = self.queue.back().map_or(self.now, |(due, _)| *due) + Duration::from_millis(delay);
-        self.queue.push_back((due, ClusterEvent::Injected { fault, result, facts: Vec::new() }));
+        self.queue.push_back((due, ClusterEvent::Injected { fault, result }));
         // The nodes notice the errors of their disks only after the repair, and again after every start.
         for earlier in self.made.iter().filter(|_| repairs_disks) {
             if let Fault::Sicken { nodes, .. } = earlier {

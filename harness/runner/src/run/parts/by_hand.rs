@@ -74,7 +74,7 @@ impl Session {
         command
             .args(arguments)
             .envs(environment(variables))
-            .envs(cluster.orchestration().unwrap_or_default().environment)
+            .envs(cluster.facts().orchestration.unwrap_or_default().environment)
             .env(RUN_VARIABLE, run)
             .env(SOCKET_VARIABLE, socket);
         linux::process::kill_on_parent_exit(&mut command);

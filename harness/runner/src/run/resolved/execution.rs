@@ -96,7 +96,7 @@ impl Resolved {
         if let Some(checks) = recording.progress.filter(|checks| !checks.is_empty()) {
             let checks = checks.with_given_operations(spec.operations.is_some());
             parts.push(Box::new(AwaitProgress::new(checks, may_postpone)));
-        } else if may_postpone && cluster.orchestration().is_some() {
+        } else if may_postpone && cluster.facts().orchestration.is_some() {
             parts.push(Box::new(AwaitReplacements));
         }
         if let Some(rounds) = &mut rounds {
