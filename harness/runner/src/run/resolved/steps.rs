@@ -62,7 +62,7 @@ impl Resolved {
         let rng = Rng::new(seed);
 
         let bug = spec.bug.as_ref().map(|name| setup::bug(name, system.name())).transpose()?;
-        let (workload, level) = choose_workload(&test, &system, &rng)?;
+        let (mut workload, level) = choose_workload(&test, &system, &rng)?;
         let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
         let spares = setup::spares(spec, &system, nodes, &requested)?;
         if let Some(environment) = &size.environment {
@@ -71,22 +71,26 @@ impl Resolved {
 
         if let (Some(scenario), Some(source)) = (&scenario, &spec.scenario) {
             scenario.check_calls(&workload, &system).map_err(|mistake| source.refuse(&mistake))?;
-        }
-        let is_api = workloads::api::is_api(&workload);
-        let workload = match (&scenario, &spec.operations) {
-            (Some(scenario), _) if !scenario.has_load => without_load(scenario, workload),
-            _ if is_api => workload,
-            (_, Some(given)) => {
-                Operations::of_input(given, clients, nodes + spares)?.replace_generators(workload)
+            if !scenario.has_load {
+                workload = without_load(scenario, workload);
             }
-            (_, None) => bursts::of_seed(workload, spec, &rng),
-        };
+        }
+
         let checks = choose_checks(&test, &system, &workload);
-        let application = ApplicationFacts {
-            operations: custom_operations(&test, &system, workload.name, is_api),
-            own_model: is_api,
-            ..names_of_application(&system, nodes, &checks)?
-        };
+        let mut application = names_of_application(&system, nodes, &checks)?;
+        if workloads::api::is_api(&workload) {
+            // This workload makes its own experiments, whose requests have no names.
+            application.own_model = true;
+            application.operations = test.workload.is_none().then(Vec::new);
+        } else {
+            application.operations = custom_operations(&test, &system, workload.name);
+            workload = match &spec.operations {
+                Some(given) => {
+                    Operations::of_input(given, clients, nodes + spares)?.replace_generators(workload)
+                }
+                None => bursts::of_seed(workload, spec, &rng),
+            };
+        }
 
         let mut spec = with_choices(test.spec, seed, &size);
         spec.first_start = first_start::choose(&spec, &system, &requested, &rng)?;
@@ -323,12 +327,12 @@ fn names_of_application(
 }
 
 /// Returns the names of the operations of a workload, unless it is one of Tribunal or of a Rust program.
-fn custom_operations(test: &Test, system: &SystemSpec, workload: &str, is_api: bool) -> Option<Vec<String>> {
+fn custom_operations(test: &Test, system: &SystemSpec, workload: &str) -> Option<Vec<String>> {
     let rules = Rules::of_system(system).unwrap_or_default();
     match rules.workload(workload) {
         _ if test.workload.is_some() => None,
         Some((_, custom)) => Some(custom.names()),
-        None if workload == NONE || is_api => Some(Vec::new()),
+        None if workload == NONE => Some(Vec::new()),
         None => None,
     }
 }
