@@ -274,11 +274,6 @@ impl MembershipController {
     /// Returns the result of this change if another one begins before it is complete. It is doubtful: the
     /// system may still complete it.
     pub fn superseded(&self, roster: &Roster) -> Injection {
-        self.superseded_result(roster)
-    }
-
-    /// Like [`MembershipController::superseded`], in the type of [`MembershipController::fault_result`].
-    pub fn superseded_result(&self, roster: &Roster) -> Injection {
         self.unfinished(roster, "before the next change")
     }
 

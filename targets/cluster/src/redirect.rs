@@ -26,7 +26,7 @@ impl Retry {
             Retry::RefusalsAtNode => vec![node],
             Retry::Refusals | Retry::All => members(),
         };
-        Redirect { round, repeats_unknown: self == Retry::All, ..Redirect::new(node) }
+        Redirect { visited: vec![node], round, repeats_unknown: self == Retry::All, unknown_reason: None }
     }
 }
 
@@ -56,18 +56,6 @@ impl Redirect {
     /// How long a retrying client waits before the next attempt. An election takes longer, so several
     /// attempts may fail.
     pub const PAUSE: Duration = Duration::from_millis(50);
-
-    /// Creates the state of a call that the client sends to `node` first.
-    pub fn new(node: NodeId) -> Redirect {
-        Redirect { visited: vec![node], round: Vec::new(), repeats_unknown: true, unknown_reason: None }
-    }
-
-    /// Makes the client retry: after the first node it tries the nodes in `round` one after the other, again
-    /// and again.
-    #[must_use]
-    pub fn retrying(self, round: Vec<NodeId>) -> Redirect {
-        Redirect { round, ..self }
-    }
 
     /// Returns the node to which the client sends the call after an attempt with this outcome, and how long
     /// it waits before. `None` if there is no further attempt: then [`Redirect::conclude`] returns the
@@ -136,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_hint_is_followed_to_three_nodes_and_to_none_twice() {
-        let mut redirect = Redirect::new(NodeId(1));
+        let mut redirect = Retry::Never.begin(NodeId(1), || NODES.to_vec());
         assert_eq!(redirect.next(&hint(2)), Some((NodeId(2), Duration::ZERO)));
         assert_eq!(redirect.next(&hint(1)), None);
         assert_eq!(redirect.next(&hint(3)), Some((NodeId(3), Duration::ZERO)));
@@ -147,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_retrying_client_tries_each_node_until_one_answers() {
-        let mut redirect = Redirect::new(NodeId(2)).retrying(NODES.to_vec());
+        let mut redirect = Retry::All.begin(NodeId(2), || NODES.to_vec());
         let unreachable = Outcome::Fail(FailReason::Unreachable);
         assert_eq!(redirect.next(&unreachable), Some((NodeId(3), Redirect::PAUSE)));
         assert_eq!(redirect.conclude(unreachable.clone()), unreachable, "no attempt can have taken effect");
@@ -185,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_client_that_starts_at_another_node_continues_with_the_first_of_the_round() {
-        let mut redirect = Redirect::new(NodeId(9)).retrying(NODES.to_vec());
+        let mut redirect = Retry::All.begin(NodeId(9), || NODES.to_vec());
         assert_eq!(redirect.next(&lost()), Some((NodeId(1), Redirect::PAUSE)));
     }
 }

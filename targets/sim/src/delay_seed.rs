@@ -4,9 +4,7 @@
 //! ones. To find the smallest run with an anomaly, operations are left out one by one, and the rest of the
 //! run should stay as it was.
 
-use crate::Simulation;
 use history::{Rng, Time};
-use protocols::Protocol;
 
 /// The seed from which each random delay is derived, together with the nodes and the time. By default there
 /// is none: then each delay is the next number of its generator, so it depends on all earlier messages.
@@ -34,17 +32,6 @@ impl DelaySeed {
             // times apart, so that adding the link does not give the seed of another time.
             *rng = Rng::new((seed ^ now.0).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(link));
         }
-    }
-}
-
-impl<P: Protocol> Simulation<P> {
-    /// Makes each random delay depend only on the nodes and the time, not on earlier messages. So a run can
-    /// be repeated without some of its operations, to find the smallest one with an anomaly. The seed of the
-    /// delays is derived from `rng`.
-    #[must_use]
-    pub fn with_stable_delays(mut self, rng: &Rng) -> Simulation<P> {
-        self.network.delay_seed = DelaySeed::from_rng(rng);
-        self
     }
 }
 

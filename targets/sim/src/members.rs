@@ -34,9 +34,8 @@ impl<P: Protocol> Simulation<P> {
     pub(crate) fn start_membership_change(&mut self, fault: &Fault) {
         self.read_members();
         if let Some(before) = self.controller.take() {
-            let result = before
-                .result(&self.roster, self.now)
-                .unwrap_or_else(|| before.superseded_result(&self.roster));
+            let result =
+                before.result(&self.roster, self.now).unwrap_or_else(|| before.superseded(&self.roster));
             self.report(ClusterEvent::Injected { fault: before.fault().clone(), result });
         }
         self.change_number += 1;

@@ -3,7 +3,7 @@
 //! They are instantiated here, so that their speed depends on the optimisation level of this crate, and not
 //! on the level of the crates that use it.
 
-use crate::{Conditions, Hardware, Simulation, Tracer};
+use crate::{Conditions, DelaySeed, Hardware, Simulation, Tracer};
 use cluster::{Cluster, Retry};
 use history::Rng;
 use protocols::catalog::{self, Visitor};
@@ -15,8 +15,12 @@ pub struct Setup {
     pub nodes: u16,
     pub spares: u16,
     pub options: Options,
+    /// Makes the network harsher than the seed has drawn it.
     pub conditions: Conditions,
+    /// Makes each random delay depend only on the nodes and the time, not on earlier messages. So a run can
+    /// be repeated without some of its operations, to find the smallest one with an anomaly.
     pub has_stable_delays: bool,
+    /// Lets the run go on if the protocol violates an invariant, so that only clients can notice it.
     pub skips_invariants: bool,
     pub retry: Retry,
     /// `None` if the seed draws the environment.
@@ -32,8 +36,9 @@ pub type Simulator = fn(Setup, &Rng) -> Box<dyn Cluster>;
 
 /// Creates a simulation of the protocol `P`.
 pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn Cluster> {
-    let mut cluster =
-        Simulation::<P>::new(setup.nodes, setup.spares, setup.options, rng).under(setup.conditions);
+    let mut cluster = Simulation::<P>::new(setup.nodes, setup.spares, setup.options, rng);
+    cluster.network.conditions = setup.conditions;
+    cluster.checks_invariants = !setup.skips_invariants;
     cluster.retry = setup.retry;
     if let Some(hardware) = setup.hardware {
         cluster.use_hardware(hardware);
@@ -42,8 +47,10 @@ pub fn simulate<P: Protocol>(setup: Setup, rng: &Rng) -> Box<dyn Cluster> {
         cluster.network.recorded = Some(Vec::new());
     }
     cluster.tracer = setup.tracer;
-    let cluster = if setup.has_stable_delays { cluster.with_stable_delays(rng) } else { cluster };
-    Box::new(if setup.skips_invariants { cluster.without_invariants() } else { cluster })
+    if setup.has_stable_delays {
+        cluster.network.delay_seed = DelaySeed::from_rng(rng);
+    }
+    Box::new(cluster)
 }
 
 /// Returns the simulator of a protocol in the catalogue.

@@ -8,6 +8,7 @@
 //! Each start or stop of a process begins a new *incarnation* of its node. Timers, syncs and boots of an
 //! earlier incarnation are ignored. All randomness comes from the seed, so a run repeats exactly.
 
+use crate::Environment;
 use crate::clock::Clock;
 use crate::event_queue::EventQueue;
 use crate::hardware::Hardware;
@@ -16,7 +17,6 @@ use crate::lock_times::LockTimes;
 use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::trace::Tracer;
-use crate::{Conditions, Environment};
 use cluster::{
     Abilities, Cluster, ClusterEvent, Facts, HarnessError, MembershipController, Readings, Records, Redirect,
     ResourceUsage, Retry, Roster, Zone,
@@ -73,7 +73,7 @@ pub struct Simulation<P: Protocol> {
     arrived_messages: Vec<(MessageKind, NodeId)>,
     /// The protocol's invariants, which are checked after every step of every node.
     invariants: P::Invariants,
-    checks_invariants: bool,
+    pub(crate) checks_invariants: bool,
     violated: bool,
     // Number of events at the current instant.
     events_at_once: u32,
@@ -152,24 +152,6 @@ impl<P: Protocol> Simulation<P> {
             effects: Vec::new(),
             ready: Vec::new(),
         }
-    }
-
-    /// Makes the network harsher than the seed has drawn it.
-    #[must_use]
-    pub fn under(mut self, conditions: Conditions) -> Simulation<P> {
-        self.network.conditions = conditions;
-        self
-    }
-
-    /// Lets the run go on if the protocol violates an invariant, so that only clients can notice it.
-    #[must_use]
-    pub fn without_invariants(self) -> Simulation<P> {
-        Simulation { checks_invariants: false, ..self }
-    }
-
-    /// Returns the environment of this run, such as latencies and clock drift.
-    pub fn environment(&self) -> Environment {
-        self.environment
     }
 
     pub(crate) fn machine(&mut self, node: NodeId) -> &mut Machine<P> {

@@ -85,8 +85,7 @@ impl ChangeInProgress {
                 return self.explain(Injection::Doubtful("the members could not be read".to_owned()));
             }
             if is_known && self.is_superseded() {
-                let unfinished =
-                    self.cluster.members.roster(|roster| self.controller.superseded_result(roster));
+                let unfinished = self.cluster.members.roster(|roster| self.controller.superseded(roster));
                 return self.result().unwrap_or_else(|| self.explain(unfinished));
             }
             if is_known {
