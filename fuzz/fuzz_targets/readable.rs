@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    assert!(!tribunal::fuzzing::readable(bytes).contains(char::is_control));
+    assert!(!runner::report::sequence::readable(bytes).contains(char::is_control));
 });

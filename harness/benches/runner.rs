@@ -2,9 +2,10 @@
 //! workload. Elements are operations.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use runner::run::Test;
+use runner::spec::Target;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::{Target, Test};
 use workloads::Workload;
 
 /// Returns the number of operations of a run.

@@ -2,10 +2,10 @@
 //! The check is included. Elements are virtual seconds, then messages between nodes.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use runner::run::{Simulated, Test};
+use runner::spec::Target;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::run::Simulated;
-use tribunal::{Target, Test};
 
 const VIRTUAL: u64 = 200;
 

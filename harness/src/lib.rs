@@ -38,27 +38,37 @@
 //! `PATH` or in `TRIBUNAL_PROGRAM`. With `default-features = false` the crate builds without the command line
 //! and without SSH.
 
-// Much of the store and the reports is used only by commands.
-#![cfg_attr(not(feature = "cli"), allow(dead_code))]
-
+#[cfg(feature = "cli")]
 mod bench;
 #[cfg(feature = "cli")]
 mod cli;
-pub mod fuzzing;
+mod result;
+mod test;
 
 pub use checkers::Verdict;
 #[cfg(feature = "cli")]
 pub use cli::{args::command, main};
 pub use cluster::HarnessError;
-pub use runner::check::analyze::Analysis;
+pub use result::RunResult;
 pub use runner::check::tally::Tally;
-pub use runner::run::{Reporter, RunResult, Silent, Test};
+pub use runner::run::Reporter;
 pub use runner::spec::{Faults, Target, TestSpec};
-pub use runner::store::clocks::ClockRecord;
-pub use runner::store::observations::Observations;
-pub use runner::store::run_directory::{RunDirectory, TestFile};
-pub use runner::{run, spec};
-pub use {checkers, nemesis, protocols, workloads};
+pub use runner::store::run_directory::RunDirectory;
+pub use test::Test;
+pub use {checkers, protocols, workloads};
+
+/// The types of the fields of [`TestSpec`].
+pub mod spec {
+    pub use linux::disk::DiskModel;
+    pub use live::FirstStart;
+    pub use nemesis::Plan;
+    pub use runner::spec::scenario::Source;
+    pub use runner::spec::suite::SuiteOptions;
+    pub use runner::spec::{
+        Branch, EngineOptions, HostOptions, Input, KubernetesOptions, Operations, Secret, Setting,
+        SimOptions, TxnLength, VmOptions,
+    };
+}
 
 /// Calls, outcomes and histories, and in `formats` the files of other tools.
 pub mod history {

@@ -4,9 +4,9 @@ use crate::simulated::{TestOptions, each_seed, stress_test, tolerated_except};
 use checkers::Verdict;
 use parking_lot::Mutex;
 use protocols::Bug;
+use runner::run::Test;
+use runner::spec::Setting;
 use std::collections::BTreeMap;
-use tribunal::Test;
-use tribunal::spec::Setting;
 
 /// The number of seeds within which a bug must be found.
 const SEEDS: u64 = 100;

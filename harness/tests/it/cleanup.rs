@@ -4,6 +4,7 @@ use crate::containers::static_program;
 use crate::inventory::{Inventory, are_gone, processes_in_namespaces};
 use crate::ssh_hosts::SshHosts;
 use crate::test_program::{ProgramResult, run, tribunal, wait_until};
+use runner::store::clocks::ClockRecord;
 use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -70,8 +71,7 @@ impl FaultyRun {
     /// Returns whether a node has reported the clock offset that was injected.
     fn reports_wrong_clock(&self) -> bool {
         let text = fs::read_to_string(self.store.path().join("latest/clocks.jsonl")).unwrap_or_default();
-        let mut rows =
-            text.lines().filter_map(|line| serde_json::from_str::<tribunal::ClockRecord>(line).ok());
+        let mut rows = text.lines().filter_map(|line| serde_json::from_str::<ClockRecord>(line).ok());
         rows.any(|row| (4_000_000_000..6_000_000_000).contains(&row.ahead_ns))
     }
 

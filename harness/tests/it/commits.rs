@@ -5,7 +5,7 @@ use checkers::{Report, Verdict};
 use history::{FailReason, Outcome};
 use parking_lot::Mutex;
 use protocols::Bug;
-use tribunal::Test;
+use runner::run::Test;
 
 /// Runs the workload `commit` without faults.
 fn commits(protocol: &str, seed: u64) -> Test {

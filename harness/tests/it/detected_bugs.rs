@@ -6,8 +6,8 @@ use crate::workloads::checkable_workloads;
 use history::Rng;
 use protocols::Bug;
 use protocols::catalog::{self, lookup};
+use runner::run::Test;
 use std::time::Duration;
-use tribunal::Test;
 use workloads::{Settings, WORKLOADS};
 
 /// A planted bug that the checkers of a workload find.

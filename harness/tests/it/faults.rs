@@ -10,6 +10,7 @@ use cluster::Cluster;
 use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, Phase, ProcessId, Rng, Time};
 use nemesis::describe;
 use protocols::catalog::PROTOCOLS;
+use runner::run::{Simulated, Test};
 use serde_json::Value;
 use sim::{Setup, built_in};
 use std::collections::BTreeSet;
@@ -17,8 +18,6 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
-use tribunal::Test;
-use tribunal::run::Simulated;
 use workloads::{Context, GeneratorStep, Settings};
 
 /// A short run with these faults.

@@ -289,7 +289,7 @@ fn tribunal(args: &[&str]) -> std::process::Output {
 #[test]
 fn the_clocks_on_the_page_are_read() {
     let lines: Vec<&str> = blocks("json", "clocks").iter().flat_map(|block| block.lines()).collect();
-    let rows: Vec<tribunal::ClockRecord> =
+    let rows: Vec<runner::store::clocks::ClockRecord> =
         lines.iter().map(|line| serde_json::from_str(line).expect("it is a reading")).collect();
     let again: Vec<String> = rows.iter().map(|row| serde_json::to_string(row).unwrap()).collect();
     assert_eq!(again, lines);
@@ -303,7 +303,7 @@ fn a_run_writes_its_test_file_as_documented() {
         tribunal(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1", "--store", place]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let mut test = read(&store.path().join("latest/test.json"));
-    let file: tribunal::TestFile = serde_json::from_value(test.clone()).unwrap();
+    let file: runner::store::run_directory::TestFile = serde_json::from_value(test.clone()).unwrap();
     assert_eq!(file.spec().map(|spec| spec.seed), Some(Some(1)));
     test.as_object_mut().unwrap().remove("spec");
     assert_eq!(field_paths(&test), field_paths(&documented("test")));
@@ -344,7 +344,7 @@ fn operations_and_observations_are_read_as_documented() {
     let operations: tribunal::spec::Operations =
         serde_json::from_value(read("operations")).expect("it is a list of operations");
     assert_eq!(serde_json::to_value(operations).expect("it is JSON"), read("operations"));
-    let observations: tribunal::Observations =
+    let observations: runner::store::observations::Observations =
         serde_json::from_value(read("observations")).expect("they are observations");
     assert_eq!(serde_json::to_value(observations).expect("it is JSON"), read("observations"));
 }

@@ -21,7 +21,7 @@ fn a_test_of_the_library_leaves_what_the_program_leaves() {
     result.assert_valid();
     let words = "test raft --on sim --seed 3 --nemesis kill --time-limit 2s";
     assert_eq!(run(&words.split(' ').collect::<Vec<_>>(), other.path()).code, Some(0));
-    assert_eq!(result.analysis.digest, latest_digest(other.path()));
+    assert_eq!(latest_digest(own.path()), latest_digest(other.path()));
     let files = |store: &Path| {
         let entries = fs::read_dir(store.join("latest")).unwrap().flatten();
         entries.map(|entry| entry.file_name()).collect::<std::collections::BTreeSet<_>>()
@@ -57,7 +57,9 @@ fn a_checker_of_the_user_decides_the_verdict_and_guides_shrinking() {
         workload
     });
     let failed = test.sweep(1..=3).unwrap().unwrap();
-    assert_eq!((failed.verdict(), failed.file.seed), (Verdict::Invalid, 1));
+    assert_eq!(failed.verdict(), Verdict::Invalid);
+    let file = fs::read_to_string(failed.run_directory.path.join("test.json")).unwrap();
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&file).unwrap()["seed"], 1);
     let panic = catch_unwind(AssertUnwindSafe(|| failed.assert_valid())).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.contains("There are too many.") && !message.contains("reproduce:"), "{message}");

@@ -2,10 +2,10 @@
 
 use crate::simulated::{TestOptions, each_seed, stress_test, tolerated_except};
 use history::{Event, History, Op, Phase, Time};
+use runner::run::Test;
+use runner::spec::{Faults, Input};
 use serde_json::json;
 use std::time::Duration;
-use tribunal::spec::Input;
-use tribunal::{Faults, Test};
 
 /// The protocols that serve every key as long as a majority is up. In the others, a key can be on a single
 /// node.

@@ -4,9 +4,9 @@ use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::Verdict;
 use history::{Event, History, NodeId};
 use protocols::catalog::PROTOCOLS;
+use runner::run::Test;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tribunal::Test;
 
 fn damaged_logs(protocol: &str, seed: u64) -> Test {
     // Both rare and frequent faults.

@@ -4,14 +4,14 @@
 use crate::test_program::{json_file, latest_digest, run};
 use history::{Event, Fault, FaultKind, History, Phase, Time};
 use parking_lot::Mutex;
+use runner::run::Test;
+use runner::spec::{Faults, Setting, SimOptions, Target, TestSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tempfile::TempDir;
-use tribunal::spec::{Setting, SimOptions};
-use tribunal::{Faults, Target, Test, TestSpec};
 use workloads::{Context, Generator, GeneratorStep};
 
 /// Returns the history of a valid run of three Raft nodes.

@@ -13,12 +13,12 @@
 use crate::test_program::{data_of_page, page_of_sweep, run};
 use history::{Event, FaultKind, NodeId, TimedEvent};
 use nemesis::{NemesisFile, Plan, Registry};
+use runner::store::observations::Observations;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::Definition;
 use tempfile::TempDir;
-use tribunal::Observations;
 use tribunal::spec::Operations;
 
 fn sample(name: &str) -> PathBuf {

@@ -5,11 +5,10 @@ use history::{Event, Fault, Injection, Phase, Unsynced};
 use parking_lot::Mutex;
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
+use runner::run::{Simulated, Test};
+use runner::spec::{Faults, Input, Target};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tribunal::run::Simulated;
-use tribunal::spec::Input;
-use tribunal::{Faults, Target, Test};
 
 /// Returns a test of one minute of five simulated nodes, under every fault that their protocol documents to
 /// tolerate, in quick succession.

@@ -3,7 +3,7 @@
 use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::Verdict;
 use history::{Event, FailReason, Fault, Outcome, Phase};
-use tribunal::Test;
+use runner::run::Test;
 
 /// Kills these nodes at once and restarts them half a second later.
 fn blackout(seed: u64, of: &str) -> Test {

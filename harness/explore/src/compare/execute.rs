@@ -272,12 +272,15 @@ mod tests {
     use super::*;
     use history::History;
     use runner::run::Silent;
+    use runner::spec::Target;
     use runner::store::result_folder::COMPARISON;
+    use std::time::Duration;
 
     #[test]
     fn an_error_ends_only_its_own_run_and_complete_runs_are_measured() {
         let store = tempfile::tempdir().unwrap();
-        let spec = crate::cli::spec_of_words(&["raft", "--on", "sim", "--time-limit", "3s"]);
+        let spec =
+            TestSpec { on: Target::sim(), time_limit: Duration::from_secs(3), ..TestSpec::new("raft") };
         let runs = |seeds: &[u64]| {
             let run =
                 |seed: &u64| TestSpec { seed: Some(*seed), store: store.path().to_owned(), ..spec.clone() };

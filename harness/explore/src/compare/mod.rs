@@ -15,7 +15,7 @@ mod notes;
 pub mod output;
 pub mod plan;
 pub mod recorded_options;
-mod scenario;
+pub mod scenario;
 mod successes;
 mod timeline;
 mod waiting;

@@ -40,7 +40,7 @@ pub struct ComparePlan {
     /// The comparison without any measurement.
     pub outline: Comparison,
     /// The tests of each cell, row by row.
-    pub(super) tests: Vec<Vec<TestSpec>>,
+    pub tests: Vec<Vec<TestSpec>>,
 }
 
 /// A column with the test of its first seed, which is known to be valid.
@@ -242,49 +242,4 @@ fn prepare(
 fn common_environment(options: &[String]) -> Result<String, HarnessError> {
     let values = values_of(options, "--environment");
     if values.is_empty() { Ok(String::new()) } else { environment::with_files_read(&values.join(",")) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_system_gets_default_faults_that_another_does_not_tolerate() {
-        let store = tempfile::tempdir().unwrap();
-        let prepared = |words: &[&str]| {
-            let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-            let mut parts = words.split(|word| *word == "--").map(owned);
-            let systems = parts.next().unwrap();
-            let test_options = parts.next().unwrap_or_default();
-            let scenarios = vec![RANDOM.to_owned()];
-            let request = CompareOptions {
-                systems,
-                scenarios,
-                axis: None,
-                runs: 3,
-                test_options,
-                store: store.path().to_owned(),
-            };
-            let ComparePlan { outline, tests } = crate::cli::compare::plan(&request).unwrap();
-            let options = outline.options;
-            let notes = outline.notes.concat();
-            let mut lists: Vec<_> =
-                tests.into_iter().flatten().map(|run| run.faults.list().unwrap().to_owned()).collect();
-            lists.dedup();
-            assert!(lists.len() == 1 && options.contains(&lists[0]), "{options:?}: {lists:?}");
-            (lists.remove(0), notes)
-        };
-        let all = "partition,kill,pause,packets";
-        let limit = "kill (viewstamped: only kill:one)";
-        for (words, nemesis, note) in [
-            (&["raft", "multipaxos"][..], all, ""),
-            (&["raft", "viewstamped"], "partition,kill:one,pause,packets", limit),
-            (&["raft", "viewstamped", "--", "--nemesis", "kill"], "kill", ""),
-            (&["raft", "primary-backup-async"], all, "exposed to the same ones: primary-backup-async."),
-        ] {
-            let (chosen, notes) = prepared(words);
-            assert_eq!((chosen.as_str(), notes.is_empty()), (nemesis, note.is_empty()), "{words:?}: {notes}");
-            assert!(notes.contains(note), "{notes}");
-        }
-    }
 }

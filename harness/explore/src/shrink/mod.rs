@@ -55,14 +55,20 @@ const TRIES_OF_MOVED: u64 = 3;
 /// The number of seeds with which the whole run is tried, before it counts as not reproducible.
 const TRIES_OF_WHOLE: u32 = 100;
 
-/// Searches for the smallest run with the first anomaly of `run`, with the default budget of
+/// Searches for the smallest run with the first anomaly of the run in `directory`, with the default budget of
 /// `tribunal shrink`. The result has a directory of its own.
 ///
 /// # Errors
 /// If the run has no anomaly, or it did not occur again.
-pub fn smallest_run(run: &RunResult) -> Result<RunResult, HarnessError> {
-    let doing = format!("shrink {}", run.run_directory.path.display());
-    let shrinker = Shrinker::new(run.test.clone(), &run.file, &run.history, &run.analysis, Limits::default());
+pub fn smallest_run(
+    test: Test,
+    file: &TestFile,
+    history: &History,
+    analysis: &Analysis,
+    directory: &Path,
+) -> Result<RunResult, HarnessError> {
+    let doing = format!("shrink {}", directory.display());
+    let shrinker = Shrinker::new(test, file, history, analysis, Limits::default());
     let mut shrinker = shrinker.map_err(|why| HarnessError::new(&doing, why))?;
     if !shrinker.minimize(|_| {}) {
         let last_error = shrinker.trials.last_error.take();

@@ -171,12 +171,12 @@ fn ordinary_faults(history: &History, registry: &Registry) -> Vec<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
     use history::NodeId;
+    use runner::spec::Target;
 
     /// Returns whether a classic scenario may replace a run of Raft with these nodes and faults.
     fn may_replace(name: &str, nodes: u16, faults: &[&str]) -> bool {
-        let spec = spec_of_words(&["raft", "--on", "sim"]);
+        let spec = TestSpec { on: Target::sim(), ..TestSpec::new("raft") };
         let system = setup::system(&spec).unwrap();
         let signs = Signs { faults: faults.iter().map(ToString::to_string).collect(), ..Signs::default() };
         as_substitute(classics::find(name).unwrap(), &spec, &system, nodes, &signs).is_some()

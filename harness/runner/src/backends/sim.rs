@@ -13,7 +13,6 @@ use systems::SystemSpec;
 
 /// The options of the simulator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SimOptions {
     /// Whether only what clients observe is checked, and not the protocol's invariants.
     pub black_box: bool,

@@ -159,31 +159,37 @@ fn may_be_definition(file: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
+    use crate::spec::Target;
+
+    /// Returns a test of local processes with these values of `--set` and `--client-option`.
+    fn spec(system: &str, set: &[&str], client_option: &[&str]) -> TestSpec {
+        TestSpec {
+            on: Target::Local,
+            set: set.iter().copied().map(Setting::new).collect(),
+            client_option: client_option.iter().copied().map(Setting::new).collect(),
+            ..TestSpec::new(system)
+        }
+    }
 
     #[test]
     fn only_settings_that_could_run_something_need_consent() {
-        let needs = |line: &str| {
-            let words: Vec<&str> = line.split(' ').chain(["--on", "local"]).collect();
-            external_argument(&spec_of_words(&words), Path::new("run"))
-        };
-        for line in [
-            "raft --set election_timeout=30ms",
-            "etcd --set snapshot_count=77 --client-option serializable_reads=true",
-            "consul --set snapshot_interval=\"1s\"",
-            "postgres --client-option isolation=read-committed",
-            "etcd --set scenario=upgrade --set etcd_program=\"etcd-previous\"",
+        for test in [
+            spec("raft", &["election_timeout=30ms"], &[]),
+            spec("etcd", &["snapshot_count=77"], &["serializable_reads=true"]),
+            spec("consul", &["snapshot_interval=\"1s\""], &[]),
+            spec("postgres", &[], &["isolation=read-committed"]),
+            spec("etcd", &["scenario=upgrade", "etcd_program=\"etcd-previous\""], &[]),
         ] {
-            assert_eq!(needs(line), None, "{line}");
+            assert_eq!(external_argument(&test, Path::new("run")), None, "{test:?}");
         }
-        for line in [
-            "etcd --set snapshot_count=7;reboot",
-            "etcd --set scenario=upgrade --set etcd_program=\"reboot\"",
-            "spark --set java=-javaagent:a.jar",
-            "consul --set snapshot_interval=$(reboot)",
-            "etcd --client-option tls.key=/etc/key.pem",
+        for test in [
+            spec("etcd", &["snapshot_count=7;reboot"], &[]),
+            spec("etcd", &["scenario=upgrade", "etcd_program=\"reboot\""], &[]),
+            spec("spark", &["java=-javaagent:a.jar"], &[]),
+            spec("consul", &["snapshot_interval=$(reboot)"], &[]),
+            spec("etcd", &[], &["tls.key=/etc/key.pem"]),
         ] {
-            assert!(needs(line).is_some(), "{line}");
+            assert!(external_argument(&test, Path::new("run")).is_some(), "{test:?}");
         }
     }
 }

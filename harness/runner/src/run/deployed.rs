@@ -188,16 +188,20 @@ fn store_error(files: &mut RunFiles, error: HarnessError, reporter: &mut dyn Rep
 
 #[cfg(test)]
 mod tests {
-    use crate::run::Test;
+    use crate::run::{Test, program};
+    use crate::spec::{Setting, Target};
     use std::fs;
 
     #[test]
     fn the_configuration_has_no_password_and_an_unused_run_leaves_no_directory() {
         let store = tempfile::tempdir().unwrap();
-        let place = store.path().join("new/store");
-        let words = ["postgres", "--on", "local", "--nemesis", "none", "--store"];
-        let words = [&words[..], &[place.to_str().unwrap(), "--client-option", "password=sesame"]].concat();
-        let test = Test::from(crate::cli::spec_of_words(&words)).prepare().unwrap();
+        // No node starts, so any program will do.
+        program::use_own();
+        let test = Test::new("postgres").on(Target::Local).nemesis("none").with(|spec| {
+            spec.store = store.path().join("new/store");
+            spec.client_option = vec![Setting::new("password=sesame")];
+        });
+        let test = test.prepare().unwrap();
         assert!(test.directory().is_dir());
         let written = serde_json::to_string(&test.test_file()).unwrap();
         assert!(written.contains("\"password=…\"") && !written.contains("sesame"), "{written}");

@@ -11,7 +11,6 @@ use crate::store::run_directory::{RunDirectory, TestFile};
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
 use history::{History, Time};
-use std::fmt::{self, Display, Formatter};
 use std::sync::atomic::AtomicBool;
 
 /// Follows a run. By default each method does nothing.
@@ -43,8 +42,7 @@ pub struct Silent;
 
 impl Reporter for Silent {}
 
-/// A run that has ended, with its verdict. It is displayed as `tribunal test` prints it.
-#[non_exhaustive]
+/// A run that has ended, with its verdict.
 pub struct RunResult {
     /// The test, with all that its seed has chosen filled in.
     pub test: Test,
@@ -100,15 +98,6 @@ impl RunResult {
         decision(&self.analysis.reports, self.verdict())
     }
 
-    /// Fails a test unless the run is valid and the harness had no error.
-    ///
-    /// # Panics
-    /// In that case, with the explanation and the path of the report page.
-    #[track_caller]
-    pub fn assert_valid(&self) {
-        assert!(self.verdict() == Verdict::Valid && self.failure.is_none(), "{self}");
-    }
-
     /// Writes the results into the run directory.
     pub fn write(&mut self) -> Result<(), HarnessError> {
         self.write_with(&AtomicBool::new(false), |_| {})
@@ -154,14 +143,4 @@ fn decision(reports: &[Report], verdict: Verdict) -> Option<(&str, &str)> {
 pub(super) fn reason(reports: &[Report], verdict: Verdict) -> Option<String> {
     let (checker, what) = decision(reports, verdict)?;
     Some(crate::check::signs::title(checker, what))
-}
-
-impl Display for RunResult {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.summary())?;
-        if let Some(error) = &self.failure {
-            writeln!(f, "error:      {error}")?;
-        }
-        Ok(())
-    }
 }

@@ -15,7 +15,6 @@ use std::sync::atomic::AtomicBool;
 
 /// The result of a simulated run that left no files.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Simulated {
     /// The worst verdict of the checkers.
     pub verdict: Verdict,

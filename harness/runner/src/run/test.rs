@@ -14,10 +14,8 @@ use workloads::{Settings, Workload};
 
 type MakeWorkload = dyn Fn(&Settings, Rng) -> Workload + Send + Sync;
 
-/// A test: a system, a workload with its checkers, and faults. It can be cloned, changed, and run any number
-/// of times.
-///
-/// The methods set the most common options; [`Test::spec`] has all of them.
+/// A test: a system, a workload with its checkers, and faults. Users of the library get it wrapped, as
+/// `tribunal::Test`.
 #[derive(Clone)]
 pub struct Test {
     /// The description of the test.
@@ -113,12 +111,7 @@ impl Test {
         Test { workload: Some(Arc::new(make)), ..self }
     }
 
-    /// Uses a client of your own with real nodes. `connect` opens a connection to the node that serves
-    /// clients at an address, and returns the function that executes a call on it.
-    ///
-    /// Each connection has a thread, so both may block. A call that takes longer than the timeout, or returns
-    /// an error, has an unknown outcome, and its connection is not used again. Never retry a call that may
-    /// have taken effect.
+    /// Uses the user's client with real nodes. `connect` opens a connection, which gets a thread.
     #[must_use]
     pub fn own_client<C>(self, connect: impl Fn(SocketAddr) -> io::Result<C> + Send + Sync + 'static) -> Test
     where

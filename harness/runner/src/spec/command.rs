@@ -243,78 +243,10 @@ impl Words {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
-
-    fn parsed(words: &[&str]) -> TestSpec {
-        spec_of_words(&words[1..])
-    }
-
-    /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
-    const LINES: [&str; 11] = [
-        "raft",
-        "raft --scenario old-leader-reads --environment three-regions --environment sync=2ms --reads 99.5%",
-        "raft --on docker --compose compose.yaml --step 7:request:lose --services a,b --suite-interval 3s --suite-baseline 9;1,2;t -- true",
-        "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
-        "etcd --on kubernetes --namespace a --selector app=etcd",
-        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix --first-start synced --processors 3 --strike 1s:hold,2s:kill@held",
-        "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
-         --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \
-         --time-limit 90s --nemesis-interval 1500ms --timeout 2s --late-answers 5s --nemesis partition:ring,kill@new-leader \
-         --bug stale-local-reads --snapshot-every 50 --black-box --no-heal --fail-fast=false --allow-missing \
-         --store a␣place/b --time-budget 5m --keep-data",
-        // With --swarm or a scenario, defaults must be repeated too.
-        "raft --nemesis-file it's␣mine.toml --swarm --fail-fast --concurrency 2n --timeout 1s --lease 500ms \
-         --nemesis-interval 5s --rate 200 --time-limit 30s",
-        "./kv.toml --client-option isolation=serializable --on docker --image kv:latest --set a=b␣c",
-        "raft --on docker --docker-command podman --static-binary /opt/tribunal --containers a,b,c --plan \
-         plan.json --operations operations.json",
-        "raft --on ssh --hosts hosts --ssh-user me --ssh-port 2222 --ssh-config ssh.conf --key id \
-         --known-hosts known --accept-new-hosts --sudo --remote-dir /srv/x",
-    ];
-
-    #[test]
-    fn every_option_is_repeated_with_the_same_meaning() {
-        let mut repeated = Vec::new();
-        for line in LINES {
-            let words: Vec<String> =
-                format!("test {line}").split(' ').map(|word| word.replace('␣', " ")).collect();
-            let words: &[&str] = &words.iter().map(String::as_str).collect::<Vec<_>>();
-            let args = parsed(words);
-            let secret = [&words[..2], &["--password", "open sesame"], &words[2..]].concat();
-            let mut repeated_words = super::words(&args);
-            assert!(!super::words(&parsed(&secret)).iter().any(|word| word.contains("sesame")));
-            let parsed_again = parsed(&repeated_words.iter().map(String::as_str).collect::<Vec<_>>());
-            assert_eq!(parsed_again, args, "{repeated_words:?}");
-            repeated.append(&mut repeated_words);
-        }
-        let command = crate::cli::args::command();
-        let test = command.find_subcommand("test").unwrap();
-        let options = test.get_arguments().filter_map(|option| option.get_long());
-        for option in
-            options.filter(|option| !matches!(*option, "help" | "json" | "password" | "quiet" | "dry-run"))
-        {
-            let there = |word: &String| {
-                word.strip_prefix("--").map(|word| word.split('=').next()) == Some(Some(option))
-            };
-            assert!(repeated.iter().any(there), "--{option} is missing in LINES or in the repeated command");
-        }
-    }
-
-    #[test]
-    fn the_options_of_targets_keep_the_places_that_they_have_in_stored_runs() {
-        for line in [
-            "test raft --on sim --retry --snapshot-every 50 --black-box --no-heal --fail-fast=true",
-            "test raft --on vm --no-heal --fail-fast=true --kernel linux --delay-threads",
-        ] {
-            let stored: Vec<&str> = line.split(' ').collect();
-            let spec = TestSpec { store: crate::spec::STORE.into(), ..parsed(&stored) };
-            assert_eq!(super::words(&spec), stored);
-        }
-    }
 
     #[test]
     fn quoted_words_are_parsed_unchanged_by_a_shell() {
-        let words = super::words(&parsed(&["test", "raft", "--plan", "it's a plan; $HOME"]));
+        let words = ["test", "raft", "--plan", "it's a plan; $HOME"].map(str::to_owned);
         let script = format!("printf '%s\\n' {}", quote_for_shell(&words));
         let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), words);

@@ -67,12 +67,15 @@ pub fn choose(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
     use crate::spec::{Faults, Input, setup};
     use FirstStart::{Synced, Unsynced};
 
-    fn spec(line: &str) -> TestSpec {
-        spec_of_words(&line.split(' ').collect::<Vec<_>>())
+    fn spec(system: &str, faults: &str) -> TestSpec {
+        TestSpec { faults: Faults::List(faults.to_owned()), ..TestSpec::new(system) }
+    }
+
+    fn synced(system: &str) -> TestSpec {
+        TestSpec { first_start: Some(Synced), ..spec(system, "crash") }
     }
 
     /// Returns for how many of 100 seeds the first start is synced, and for how many unsynced.
@@ -87,19 +90,22 @@ mod tests {
 
     #[test]
     fn most_seeds_sync_the_first_start_unless_the_user_decides() {
-        for line in ["etcd --nemesis crash", "etcd --nemesis all"] {
-            assert!(matches!(counts(&spec(line)), Ok([70..=90, 10..=30])), "{line}");
+        for faults in ["crash", "all"] {
+            assert!(matches!(counts(&spec("etcd", faults)), Ok([70..=90, 10..=30])), "{faults}");
         }
-        assert_eq!(counts(&spec("etcd --nemesis crash --first-start synced")).unwrap(), [100, 0]);
+        assert_eq!(counts(&synced("etcd")).unwrap(), [100, 0]);
 
         let plan = Input::Text { file: "plan.json".into(), text: r#"[["1s", "crash:n1"]]"#.to_owned() };
-        assert_eq!(counts(&TestSpec { faults: Faults::Plan(plan), ..spec("etcd") }).unwrap(), [0, 100]);
+        assert_eq!(
+            counts(&TestSpec { faults: Faults::Plan(plan), ..TestSpec::new("etcd") }).unwrap(),
+            [0, 100]
+        );
     }
 
     #[test]
     fn only_power_cuts_of_servers_have_the_choice() {
-        assert_eq!(counts(&spec("etcd --nemesis kill,disk")).unwrap(), [0, 0]);
-        assert_eq!(counts(&spec("raft --nemesis crash")).unwrap(), [0, 0]);
-        assert!(counts(&spec("raft --nemesis crash --first-start synced")).is_err());
+        assert_eq!(counts(&spec("etcd", "kill,disk")).unwrap(), [0, 0]);
+        assert_eq!(counts(&spec("raft", "crash")).unwrap(), [0, 0]);
+        assert!(counts(&synced("raft")).is_err());
     }
 }

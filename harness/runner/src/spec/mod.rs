@@ -78,7 +78,6 @@ pub const STORE: &str = "store";
 /// What is `None` gets a default, or with `swarm` a value that the seed chooses. The result of a run has the
 /// description with these choices filled in.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TestSpec {
     /// The system under test: a name such as `raft` or `etcd`, or the path of a definition.
     pub system: String,
@@ -422,29 +421,11 @@ fn refuse(option: &str, why: &str) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
-
-    #[test]
-    fn the_defaults_are_those_of_the_command_line() {
-        assert_eq!(TestSpec::new("raft"), spec_of_words(&["raft"]));
-    }
-
-    #[test]
-    fn a_test_is_serialised_whole_but_without_its_passwords() {
-        let words =
-            "etcd --on ssh --hosts h --password sesame --set admin_password=sesame --set a=1 --key-dist zipf";
-        let spec = spec_of_words(&words.split(' ').collect::<Vec<_>>());
-        let text = serde_json::to_string(&spec).unwrap();
-        assert!(!text.contains("sesame") && !format!("{spec:?}").contains("sesame"), "{text}");
-        let read: TestSpec = serde_json::from_str(&text).unwrap();
-        assert_eq!(command::words(&read), passwords::hide(&command::words(&spec)));
-        assert_eq!(serde_json::from_str::<TestSpec>(&spec.to_json_with_passwords().unwrap()).unwrap(), spec);
-    }
 
     #[test]
     fn listed_operations_and_faults_are_repeated_without_branches() {
-        let spec = spec_of_words(&["raft", "--on", "sim", "--branch", "5s:1,7s:2"]);
-        assert_eq!(spec.branch.len(), 2);
+        let branch = vec![Branch { at: Duration::from_secs(5), seed: 1 }];
+        let spec = TestSpec { branch, ..TestSpec::new("raft") };
         assert!(spec.following(Operations::default(), Faults::Default).branch.is_empty());
     }
 }

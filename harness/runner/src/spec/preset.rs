@@ -200,42 +200,6 @@ mod tests {
     }
 
     #[test]
-    fn a_given_option_stays_also_if_it_is_the_default() {
-        let of =
-            |spec| drawn(spec, "single", 1).map(|it| (it.rate == 200.0, it.time_limit.as_secs())).unwrap();
-        let typed = |words: &[&str]| crate::cli::spec_of_words(&[&["a"], words].concat());
-        assert_eq!(of(typed(&[])), (false, 5));
-        assert_eq!(of(typed(&["--rate", "200"])), (true, 5));
-        assert_eq!(of(typed(&["--time-limit=0.5m"])), (false, 30));
-        assert_eq!(of(crate::Test::new("a").time_limit(DEFAULT_TIME_LIMIT).spec), (false, 30));
-
-        // Sweeps, virtual machines and replays get the test as JSON.
-        let stored = serde_json::to_string(&typed(&["--rate", "200", "--time-limit", "30s"])).unwrap();
-        assert_eq!(of(serde_json::from_str(&stored).unwrap()), (true, 30));
-    }
-
-    #[test]
-    fn the_repeated_command_gives_the_same_test_whichever_default_was_given() {
-        let text = "name = 'a'
-            settings.scenario = 'all'
-            process = [{ name = 'a', start = ['a'] }]
-            [[scenario]]
-            name = 'all'
-            options = { rate = 9, concurrency = 3, timeout = '5s', time_limit = '2s', nemesis_interval = '1s' }";
-        let system = SystemSpec::Defined(Arc::new(Definition::parse(text, None).unwrap()));
-        let test = |words: &[&str]| draw(crate::cli::spec_of_words(words), &system, 1).unwrap();
-
-        for given in
-            ["--rate=200", "--concurrency=2n", "--timeout=1s", "--time-limit=30s", "--nemesis-interval=5s"]
-        {
-            let first = test(&["a", given]);
-            assert_ne!(first, test(&["a"]), "{given}");
-            let repeated = crate::spec::command::words(&first);
-            assert_eq!(test(&Vec::from_iter(repeated[1..].iter().map(String::as_str))), first, "{given}");
-        }
-    }
-
-    #[test]
     fn mistakes_are_named_and_a_sweep_leaves_out_what_cannot_run() {
         let error = |name| drawn(TestSpec::new("a"), name, 1).unwrap_err().to_string();
         assert!(
@@ -250,13 +214,11 @@ mod tests {
     #[test]
     fn each_workload_gets_only_those_options_of_its_scenario_that_it_has() {
         let has_keys = |workload: &str| {
-            let spec = crate::cli::spec_of_words(&[
-                "postgres",
-                "--set",
-                "scenario=contended",
-                "--workload",
-                workload,
-            ]);
+            let spec = TestSpec {
+                set: vec![Setting::new("scenario=contended")],
+                workload: Some(workload.to_owned()),
+                ..TestSpec::new("postgres")
+            };
             let spec = draw(spec.clone(), &setup::system(&spec).unwrap(), 1).unwrap();
             (spec.keys.is_some(), spec.txn_length.is_some())
         };

@@ -288,19 +288,21 @@ fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
+    use crate::spec::{Target, VmOptions};
     use std::collections::BTreeSet;
 
-    fn drawn(options: &[&str], seed: u64) -> TestSpec {
-        let target: &[&str] = if options.contains(&"--on") { &[] } else { &["--on", "sim"] };
-        let args = spec_of_words(&[&["raft"], target, options].concat());
-        let system = setup::system(&args).unwrap();
-        draw(args, &system, seed)
+    fn swarm(on: Target) -> TestSpec {
+        TestSpec { on, swarm: true, ..TestSpec::new("raft") }
+    }
+
+    fn drawn(spec: TestSpec, seed: u64) -> TestSpec {
+        let system = setup::system(&spec).unwrap();
+        draw(spec, &system, seed)
     }
 
     #[test]
     fn seeds_differ_in_everything_that_was_left_open() {
-        let all: Vec<TestSpec> = (0..200).map(|seed| drawn(&["--swarm"], seed)).collect();
+        let all: Vec<TestSpec> = (0..200).map(|seed| drawn(swarm(Target::sim()), seed)).collect();
         let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
         assert!(different(|args| format!("{:?}", args.workload)) > 10);
         assert_eq!(different(|args| args.concurrency().to_owned()), 4);
@@ -311,27 +313,31 @@ mod tests {
         assert_eq!(different(|args| args.retry.to_string()), 2);
         assert_eq!(different(|args| format!("{:?}", args.on)), 6);
         assert_eq!(different(|args| args.delay_threads.to_string()), 1, "not in the simulator");
-        assert_eq!(drawn(&["--swarm"], 7), drawn(&["--swarm"], 7));
+        assert_eq!(drawn(swarm(Target::sim()), 7), drawn(swarm(Target::sim()), 7));
         let delays: BTreeSet<bool> =
-            (0..20).map(|seed| drawn(&["--swarm", "--on", "vm"], seed).delay_threads).collect();
+            (0..20).map(|seed| drawn(swarm(Target::Vm(VmOptions::default())), seed).delay_threads).collect();
         assert_eq!(delays.len(), 2);
-        assert!((0..50).all(|seed| drawn(&["--swarm", "--on", "local"], seed).timeout() >= DEFAULT_TIMEOUT));
+        assert!((0..50).all(|seed| drawn(swarm(Target::Local), seed).timeout() >= DEFAULT_TIMEOUT));
     }
 
     #[test]
     fn given_options_are_kept_and_nothing_is_drawn_without_swarm() {
         // Also those that equal their defaults.
-        for (clients, timeout) in [("7", "2s"), ("2n", "1s")] {
-            let given = ["--swarm", "--workload", "append", "--keys", "5", "--concurrency", clients];
+        for (clients, timeout) in [("7", Duration::from_secs(2)), ("2n", DEFAULT_TIMEOUT)] {
+            let given = TestSpec {
+                workload: Some("append".to_owned()),
+                keys: Some(5),
+                concurrency: Some(clients.to_owned()),
+                timeout: Some(timeout),
+                ..swarm(Target::sim())
+            };
             for seed in 0..50 {
-                let args = drawn(&[&given[..], &["--timeout", timeout]].concat(), seed);
+                let args = drawn(given.clone(), seed);
                 assert_eq!((args.workload.as_deref(), args.keys), (Some("append"), Some(5)));
-                assert_eq!(
-                    (args.concurrency(), format!("{:?}", args.timeout())),
-                    (clients, timeout.to_owned())
-                );
+                assert_eq!((args.concurrency(), args.timeout()), (clients, timeout));
             }
         }
-        assert_eq!(drawn(&[], 3), drawn(&[], 4));
+        let plain = TestSpec { on: Target::sim(), ..TestSpec::new("raft") };
+        assert_eq!(drawn(plain.clone(), 3), drawn(plain, 4));
     }
 }

@@ -212,13 +212,17 @@ fn make_portable(target: &mut Target) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
+    use crate::spec::{EngineOptions, VmOptions};
 
     #[test]
     fn a_target_keeps_the_options_that_another_machine_can_use() {
-        let on = |line: &str| spec_of_words(&line.split(' ').collect::<Vec<_>>()).on;
-        let mut target =
-            on("etcd --on vm --image etcd:3 --kernel linux --docker-command podman --static-binary t");
+        let engine = EngineOptions {
+            command: "podman".to_owned(),
+            program: Some("t".into()),
+            image: Some("etcd:3".to_owned()),
+            ..EngineOptions::default()
+        };
+        let mut target = Target::Vm(VmOptions { kernel: Some("linux".into()), engine });
         assert_eq!(make_portable(&mut target), ["--docker-command", "--static-binary", "--kernel"]);
 
         let engine = target.engine().unwrap();

@@ -10,6 +10,8 @@ mod spec;
 pub mod targets;
 mod test;
 pub mod test_options;
+#[cfg(test)]
+mod tests;
 pub mod typed;
 pub mod without_effect;
 

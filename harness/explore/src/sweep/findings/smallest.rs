@@ -237,8 +237,9 @@ fn first_cheap(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::sweep_plan;
     use crate::sweep::directory;
+    use crate::sweep::plan::{Specs, SweepPlan};
+    use runner::spec::Target;
     use serde_json::json;
     use std::cell::RefCell;
     use std::sync::atomic::AtomicUsize;
@@ -257,9 +258,12 @@ mod tests {
     fn opened(is_interrupted: bool) -> (Vec<String>, usize, usize) {
         let local = json!({"systems": ["raft"], "options": ["--on", "local"]});
         let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}, local]});
-        let plan = serde_json::from_value(json!({"suite": suite, "shard": [0, 1]})).unwrap();
+        let plan: SweepPlan = serde_json::from_value(json!({"suite": suite, "shard": [0, 1]})).unwrap();
         let store = tempfile::tempdir().unwrap();
-        let sweep = sweep_plan::open(directory::create(store.path(), &plan).unwrap(), &plan).unwrap();
+        let specs = [Target::sim(), Target::Local].map(|on| Ok(TestSpec { on, ..TestSpec::new("raft") }));
+        let specs = plan.combinations().zip(specs).collect();
+        let directory = directory::create(store.path(), &plan).unwrap();
+        let sweep = Sweep::open(directory, &plan, specs, Specs::new()).unwrap();
 
         let results =
             [("sim", "1", "a"), ("local", "1", "b"), ("sim", "2", "c")].map(|(target, seed, name)| {

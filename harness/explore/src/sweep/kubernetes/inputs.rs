@@ -190,19 +190,19 @@ fn memory_mib(target: Properties) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::spec_of_words;
+    use runner::spec::VmOptions;
 
     #[test]
     fn a_pod_gets_only_the_rights_and_the_memory_that_its_target_needs() {
-        for (target, expected) in [
-            ("sim", (Rights::None, 256)),
-            ("local", (Rights::None, 1024)),
-            ("netns", (Rights::Namespaces, 1024)),
-            ("auto", (Rights::Namespaces, 1024)),
-            ("vm", (Rights::None, 4096)),
+        for (on, expected) in [
+            (Target::sim(), (Rights::None, 256)),
+            (Target::Local, (Rights::None, 1024)),
+            (Target::Netns, (Rights::Namespaces, 1024)),
+            (Target::Auto, (Rights::Namespaces, 1024)),
+            (Target::Vm(VmOptions::default()), (Rights::None, 4096)),
         ] {
-            let spec = spec_of_words(&["raft", "--on", target]);
-            assert_eq!((rights(&spec), memory_mib(spec.on.properties())), expected, "{target}");
+            let spec = TestSpec { on, ..TestSpec::new("raft") };
+            assert_eq!((rights(&spec), memory_mib(spec.on.properties())), expected, "{}", spec.on.name());
         }
     }
 }

@@ -8,7 +8,6 @@ use systems::SystemSpec;
 
 /// The options that select the container engine, the image and any existing containers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct EngineOptions {
     /// The command of the container engine.
     pub command: String,

@@ -14,7 +14,6 @@ pub const IMAGE_VARIABLE: &str = "TRIBUNAL_IMAGE";
 
 /// The options of pods.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KubernetesOptions {
     /// The context of `kubectl`, instead of its current one.
     pub context: Option<String>,

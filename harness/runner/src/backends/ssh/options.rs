@@ -13,7 +13,6 @@ pub const SSH_PASSWORD_VARIABLE: &str = "TRIBUNAL_SSH_PASSWORD";
 
 /// The options of nodes on other hosts. What is `None` comes from the configuration of OpenSSH.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HostOptions {
     /// The file that lists the hosts.
     pub hosts: Option<PathBuf>,

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 
 /// The options of a virtual machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct VmOptions {
     /// The kernel; `None` for the one that `TRIBUNAL_KERNEL` names, or else the newest one in `/boot`.
     pub kernel: Option<PathBuf>,

@@ -1,5 +1,4 @@
 use super::*;
-use crate::cli::spec_of_words;
 use crate::spec::{Faults, Input};
 use cluster::Abilities;
 use history::{FaultKind, MessageKind};
@@ -7,21 +6,28 @@ use nemesis::Need;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-fn planned_with(args: &[&str]) -> Result<PlannedFaults, HarnessError> {
-    planned_for("raft", args, 1)
+fn with_faults(system: &str, faults: &str) -> TestSpec {
+    TestSpec { faults: list(faults), ..TestSpec::new(system) }
 }
 
-fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, HarnessError> {
-    let args = spec_of_words(&[&[system], args].concat());
+fn swarm(spec: TestSpec) -> TestSpec {
+    TestSpec { swarm: true, ..spec }
+}
+
+fn planned_with(faults: &str) -> Result<PlannedFaults, HarnessError> {
+    planned_for(&with_faults("raft", faults), 1)
+}
+
+fn planned_for(spec: &TestSpec, seed: u64) -> Result<PlannedFaults, HarnessError> {
     let mut faults: BTreeMap<history::FaultKind, _> =
         FaultKind::BASIC.into_iter().map(|kind| (kind, Ok(()))).collect();
     faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
     let support = Abilities { faults, ..Abilities::default() };
 
-    let system = systems::find(system)?;
+    let system = systems::find(&spec.system)?;
     let rng = Rng::new(seed);
-    let requested = RequestedFaults::parse(&args, &system, 5, &rng)?;
-    FaultPlanner { spec: &args, system: &system, nodes: 5, support: &support }.plan(&requested, &rng)
+    let requested = RequestedFaults::parse(spec, &system, 5, &rng)?;
+    FaultPlanner { spec, system: &system, nodes: 5, support: &support }.plan(&requested, &rng)
 }
 
 fn requested(faults: Faults) -> RequestedFaults {
@@ -39,32 +45,33 @@ fn file(text: &str) -> Faults {
 
 #[test]
 fn no_fault_is_planned_for_the_leader_of_a_system_that_reports_none() {
-    let count = |system, args: &[&str], word| {
-        let plans =
-            (0..tiers::scaled(12, 50)).map(|seed| format!("{:?}", planned_for(system, args, seed).unwrap()));
+    let count = |system: &str, swarm: bool, word: &str| {
+        let spec = TestSpec { swarm, ..TestSpec::new(system) };
+        let plans = (0..tiers::scaled(12, 50)).map(|seed| format!("{:?}", planned_for(&spec, seed).unwrap()));
         plans.filter(|plan| plan.contains(word)).count()
     };
-    for (args, word) in [(&[][..], "Primaries"), (&["--swarm"], "Primaries"), (&["--swarm"], "NewLeader")] {
-        assert!(count("etcd", args, word) > 0, "{args:?} {word}");
-        assert_eq!(count("nats", args, word), 0, "{args:?} {word}");
+    for (is_swarm, word) in [(false, "Primaries"), (true, "Primaries"), (true, "NewLeader")] {
+        assert!(count("etcd", is_swarm, word) > 0, "{is_swarm} {word}");
+        assert_eq!(count("nats", is_swarm, word), 0, "{is_swarm} {word}");
     }
     for fault in ["kill:primaries", "pause@new-leader"] {
-        planned_for("etcd", &["--nemesis", fault], 1).unwrap();
-        let refused = planned_for("nats", &["--nemesis", fault], 1).unwrap_err().to_string();
+        planned_for(&with_faults("etcd", fault), 1).unwrap();
+        let refused = planned_for(&with_faults("nats", fault), 1).unwrap_err().to_string();
         assert!(refused.contains(fault) && refused.contains("do not report"), "{refused}");
     }
 }
 
 #[test]
 fn unsupported_faults_are_refused_without_allow_missing() {
-    let refused = planned_with(&["--nemesis", "kill,crash"]).unwrap_err().to_string();
+    let refused = planned_with("kill,crash").unwrap_err().to_string();
     assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
-    let asked_for = planned_with(&["--nemesis", "kill,crash", "--allow-missing"]).unwrap();
+    let lenient = TestSpec { allow_missing: true, ..with_faults("raft", "kill,crash") };
+    let asked_for = planned_for(&lenient, 1).unwrap();
     assert_eq!(asked_for.kinds, [FaultKind::Kill]);
     assert_eq!(asked_for.missing.get(&FaultKind::Crash).map(String::as_str), Some("no power switch"));
     assert!(asked_for.plan.0.iter().all(|step| step.action.kind() == FaultKind::Kill));
     assert!(!asked_for.plan.0.is_empty());
-    let all = planned_with(&["--nemesis", "all"]).unwrap();
+    let all = planned_with("all").unwrap();
     let can: Vec<FaultKind> = FaultKind::BASIC
         .into_iter()
         .filter(|kind| ![FaultKind::Crash, FaultKind::Damage].contains(kind))
@@ -77,18 +84,14 @@ fn unsupported_faults_are_refused_without_allow_missing() {
 
 #[test]
 fn all_faults_may_coincide_and_are_still_those_that_the_system_tolerates() {
-    let kinds = |list| planned_for("gossip", &["--nemesis", list], 1).unwrap().kinds;
+    let kinds = |list| planned_for(&with_faults("gossip", list), 1).unwrap().kinds;
     assert_eq!(kinds("all,together"), kinds("all"));
-    assert_ne!(
-        kinds("all"),
-        planned_with(&["--nemesis", "all"]).unwrap().kinds,
-        "gossip does not tolerate all of them"
-    );
+    assert_ne!(kinds("all"), planned_with("all").unwrap().kinds, "gossip does not tolerate all of them");
 }
 
 #[test]
 fn a_misspelt_fault_is_refused_with_the_one_that_was_meant() {
-    let refused = planned_with(&["--nemesis", "kill,member"]).unwrap_err().to_string();
+    let refused = planned_with("kill,member").unwrap_err().to_string();
     assert!(refused.contains("\"member\" (did you mean \"members\"?); known: partition"), "{refused}");
 }
 
@@ -143,25 +146,27 @@ fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
     let planner = FaultPlanner { spec: &spec, system: &system, nodes: 5, support: &support };
     let from_file = planner.plan(&RequestedFaults::parse(&spec, &system, 5, &rng).unwrap(), &rng).unwrap();
 
-    let typed = planned_with(&["--nemesis", faults]).unwrap();
+    let typed = planned_with(faults).unwrap();
     assert!(from_file.order.paced && from_file.plan.0.len() > 6);
     assert_eq!((from_file.plan, from_file.nemesis), (typed.plan, typed.nemesis));
 }
 
 #[test]
 fn faults_on_unknown_nodes_are_refused() {
-    let refused = planned_with(&["--nemesis", "pause:n6"]).unwrap_err().to_string();
+    let refused = planned_with("pause:n6").unwrap_err().to_string();
     assert!(refused.contains("n6 is not in a cluster of 5 nodes"), "{refused}");
 }
 
 #[test]
 fn a_swarm_equals_the_faults_that_it_chose() {
-    let swarm = planned_with(&["--swarm"]).unwrap();
-    let interval = format!("{}ms", swarm.interval.as_millis());
-    let typed = planned_with(&["--nemesis", &swarm.nemesis, "--nemesis-interval", &interval]).unwrap();
-    assert_eq!(typed.plan, swarm.plan);
-    assert!(!swarm.basic_kinds().contains(&FaultKind::Crash), "the target does not support crashes");
-    let fixed = planned_with(&["--swarm", "--nemesis", "kill,pause", "--nemesis-interval", "3s"]).unwrap();
+    let drawn = planned_for(&swarm(TestSpec::new("raft")), 1).unwrap();
+    let typed = TestSpec { nemesis_interval: Some(drawn.interval), ..with_faults("raft", &drawn.nemesis) };
+    assert_eq!(planned_for(&typed, 1).unwrap().plan, drawn.plan);
+    assert!(!drawn.basic_kinds().contains(&FaultKind::Crash), "the target does not support crashes");
+
+    let nemesis_interval = Some(Duration::from_secs(3));
+    let fixed = TestSpec { nemesis_interval, ..with_faults("raft", "kill,pause") };
+    let fixed = planned_for(&swarm(fixed), 1).unwrap();
     assert_eq!(fixed.interval, Duration::from_secs(3));
     let among = [FaultKind::Kill, FaultKind::Pause];
     assert!(fixed.basic_kinds().iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
@@ -169,16 +174,15 @@ fn a_swarm_equals_the_faults_that_it_chose() {
 
 #[test]
 fn a_swarm_without_partitions_has_no_tour_and_can_be_repeated() {
-    let drawn = |seed| {
-        planned_for("raft", &["--swarm", "--nemesis", "partition,kill,pause,tour"], seed).unwrap().nemesis
-    };
+    let drawn =
+        |seed| planned_for(&swarm(with_faults("raft", "partition,kill,pause,tour")), seed).unwrap().nemesis;
     let lists: Vec<_> = (0..20).map(drawn).collect();
     assert!(
         lists.iter().any(|list| !list.contains("partition"))
             && lists.iter().any(|list| list.contains("tour"))
     );
     for list in lists.iter() {
-        drop(planned_with(&["--nemesis", list]).unwrap());
+        drop(planned_with(list).unwrap());
     }
 }
 
@@ -194,7 +198,8 @@ fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
             process = [{{ name = "idle", start = ["sleep", "600"] }}]"#
         );
         std::fs::write(&file, text).unwrap();
-        planned_for(file.to_str().unwrap(), &["--time-limit", "300s"], 1)
+        let time_limit = Duration::from_secs(300);
+        planned_for(&TestSpec { time_limit, ..TestSpec::new(file.to_str().unwrap()) }, 1)
     };
 
     let steps = planned(r#"["200ms"]"#).unwrap().plan.0;
