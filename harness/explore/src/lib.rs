@@ -13,6 +13,7 @@ pub mod shrink;
 pub mod steps;
 pub mod sweep;
 pub mod variants;
+pub mod work;
 
 use checkers::Verdict;
 use cluster::HarnessError;

@@ -1,8 +1,9 @@
 //! Runs variants of a recorded run, and decides whether each shows the same anomaly.
 //!
-//! Repetitions, branches, the search for a cause, regression tests and shrinking all come here. Each supplies
-//! its own variants, and decides when it has seen enough of them.
+//! Repetitions, branches, the search for a cause, regression tests, known findings and shrinking all come
+//! here. Each supplies its variants to [`Variants::run_each`], and says when it has seen enough of them.
 
+use crate::work;
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
@@ -10,7 +11,8 @@ use runner::check::signs;
 use runner::run::{Executor, RunResult, Simulated, Test};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// An anomaly, as far as it must be the same in a variant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +63,22 @@ pub enum Files {
     ForTarget,
 }
 
+/// The variants that have ended so far.
+#[derive(Debug, Clone, Default)]
+pub struct Tally {
+    /// Their number, including those that could not take place.
+    pub runs: u32,
+    /// The indices of those that have shown the anomaly.
+    pub shown: Vec<u32>,
+}
+
+/// What follows a variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Then {
+    Next,
+    Stop,
+}
+
 /// How the variants of a run are executed, and what they should show.
 pub struct Variants<'v> {
     pub executor: Executor<'v>,
@@ -74,7 +92,36 @@ impl<'v> Variants<'v> {
         Variants { executor: Executor::new(stop), files, wanted }
     }
 
-    /// Runs a variant.
+    /// Runs variants one after the other, and counts those that show the anomaly. `receive` gets the result
+    /// of each, with the tally that includes it. No variant follows one that was interrupted.
+    ///
+    /// # Errors
+    /// The first that `receive` returns.
+    pub fn run_each<E>(
+        &self,
+        variants: impl IntoIterator<Item = Test>,
+        mut receive: impl FnMut(Result<Rerun, HarnessError>, &Tally) -> Result<Then, E>,
+    ) -> Result<Tally, E> {
+        let mut tally = Tally::default();
+        for variant in variants {
+            let result = self.run(variant);
+            if result.as_ref().is_ok_and(|rerun| rerun.shows_anomaly) {
+                tally.shown.push(tally.runs);
+            }
+            tally.runs += 1;
+            if receive(result, &tally)? == Then::Stop || self.is_interrupted() {
+                break;
+            }
+        }
+        Ok(tally)
+    }
+
+    /// Returns whether the runs were stopped from outside.
+    pub fn is_interrupted(&self) -> bool {
+        self.executor.stop.load(Ordering::Relaxed)
+    }
+
+    /// Runs one variant.
     ///
     /// # Errors
     /// If it is invalid, or the harness failed before there was anything to check.
@@ -186,6 +233,14 @@ impl Rerun {
         }
     }
 
+    /// Returns the work that it has taken.
+    pub fn work(&self) -> Duration {
+        match &self.result {
+            Ended::InMemory(run) => work::of_history(&run.history, run.workload),
+            Ended::WithFiles(run) => work::of_run(run),
+        }
+    }
+
     #[cfg(test)]
     pub fn failed_with(mut self, failure: HarnessError) -> Rerun {
         if let Ended::WithFiles(run) = &mut self.result {
@@ -216,7 +271,6 @@ impl Rerun {
 mod tests {
     use super::*;
     use runner::spec::Target;
-    use std::time::Duration;
 
     #[test]
     fn only_the_wanted_anomaly_counts_and_only_a_kept_variant_leaves_files() {
@@ -227,6 +281,13 @@ mod tests {
         let stale = sound.clone().with(|spec| spec.bug = Some("stale-local-reads".to_owned()));
 
         let any = Variants::new(Files::ForAnomaly, None, &stop);
+        let variants = [sound.clone(), stale.clone(), stale.clone()];
+        let tally = any.run_each(variants, |result, _| {
+            result.map(|rerun| if rerun.shows_anomaly { Then::Stop } else { Then::Next })
+        });
+        let Tally { runs, shown } = tally.unwrap();
+        assert_eq!((runs, shown), (2, vec![1]));
+
         let passed = any.run(sound).unwrap();
         assert!(!passed.shows_anomaly && passed.directory().is_none());
         let recorded = any.run(stale.clone()).unwrap().keep();

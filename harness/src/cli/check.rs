@@ -317,11 +317,13 @@ fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, histor
     }
 
     let is_unchanged = before == analysis.verdict.to_string().as_str();
-    let written = if is_unchanged && files::open(&run.path, results::PAGE).is_ok() {
-        run.write_json("verdict.json", analysis)
-    } else {
-        results::write(run, test, analysis, history)
-    };
+    let written = results::revise(run, || {
+        if is_unchanged && files::open(&run.path, results::PAGE).is_ok() {
+            run.write_json("verdict.json", analysis)
+        } else {
+            results::write(run, test, analysis, history)
+        }
+    });
     if let Err(error) = written {
         terminal::warn(&error.to_string());
     }

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The default of `--time-budget`.
+/// The default of `--time-budget`, unless `--seeds` is given.
 pub const TIME_BUDGET: Duration = Duration::from_secs(10 * 60);
 
 /// The directory of a corpus.
@@ -72,8 +72,12 @@ impl Corpus {
         let text: String = systems.iter().map(Coverage::text).collect();
 
         let page = searches[0].join(coverage::PAGE);
-        files::replace(&searches[0], coverage::PAGE, coverage::page(&systems))
-            .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
+        let first = &searches[0];
+        files::keeping_earlier(first, &[coverage::PAGE], || {
+            files::replace(first, coverage::PAGE, coverage::page(&systems))
+        })
+        .flatten()
+        .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
         let place = format!("places:     {}\n", page.display());
         Ok(Reached {
             summary: lines_for_systems("searched:", &summaries) + &place,

@@ -7,6 +7,7 @@
 //! A finding is a group of runs with the same anomaly. Known findings are those that the user has accepted in
 //! a file.
 
+use super::args::of_runs::AUTO_SEEDS;
 use super::args::{CorpusArgs, KnownArgs, MergeArgs, SweepArgs, typed};
 use super::exit::Exit;
 use super::recorded;
@@ -98,11 +99,10 @@ fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
         resume: args.resume.clone(),
         store: args.store.clone(),
     };
-    let limits = Limits {
-        jobs: args.jobs,
-        time_budget: args.time_budget.or(search.map(|_| search::TIME_BUDGET)),
-        fail_fast: args.fail_fast,
-    };
+    // A search of given seeds must not depend on the speed of the machine.
+    let is_endless = search.is_some() && args.seeds == AUTO_SEEDS;
+    let time_budget = args.time_budget.or(is_endless.then_some(search::TIME_BUDGET));
+    let limits = Limits { jobs: args.jobs, time_budget, fail_fast: args.fail_fast };
     Options {
         plan,
         job,
@@ -116,10 +116,8 @@ fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
 fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
     let Some(sweep) = &options.job.resume else {
         let records = options.records()?;
-        let search = match (options.limits.time_budget, &records) {
-            (Some(time), Some(records)) => Some((time, Ledger::of(records).last_seed)),
-            _ => None,
-        };
+        let time = options.limits.time_budget.unwrap_or(search::TIME_BUDGET);
+        let search = records.as_ref().map(|records| (time, Ledger::of(records).last_seed));
         return Ok((sweep_plan::new_plan(&PlanOptions { search, ..options.plan.clone() })?, records));
     };
 
@@ -400,12 +398,15 @@ fn write_files(
     places: &str,
     sweep: &Path,
 ) -> std::io::Result<String> {
+    const JUNIT: &str = "findings.xml";
     const NEW: &str = "new-findings.toml";
     let page = markup::framed("Findings", &report.html(&|run| relative_link(sweep, run), places));
     let entries = report.entries();
-    for (name, text) in [(PAGE, &page), ("findings.xml", &report.junit(conclusion)), (NEW, &entries)] {
-        files::replace(sweep, name, text)?;
-    }
+    files::keeping_earlier(sweep, &[PAGE, JUNIT, NEW], || {
+        files::replace(sweep, PAGE, page)?;
+        files::replace(sweep, JUNIT, report.junit(conclusion))?;
+        files::replace(sweep, NEW, &entries)
+    })??;
 
     let next = format!(
         "next:       to accept a finding, copy it from {} to {}\n",
@@ -431,6 +432,18 @@ mod tests {
     fn the_context_of_kubectl_is_that_of_the_job_or_else_that_of_the_tests() {
         assert_eq!(test_options("a --on kubernetes --kube-context b"), "--kube-context=b --on kubernetes");
         assert_eq!(test_options("a --kubernetes image --kube-context b --on sim"), "--on sim");
+    }
+
+    #[test]
+    fn a_search_of_given_seeds_has_no_time_budget_unless_one_is_given() {
+        let seconds = |line: &str| {
+            let words = typed::normalized(line.split(' ').map(Into::into));
+            let Command::Search { args, .. } = commands::parse(words).unwrap() else { unreachable!() };
+            options(&args, Some(&CorpusArgs::default())).limits.time_budget.map(|time| time.as_secs())
+        };
+        assert_eq!(seconds("tribunal search a"), Some(600));
+        assert_eq!(seconds("tribunal search a --seeds 5"), None);
+        assert_eq!(seconds("tribunal search a --seeds 5 --time-budget 1m"), Some(60));
     }
 
     #[test]

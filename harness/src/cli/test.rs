@@ -152,6 +152,7 @@ fn json_line(run: &RunResult, error: Option<String>) -> Value {
     line["signs"] = json!(run.signs());
     if let Some(explored) = &run.explored {
         line["explored"] = json!(explored);
+        line["work"] = json!(explore::work::of_run(run));
     }
     line
 }

@@ -100,6 +100,57 @@ fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
     assert_eq!(linked_runs(&folders[3]), linked_runs(&store));
 }
 
+/// Runs a command, and asserts that all that was stored is still there: in its file, or in one beside it.
+#[track_caller]
+fn expect_no_loss(project: &Project, code: i32, line: &str) {
+    let earlier = files_below(&project.path("store"));
+    project.expect(code, line);
+    let now = files_below(&project.path("store"));
+    for (path, bytes) in &earlier {
+        let is_kept = now.iter().any(|(other, kept)| other.parent() == path.parent() && kept == bytes);
+        assert!(is_kept, "`{line}` has lost {}", path.display());
+    }
+}
+
+#[test]
+fn check_and_shrink_keep_the_results_that_they_replace() {
+    let project = Project::empty();
+    project.expect(1, &stale_read::test().join(" "));
+    let run = project.path("store/latest").canonicalize().unwrap();
+    // Another release, or a check with another budget, has come to other results.
+    fs::write(run.join("verdict.json"), r#"{"verdict": "unknown"}"#).unwrap();
+    fs::write(run.join("junit.xml"), "an error of the harness").unwrap();
+
+    expect_no_loss(&project, 1, "check store/latest");
+    assert_eq!(json_file(&run.join("verdict.json"))["verdict"], "invalid");
+    assert_eq!(json_file(&run.join("verdict.1.json"))["verdict"], "unknown");
+    assert_eq!(project.read("store/latest/junit.1.xml"), "an error of the harness");
+
+    expect_no_loss(&project, 1, "check store/latest");
+    assert!(!run.join("junit.2.xml").exists(), "an unchanged file needs no copy");
+    for _ in 0..2 {
+        expect_no_loss(&project, 1, &format!("shrink {}", run.display()));
+    }
+}
+
+#[test]
+fn merge_keeps_the_reports_of_the_first_part() {
+    for command in ["sweep", "search"] {
+        let project = Project::empty();
+        for part in [1, 2] {
+            let options = "--nodes 3 --rate 10 --time-limit 1s --nemesis none";
+            project.expect(0, &format!("{command} raft --seeds 2 --shard {part}/2 -- {options}"));
+        }
+        let listed = project.shell("echo store/sweep-*");
+        let parts: Vec<&str> = listed.split_whitespace().collect();
+        let of_part = project.read(&format!("{}/report.html", parts[0]));
+
+        expect_no_loss(&project, 0, &format!("merge {}", parts.join(" ")));
+        assert_ne!(project.read(&format!("{}/report.html", parts[0])), of_part);
+        assert_eq!(project.read(&format!("{}/report.1.html", parts[0])), of_part);
+    }
+}
+
 #[test]
 fn comparisons_that_run_at_the_same_time_each_keep_their_results() {
     let project = Project::empty();

@@ -5,7 +5,7 @@
 
 use super::Replay;
 use crate::Listener;
-use crate::variants::{Files, Variants, WantedAnomaly};
+use crate::variants::{Files, Then, Variants, WantedAnomaly};
 use cluster::HarnessError;
 use history::{Event, Phase, Time, TimedEvent};
 use runner::run::RunResult;
@@ -86,32 +86,30 @@ impl Replay<'_> {
         listener: &dyn Listener,
     ) -> Result<Option<Moment>, HarnessError> {
         let variants = Variants { wanted: Some(wanted), ..self.variants(Files::ForTarget, stop) };
-        let mut moment = Moment { time, branches: 0, failed: 0 };
-        while moment.branches < count && !stop.load(Ordering::Relaxed) {
-            moment.branches += 1;
-            listener.status(&format!("branch {} of {count} at {time}", moment.branches));
-            let branch = variants.run(self.branch(time, moment.branches));
-            // The signal may have caused a failure.
-            if stop.load(Ordering::Relaxed) {
-                break;
-            }
-            let branch = branch?;
-            if shows_anomaly(branch.shows_anomaly, branch.failure().cloned(), time)? {
-                moment.failed += 1;
-            }
+        let branches = (1..=count).map(|number| {
+            listener.status(&format!("branch {number} of {count} at {time}"));
+            self.branch(time, number)
+        });
+        let tally = variants.run_each(branches, |result, _| {
+            let branch = result?;
+            require_evidence(branch.shows_anomaly, branch.failure(), time)
+        });
+        // The signal may have caused a failure.
+        if variants.is_interrupted() {
+            return Ok(None);
         }
-        if stop.load(Ordering::Relaxed) { Ok(None) } else { Ok(Some(moment)) }
+        Ok(Some(Moment { time, branches: count, failed: tally?.shown.len() as u32 }))
     }
 }
 
-/// Returns whether a branch has shown the anomaly. A branch that an error has ended before the anomaly proves
-/// nothing, and counting it as valid could move the cause to a wrong moment. So its error is returned.
-fn shows_anomaly(is_found: bool, failure: Option<HarnessError>, at: Time) -> Result<bool, HarnessError> {
+/// Returns the error that has ended a branch before the anomaly. Such a branch proves nothing, and counting
+/// it as valid could move the cause to a wrong moment.
+fn require_evidence(is_found: bool, failure: Option<&HarnessError>, at: Time) -> Result<Then, HarnessError> {
     match failure {
         Some(error) if !is_found => {
             Err(HarnessError::new(format!("find the cause, because a branch at {at} has failed"), error))
         }
-        _ => Ok(is_found),
+        _ => Ok(Then::Next),
     }
 }
 
@@ -213,9 +211,9 @@ mod tests {
     #[test]
     fn a_branch_with_an_error_does_not_count_as_sound() {
         let shows = |is_found| {
-            shows_anomaly(is_found, Some(HarnessError::new("write", "the disk is full")), Time::ZERO)
+            require_evidence(is_found, Some(&HarnessError::new("write", "the disk is full")), Time::ZERO)
         };
-        assert!(shows(true).unwrap());
+        assert!(shows(true).is_ok());
         assert!(shows(false).unwrap_err().to_string().contains("the disk is full"));
     }
 

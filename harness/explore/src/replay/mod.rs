@@ -74,7 +74,7 @@ impl<'r> Replay<'r> {
     pub fn several(&self, count: u32, stop: &AtomicBool, listener: &dyn RunListener) -> RepeatedRuns {
         let mut variants = self.variants(Files::Always, stop);
         variants.executor.becomes_latest = true;
-        RepeatedRuns::of(count, true, stop, listener, |_| variants.run(self.spec.clone().into()))
+        RepeatedRuns::of(&variants, count, true, listener, |_| self.spec.clone().into())
     }
 
     /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that
@@ -87,7 +87,7 @@ impl<'r> Replay<'r> {
         listener: &dyn RunListener,
     ) -> RepeatedRuns {
         let variants = self.variants(Files::Always, stop);
-        RepeatedRuns::of(count, false, stop, listener, |seed| variants.run(self.branch(at, seed)))
+        RepeatedRuns::of(&variants, count, false, listener, |seed| self.branch(at, seed))
     }
 
     /// Returns the variant that continues with this seed from the time `at`.

@@ -1,15 +1,15 @@
 //! Runs that are repeated several times, and their results.
 
-use crate::variants::Rerun;
+use crate::variants::{Rerun, Then, Variants};
 use crate::{Conclusion, Listener};
 use checkers::Verdict;
 use cluster::HarnessError;
 use runner::check::analyze::Analysis;
 use runner::report::count::counted;
-use runner::run::Silent;
+use runner::run::{Silent, Test};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// If so many runs have ended, all with the same error, the others are left out.
 const SAME_ERRORS: usize = 3;
@@ -57,40 +57,44 @@ pub struct RepeatedRuns {
 }
 
 impl RepeatedRuns {
-    /// Calls `run` with the numbers from 1 to `count`. An error ends only the run in which it occurs. If
-    /// `stop` becomes true, the last run counts only if it has an anomaly, and the conclusion is at best
-    /// unknown.
-    pub(super) fn of(
-        count: u32,
-        keep_valid: bool,
-        stop: &AtomicBool,
-        listener: &dyn RunListener,
-        run: impl Fn(u32) -> Result<Rerun, HarnessError>,
-    ) -> RepeatedRuns {
-        let mut runs = RepeatedRuns {
+    fn new(keep_valid: bool) -> RepeatedRuns {
+        RepeatedRuns {
             conclusion: Conclusion::Valid,
             verdicts: Vec::new(),
             errors: Vec::new(),
             anomalies: BTreeMap::new(),
             keep_valid,
-        };
+        }
+    }
 
-        for number in 1..=count {
-            let result = run(number);
-            if stop.load(Ordering::Relaxed) {
-                // The later runs are missing.
-                runs.conclusion = runs.conclusion.max(Conclusion::Unknown);
-                runs.add_interrupted(number, result, listener);
-                break;
+    /// Runs the `variant` of each number from 1 to `count`. An error ends only the run in which it occurs. An
+    /// interrupted run counts only if it has an anomaly, and the conclusion is then at best unknown.
+    pub(super) fn of(
+        variants: &Variants<'_>,
+        count: u32,
+        keep_valid: bool,
+        listener: &dyn RunListener,
+        variant: impl Fn(u32) -> Test,
+    ) -> RepeatedRuns {
+        let mut runs = RepeatedRuns::new(keep_valid);
+        let Ok(_) = variants.run_each::<Infallible>((1..=count).map(variant), |result, tally| {
+            if variants.is_interrupted() {
+                runs.add_interrupted(tally.runs, result, listener);
+                return Ok(Then::Stop);
             }
 
-            runs.add(number, result, listener);
-            if number < count && runs.all_fail_alike() {
-                let left =
-                    counted(count - number, "more run was left out: it", "more runs were left out: they");
+            runs.add(tally.runs, result, listener);
+            let left = count - tally.runs;
+            if left > 0 && runs.all_fail_alike() {
+                let left = counted(left, "more run was left out: it", "more runs were left out: they");
                 listener.warning(&format!("{left} would end with the same error"));
-                break;
+                return Ok(Then::Stop);
             }
+            Ok(Then::Next)
+        });
+        // A signal leaves out the later runs.
+        if variants.is_interrupted() {
+            runs.conclusion = runs.conclusion.max(Conclusion::Unknown);
         }
         runs
     }
@@ -167,28 +171,34 @@ pub fn first_anomaly(analysis: &Analysis) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::variants::{Files, Variants};
+    use crate::variants::Files;
+    use runner::spec::Target;
     use std::fs;
+    use std::sync::atomic::AtomicBool;
+    use std::time::Duration;
 
-    /// The options of a valid run.
-    const VALID: &str = "--seed 1 --time-limit 3s";
-    /// The options of a run in which a read is stale.
-    const STALE: &str = "--seed 1 --time-limit 3s --nemesis none --bug stale-local-reads";
+    static NEVER: AtomicBool = AtomicBool::new(false);
 
-    fn simulate(options: &str, store: &Path) -> Result<Rerun, HarnessError> {
-        let words = ["raft", "--on", "sim", "--store", store.to_str().unwrap()];
-        let words: Vec<_> = words.into_iter().chain(options.split_whitespace()).collect();
-        Variants::new(Files::Always, None, &AtomicBool::new(false))
-            .run(crate::cli::spec_of_words(&words).into())
+    fn variants(stop: &AtomicBool) -> Variants<'_> {
+        Variants::new(Files::Always, None, stop)
+    }
+
+    fn short(system: &str, store: &Path) -> Test {
+        let test = Test::new(system).on(Target::sim()).nemesis("none").seed(1);
+        test.time_limit(Duration::from_secs(3)).with(|spec| spec.store = store.into())
+    }
+
+    fn stale(store: &Path) -> Test {
+        short("raft", store).with(|spec| spec.bug = Some("stale-local-reads".to_owned()))
     }
 
     #[test]
     fn an_error_ends_only_its_own_run() {
         let store = tempfile::tempdir().unwrap();
-        let runs = RepeatedRuns::of(4, false, &AtomicBool::new(false), &Silent, |number| match number {
-            1 => Err(HarnessError::new("start the virtual machine", "there is no memory left")),
-            3 => simulate(STALE, store.path()),
-            _ => simulate(VALID, store.path()),
+        let runs = RepeatedRuns::of(&variants(&NEVER), 4, false, &Silent, |number| match number {
+            1 => short("no-such-system", store.path()),
+            3 => stale(store.path()),
+            _ => short("raft", store.path()),
         });
         assert_eq!(runs.verdicts, [Verdict::Valid, Verdict::Invalid, Verdict::Valid]);
         assert_eq!(
@@ -202,46 +212,45 @@ mod tests {
     }
 
     #[test]
-    fn an_anomaly_in_an_interrupted_run_counts() {
+    fn only_an_anomaly_counts_in_an_interrupted_run() {
         let store = tempfile::tempdir().unwrap();
-        for (options, verdicts, conclusion) in [
-            (Some(STALE), &[Verdict::Invalid][..], Conclusion::Invalid),
-            (Some(VALID), &[], Conclusion::Unknown),
-            (None, &[], Conclusion::Unknown),
-        ] {
-            let stop = AtomicBool::new(false);
-            let run = |_| {
-                stop.store(true, Ordering::Relaxed);
-                match options {
-                    Some(options) => simulate(options, store.path()),
-                    None => Err(HarnessError::new("start node n1", "the program was interrupted")),
-                }
-            };
-            let runs = RepeatedRuns::of(9, true, &stop, &Silent, run);
-            assert_eq!((&runs.verdicts[..], runs.conclusion, runs.errors.len()), (verdicts, conclusion, 0));
+        let mut runs = RepeatedRuns::new(true);
+        for test in [stale(store.path()), short("raft", store.path())] {
+            runs.add_interrupted(1, variants(&NEVER).run(test), &Silent);
         }
+        assert_eq!((runs.verdicts, runs.conclusion), (vec![Verdict::Invalid], Conclusion::Invalid));
+    }
+
+    #[test]
+    fn a_signal_leaves_out_the_later_runs_and_excuses_an_error() {
+        let store = tempfile::tempdir().unwrap();
+        let runs = RepeatedRuns::of(&variants(&AtomicBool::new(true)), 9, true, &Silent, |number| {
+            assert_eq!(number, 1);
+            short("no-such-system", store.path())
+        });
+        assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Unknown, 0));
     }
 
     #[test]
     fn a_failed_cleanup_after_a_signal_is_an_error() {
         let store = tempfile::tempdir().unwrap();
-        let stop = AtomicBool::new(true);
-        let runs = RepeatedRuns::of(9, true, &stop, &Silent, |_| {
-            let failure = HarnessError::new("stop all nodes and clean up", "a mount is busy");
-            Ok(simulate(VALID, store.path())?.failed_with(failure))
-        });
+        let failure = HarnessError::new("stop all nodes and clean up", "a mount is busy");
+        let rerun = variants(&NEVER).run(short("raft", store.path())).unwrap().failed_with(failure);
+        let mut runs = RepeatedRuns::new(true);
+        runs.add_interrupted(1, Ok(rerun), &Silent);
         assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Error, 1));
     }
 
     #[test]
     fn an_error_that_concerns_all_runs_is_not_repeated_for_each() {
-        let errors = |why: fn(u32) -> String| {
-            let run = |number| Err(HarnessError::new("start node n1", why(number)));
-            let runs = RepeatedRuns::of(5, true, &AtomicBool::new(false), &Silent, run);
+        let store = tempfile::tempdir().unwrap();
+        let errors = |system: fn(u32) -> String| {
+            let variant = |number| short(&system(number), store.path());
+            let runs = RepeatedRuns::of(&variants(&NEVER), 5, true, &Silent, variant);
             assert_eq!(runs.conclusion, Conclusion::Error);
             runs.errors.len()
         };
-        assert_eq!(errors(|_| "there is no such program".to_owned()), SAME_ERRORS);
-        assert_eq!(errors(|number| format!("port {number} is in use")), 5);
+        assert_eq!(errors(|_| "no-such-system".to_owned()), SAME_ERRORS);
+        assert_eq!(errors(|number| format!("no-such-system-{number}")), 5);
     }
 }

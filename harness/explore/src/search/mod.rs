@@ -57,7 +57,7 @@ struct Progress {
     /// The numbers of runs that have begun and that have ended.
     begun: u64,
     ended: u64,
-    /// The total duration of the runs that have ended.
+    /// The work of the runs that have ended, in seconds.
     seconds: f64,
     /// Whether a run of this search has reported places, so that the ledger knows the current build.
     is_surveyed: bool,
@@ -76,7 +76,7 @@ impl Guide {
         Guide { ledger, tuning: Tuning::default(), scopes: BTreeMap::new() }
     }
 
-    /// Returns the time that a scope has had, including what its runs in progress will probably take.
+    /// Returns the work that a scope has had, including what its runs in progress will probably do.
     pub fn seconds_of(&self, scope: &str) -> f64 {
         let Some(progress) = self.scopes.get(scope) else { return 0.0 };
         (progress.seconds + 1.0) * progress.begun as f64 / progress.ended.max(1) as f64
@@ -112,7 +112,7 @@ impl Guide {
         self.scopes.entry(scope.to_owned()).or_default().anomalies.insert(anomaly.to_owned())
     }
 
-    /// Adds the results of a run that has taken `seconds` to the ledger, and returns the new records.
+    /// Adds the results of a run with `seconds` of work to the ledger, and returns the new records.
     pub fn learn(
         &mut self,
         system: &str,

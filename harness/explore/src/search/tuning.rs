@@ -33,7 +33,7 @@ pub struct Tuning {
     pub rare_counts: Vec<u64>,
     /// The lengths of long holds, in milliseconds.
     pub long_lengths: Vec<u64>,
-    /// The factor on the duration that is charged for a run whose anomaly has no new symptom.
+    /// The factor on the work that is charged for a run whose anomaly has no new symptom.
     pub cost_of_repeats: f64,
 }
 

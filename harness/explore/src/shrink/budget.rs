@@ -1,23 +1,10 @@
 //! How much a shrinker may still do.
 //!
-//! The result of a simulation must not depend on the load of the machine. So a shrinker of simulated runs
-//! counts their *work*: the time that they would take on an idle machine of usual speed, computed from what
-//! they do. Only `--time-budget`, real clusters and virtual machines make it read a clock.
+//! A shrinker of simulated runs counts their [work](crate::work). Only `--time-budget`, real clusters and
+//! virtual machines make it read a clock.
 
 use runner::backends::Cost;
 use std::time::{Duration, Instant};
-
-/// The work of simulating a built-in protocol with a few operations. Larger runs count as several.
-pub const SMALLEST_RUN: Duration = Duration::from_micros(500);
-/// A run counts once more for each so many operations and faults, and for each so many seconds.
-const STEPS_PER_WEIGHT: u32 = 25;
-const SECONDS_PER_WEIGHT: u32 = 2;
-/// A run of Maelstrom nodes takes about so many times as long as a run of a built-in protocol.
-const WEIGHT_OF_PROGRAMS: u32 = 15;
-/// The work of one system call of simulated servers.
-const SYSTEM_CALL: Duration = Duration::from_micros(20);
-/// The work of starting simulated servers, and of storing and checking their run.
-const START_OF_SERVERS: Duration = Duration::from_millis(100);
 
 /// What is left to a shrinker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,21 +72,10 @@ impl Budget {
     }
 }
 
-/// Returns as how many of the smallest runs a run without files counts. Its `steps` are its operations and
-/// faults.
-pub fn weight(steps: usize, time: Duration, runs_programs: bool) -> u32 {
-    let weight = 1 + steps as u32 / STEPS_PER_WEIGHT + time.as_secs() as u32 / SECONDS_PER_WEIGHT;
-    if runs_programs { weight * WEIGHT_OF_PROGRAMS } else { weight }
-}
-
-/// Returns the work of a run of simulated servers whose programs have made so many system calls.
-pub fn work_of_servers(system_calls: u64) -> Duration {
-    START_OF_SERVERS + SYSTEM_CALL * u32::try_from(system_calls).unwrap_or(u32::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::work::SMALLEST_RUN;
 
     #[test]
     fn only_work_uses_up_the_usual_budget_of_simulated_runs() {

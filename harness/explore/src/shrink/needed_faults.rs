@@ -98,8 +98,10 @@ impl Shrinker {
 
         let original = Occurrence::of(anomaly, history, &failed.test, false);
         let elsewhere = !original.is_repeated(candidate, occurrence.time, || occurrence.nodes.clone());
-        directory.write_json(needed_faults::FILE, &NeededFaults { elsewhere, ..needed })?;
-        results::write(directory, file, analysis, history)?;
+        results::revise(directory, || {
+            directory.write_json(needed_faults::FILE, &NeededFaults { elsewhere, ..needed })?;
+            results::write(directory, file, analysis, history)
+        })?;
         Ok(directory.path.canonicalize().ok())
     }
 }

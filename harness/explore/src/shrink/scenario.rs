@@ -4,15 +4,14 @@
 //! left out as long as nearly as many seeds show the anomaly. A scenario that fails with only one seed would
 //! pass after any change of the system.
 
-use super::budget::{self, Budget, SMALLEST_RUN};
+use super::budget::Budget;
 use super::minimize::minimize;
 use super::transcript::{self, Naming, SUCCEEDS};
 use super::trials::Trials;
 use super::{Limits, first_anomaly};
-use crate::variants::{Files, Variants, WantedAnomaly};
+use crate::variants::{Files, Then, Variants, WantedAnomaly};
 use checkers::own_model;
 use cluster::HarnessError;
-use history::Time;
 use runner::backends::Cost;
 use runner::check::{self, rules};
 use runner::recorded::code::Code;
@@ -25,6 +24,7 @@ use runner::spec::{
     DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, STORE, TestSpec, command, passwords,
 };
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,8 +46,6 @@ pub struct ScenarioShrinker {
     wanted: WantedAnomaly,
     /// What all runs share.
     base: Test,
-    /// Whether the nodes are programs that speak Maelstrom's protocol.
-    runs_programs: bool,
     /// The system as the file names it.
     system: String,
     /// The comments that begin the file.
@@ -215,7 +213,6 @@ impl ScenarioShrinker {
         ScenarioShrinker {
             comments: vec![format!("{} in {}", wanted.name, recorded.test.system)],
             wanted,
-            runs_programs: recorded.test.workload.starts_with(workloads::maelstrom::PREFIX),
             system,
             steps: Vec::new(),
             kept: Vec::new(),
@@ -326,39 +323,32 @@ impl ScenarioShrinker {
     /// Returns seeds with which some steps show the anomaly. It stops when it has `enough`, or can no longer
     /// get the `least` that are of use.
     fn failing_seeds(&mut self, steps: &[String], least: u32, enough: u32) -> Vec<u64> {
-        let mut shown = Vec::new();
-        for number in 0..self.seeds {
-            let count = shown.len() as u32;
-            if count >= enough || count + (self.seeds - number) < least || self.is_over() {
-                break;
-            }
-            let seed = self.seed.wrapping_add(number.into());
-            match self.shows_anomaly(self.test(steps, seed)) {
-                Ok(true) => shown.push(seed),
-                Ok(false) => {}
-                // A mistake, such as a name whose step was left out, is the same with every seed.
-                Err(error) => {
-                    self.last_error = Some(error);
-                    break;
-                }
-            }
-            self.last_error = None;
-            self.runs += 1;
+        if self.is_over() || self.seeds < least {
+            return Vec::new();
         }
-        shown
-    }
+        let seed_of = |number: u32| self.seed.wrapping_add(number.into());
+        let tests = (0..self.seeds).map(|number| self.test(steps, seed_of(number)));
+        let mut budget = self.budget;
+        let mut last_error = None;
 
-    /// Runs a variant at the cost of the budget, and returns whether it shows the anomaly.
-    fn shows_anomaly(&mut self, variant: Test) -> Result<bool, HarnessError> {
-        let rerun = Variants::new(Files::ForTarget, Some(&self.wanted), &self.stop).run(variant)?;
-        if let Some(run) = rerun.with_files() {
-            self.budget.spend(budget::work_of_servers(run.system_calls));
-        } else {
-            let history = rerun.history();
-            let time = history.entries().last().map_or(Duration::ZERO, |last| last.time.since(Time::ZERO));
-            self.budget.spend(SMALLEST_RUN * budget::weight(history.ops().len(), time, self.runs_programs));
-        }
-        Ok(rerun.shows_anomaly)
+        let variants = Variants::new(Files::ForTarget, Some(&self.wanted), &self.stop);
+        let Ok(tally) = variants.run_each::<Infallible>(tests, |result, tally| {
+            match result {
+                Ok(rerun) => budget.spend(rerun.work()),
+                Err(error) => last_error = Some(error),
+            }
+            let shown = tally.shown.len() as u32;
+            let is_decided = shown >= enough || shown + (self.seeds - tally.runs) < least;
+            let is_over = self.runs + tally.runs >= self.most_runs || budget.is_over();
+            // A mistake, such as a name whose step was left out, is the same with every seed.
+            Ok(if is_decided || is_over || last_error.is_some() { Then::Stop } else { Then::Next })
+        });
+
+        let shown = tally.shown.into_iter().map(seed_of).collect();
+        self.runs += tally.runs - u32::from(last_error.is_some());
+        self.budget = budget;
+        self.last_error = last_error;
+        shown
     }
 
     fn test(&self, steps: &[String], seed: u64) -> Test {
@@ -402,16 +392,16 @@ impl ScenarioShrinker {
         // A signal has ended the search, not these runs.
         let never = AtomicBool::new(false);
         let variants = Variants::new(Files::Always, Some(&self.wanted), &never);
-        for number in 0..LAST_TRIES {
-            let rerun = variants.run(self.test(&self.steps, self.seed.wrapping_add(number)))?;
+        let tests = (0..LAST_TRIES).map(|number| self.test(&self.steps, self.seed.wrapping_add(number)));
+        let mut found = None;
+        variants.run_each::<HarnessError>(tests, |result, _| {
+            let rerun = result?;
             if rerun.shows_anomaly {
-                return Ok(Some(rerun.keep()));
+                found = Some(rerun.keep());
             }
-            if self.stop.load(Ordering::Relaxed) {
-                break;
-            }
-        }
-        Ok(None)
+            Ok(if found.is_some() || self.stop.load(Ordering::Relaxed) { Then::Stop } else { Then::Next })
+        })?;
+        Ok(found)
     }
 }
 

@@ -6,13 +6,14 @@
 //!
 //! A large simulated run counts as several of the smallest: that is its *weight*.
 
-use super::budget::{self, Budget, SMALLEST_RUN};
+use super::budget::Budget;
 use super::candidate::Candidate;
 use super::found_anomaly::FoundAnomaly;
 use super::occurrence::{self, Occurrence};
 use super::{Limits, size_text};
 use crate::parallel::{self, Workers};
 use crate::variants::{Files, Rerun, Variants, WantedAnomaly};
+use crate::work::{self, SMALLEST_RUN};
 use checkers::Anomaly;
 use cluster::HarnessError;
 use history::History;
@@ -133,7 +134,7 @@ impl Trials {
         if self.target.cost != Cost::Low {
             return 1;
         }
-        budget::weight(
+        work::weight(
             candidate.operations.main.len() + candidate.faults.len(),
             candidate.time,
             self.runs_programs,
@@ -190,7 +191,7 @@ impl Trials {
 
         let result = Variants::new(Files::Always, Some(&self.wanted), &self.stop).run(test);
         let run = result.as_ref().ok().and_then(Rerun::with_files);
-        self.budget.spend(budget::work_of_servers(run.map_or(0, |run| run.system_calls)));
+        self.budget.spend(work::of_servers(run.map_or(0, |run| run.system_calls)));
         // A signal ends runs in virtual machines with an error.
         if !self.is_interrupted() {
             self.last_error = result.as_ref().err().cloned();

@@ -46,6 +46,8 @@ pub struct Ended {
     #[serde(default)]
     pub signs: runner::check::signs::Signs,
     pub explored: Option<Explored>,
+    /// The [work](crate::work) of a run of a search, unless it has left no result.
+    pub work: Option<Duration>,
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.

@@ -2,8 +2,8 @@
 //!
 //! A *strike* is a fault that waits until a node reaches a given place in its code. For each test, the guide
 //! chooses strikes among the faults that the system promises to tolerate, and afterwards learns which places
-//! the run has reached. The combinations of a system and options share the time: the next test belongs to the
-//! combination that was charged the least so far.
+//! the run has reached. The combinations of a system and options share the [work](crate::work): the next test
+//! belongs to the combination that was charged the least so far.
 
 use super::results::{self, TestLine};
 use super::{Shared, Sweep, one_test, result_line};
@@ -32,7 +32,7 @@ impl Guidance {
         Guidance { guide: Mutex::new(guide), records }
     }
 
-    /// Skips tests, so that the next one is of the combination that has had the least time. It considers as
+    /// Skips tests, so that the next one is of the combination that was charged the least. It considers as
     /// many tests as there are `combinations`.
     pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
         let guide = self.guide.lock();
@@ -85,10 +85,12 @@ impl Guidance {
         let has_killed_first_start =
             explored.as_ref().is_some_and(|explored| explored.survey.first_start.is_some());
 
-        // Compute the time that is charged to this combination. A system with a higher weight is charged
-        // less, and a run that only repeats known symptoms is charged more.
+        // Compute the work that is charged to this combination. A system with a higher weight is charged
+        // less, and a run that only repeats known symptoms is charged more. A run without a result is charged
+        // its whole time, so that a system that never starts cannot crowd out the others.
         let weight = system.and_then(|system| preset::of(&system)?.weight);
-        let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
+        let work = ended.work.unwrap_or(spec.time_limit);
+        let mut seconds = work.as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
         let mut has_new_symptom = false;
         for symptom in ended.signs.symptoms.keys() {
             has_new_symptom |= self.guide.lock().is_first(&scope, &format!("symptom {symptom}"));

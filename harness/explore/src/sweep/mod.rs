@@ -185,7 +185,7 @@ impl Shared {
 
         let known = report::known_runs(self.known);
 
-        // Only its time ends a search.
+        // A search skips tests, and mostly has more than it can run.
         if sweep.guidance.is_some() {
             let scenarios = match self.scenarios_done {
                 0 => String::new(),

@@ -5,7 +5,7 @@
 //! does not affect others.
 
 use super::child::{self, Ended};
-use crate::Listener;
+use crate::{Listener, work};
 use checkers::Verdict;
 use cluster::HarnessError;
 use runner::check::signs::Signs;
@@ -53,6 +53,7 @@ pub fn complete(
                 signs: Signs::of(&run.reports, &run.history),
                 reach: run.reach,
                 explored: run.explored,
+                work: Some(work::of_history(&run.history, run.workload)),
                 ..valid
             });
         }
@@ -69,6 +70,7 @@ pub fn complete(
                 },
                 reach: run.reach,
                 explored: run.explored,
+                work: Some(work::of_history(&run.history, run.workload)),
                 ..Ended::default()
             });
         }

@@ -15,7 +15,7 @@ use crate::report::text;
 use crate::spec::command;
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
-use crate::store::{clocks, files};
+use crate::store::{clocks, files, needed_faults};
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
@@ -39,6 +39,20 @@ pub fn write(
     let suites = junit::document(&[suite_of_checkers(&suite_name(test), analysis)]);
     let junit = run.write("junit.xml", suites.as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
+}
+
+/// Calls `write`, which replaces results that an earlier command has stored in `run`. These are kept under
+/// numbered names.
+///
+/// # Errors
+/// If they cannot be kept, and those of `write`.
+pub fn revise(
+    run: &RunDirectory,
+    write: impl FnOnce() -> Result<(), HarnessError>,
+) -> Result<(), HarnessError> {
+    let names = ["verdict.json", "junit.xml", PAGE, needed_faults::FILE];
+    files::keeping_earlier(&run.path, &names, write)
+        .map_err(|error| HarnessError::new(format!("write the results into {}", run.path.display()), error))?
 }
 
 /// Writes a `junit.xml` that has a harness error, and the results of the checkers if there are any. Without

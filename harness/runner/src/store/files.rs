@@ -243,6 +243,49 @@ pub fn replace_unmasked(root: &Path, name: impl AsRef<Path>, bytes: impl AsRef<[
     replaced
 }
 
+/// Calls `write`, which may replace the files with these names. What it changes is kept under a numbered
+/// name, such as `verdict.1.json`.
+///
+/// # Errors
+/// If a file cannot be copied. `write` is not called then.
+pub fn keeping_earlier<T>(root: &Path, names: &[&str], write: impl FnOnce() -> T) -> io::Result<T> {
+    let mut copies = Vec::new();
+    for name in names {
+        match open(root, name) {
+            Ok(file) => copies.push((name, numbered_copy(root, Path::new(name), file)?)),
+            Err(error) if error.kind() == ErrorKind::NotFound || is_refusal(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+
+    let written = write();
+    for (name, copy) in copies {
+        if let (Ok(now), Ok(earlier)) = (read(root, name), read(root, &copy))
+            && now == earlier
+        {
+            let _kept = fs::remove_file(root.join(copy));
+        }
+    }
+    Ok(written)
+}
+
+/// Copies the `file` with this name to the first numbered name that is free, and returns that name.
+fn numbered_copy(root: &Path, name: &Path, mut file: File) -> io::Result<PathBuf> {
+    let extension = name.extension().unwrap_or_default().display();
+    let mut number = 1;
+    while root.join(name.with_extension(format!("{number}.{extension}"))).symlink_metadata().is_ok() {
+        number += 1;
+    }
+
+    let copy = name.with_extension(format!("{number}.{extension}"));
+    let mut target = open_to_write(root, &copy, OFlag::O_WRONLY | OFlag::O_EXCL)?;
+    if let Err(error) = io::copy(&mut file, &mut target) {
+        let _missing = fs::remove_file(root.join(&copy));
+        return Err(error);
+    }
+    Ok(copy)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -129,7 +129,7 @@ fn with_search_defaults(command: Command) -> Command {
         "seeds" => option
             .default_value(AUTO_SEEDS)
             .help("Seeds: a number of them, a range, or auto for those after the corpus"),
-        "time_budget" => option.help("Start no test after this time [default: 10m]"),
+        "time_budget" => option.help("Start no test after this time [default: 10m, or none with --seeds]"),
         "jobs" => option.help("Number of tests at the same time [default: one per CPU]"),
         _ => option,
     })

@@ -9,7 +9,7 @@ mod neighbours;
 pub mod scenario;
 
 use crate::Listener;
-use crate::variants::{Files, Rerun, Variants};
+use crate::variants::{Files, Rerun, Then, Variants};
 use checkers::Verdict;
 use cluster::HarnessError;
 use evidence::{Needed, Passed};
@@ -18,9 +18,9 @@ use runner::check::claims::Claims;
 use runner::check::rules::{self, SuiteLog};
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
-use runner::run::{RunResult, Test};
+use runner::run::{RunResult, Silent, Test};
 use runner::spec::TestSpec;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// At least one in this number of runs must have tested the bug.
@@ -61,20 +61,37 @@ impl Ended {
     }
 }
 
-/// Runs a variant that must pass. It keeps its directory only if it has an anomaly or an error.
-fn pass(variant: Test, stop: &AtomicBool) -> Result<Rerun, Ended> {
-    let mut rerun = Variants::new(Files::ForAnomaly, None, stop).run(variant).map_err(Ended::Error)?;
-    if rerun.shows_anomaly {
-        return Err(Ended::With(Status::Failed(Box::new(rerun.keep()))));
-    }
-    if let Some(failure) = rerun.failure().cloned() {
-        rerun.keep_directory();
-        return Err(Ended::Error(failure));
-    }
-    if stop.load(Ordering::Relaxed) {
+/// Runs variants that must all pass, and gives each to `passed`. A variant keeps its directory only if it has
+/// an anomaly or an error.
+fn pass_all(
+    tests: Vec<Test>,
+    stop: &AtomicBool,
+    listener: &dyn Listener,
+    mut passed: impl FnMut(Rerun),
+) -> Result<(), Ended> {
+    let count = tests.len();
+    let tests = tests.into_iter().zip(1..).map(|(test, number)| {
+        listener.status(&format!("run {number} of {count}"));
+        test
+    });
+
+    let variants = Variants::new(Files::ForAnomaly, None, stop);
+    variants.run_each(tests, |result, _| {
+        let mut rerun = result.map_err(Ended::Error)?;
+        if rerun.shows_anomaly {
+            return Err(Ended::With(Status::Failed(Box::new(rerun.keep()))));
+        }
+        if let Some(failure) = rerun.failure().cloned() {
+            rerun.keep_directory();
+            return Err(Ended::Error(failure));
+        }
+        passed(rerun);
+        Ok(Then::Next)
+    })?;
+    if variants.is_interrupted() {
         return Err(Ended::With(Status::Undecided("it was interrupted".to_owned())));
     }
-    Ok(rerun)
+    Ok(())
 }
 
 impl Regression {
@@ -112,9 +129,8 @@ impl Regression {
         let mut lacking = self.needed.clone();
         let mut doubt = String::new();
         let mut runs = 0;
-        for (number, test) in (1..).zip(tests) {
-            listener.status(&format!("run {number} of {count}"));
-            let passed = self.attempt(test, stop)?;
+        pass_all(tests, stop, listener, |rerun| {
+            let passed = self.evidence(rerun);
             match self.needed.why_untested(&passed) {
                 Some(why) => doubt = why,
                 None => {
@@ -122,7 +138,7 @@ impl Regression {
                     lacking.remove_shown(&passed);
                 }
             }
-        }
+        })?;
 
         let mut claims = Claims::default();
         let evidence = if RUNS_PER_TESTED * runs >= count {
@@ -152,14 +168,18 @@ impl Regression {
     /// the fault.
     fn run_controls(&self, claims: &mut Claims, mut lacking: Needed, stop: &AtomicBool) -> Result<(), Ended> {
         if let Some(control) = self.neighbours.with_recovery() {
-            let passed = self.attempt(control.test, stop)?;
-            if self.needed.why_untested(&passed).is_none() {
-                lacking.remove_shown(&passed);
-            }
-            claims.add("the system recovers", passed.recovery(&control.writes), true);
+            pass_all(vec![control.test], stop, &Silent, |rerun| {
+                let passed = self.evidence(rerun);
+                if self.needed.why_untested(&passed).is_none() {
+                    lacking.remove_shown(&passed);
+                }
+                claims.add("the system recovers", passed.recovery(&control.writes), true);
+            })?;
         }
         if lacking.may_be_shown_without_faults() {
-            lacking.remove_shown_without_faults(&self.attempt(self.neighbours.without_faults(), stop)?);
+            pass_all(vec![self.neighbours.without_faults()], stop, &Silent, |rerun| {
+                lacking.remove_shown_without_faults(&self.evidence(rerun));
+            })?;
         }
         let evidence = match lacking.first() {
             Some(missing) => Err(missing),
@@ -169,11 +189,10 @@ impl Regression {
         Ok(())
     }
 
-    /// Runs a variant that must pass, and returns its evidence.
-    fn attempt(&self, variant: Test, stop: &AtomicBool) -> Result<Passed, Ended> {
-        let rerun = pass(variant, stop)?;
+    /// Returns the evidence of a variant that has passed.
+    fn evidence(&self, rerun: Rerun) -> Passed {
         let suite = rerun.directory().and_then(|run| SuiteLog::read(run, self.needed.checker()));
         let (history, reports) = rerun.into_checked();
-        Ok(Passed { history, reports, suite })
+        Passed { history, reports, suite }
     }
 }

@@ -3,7 +3,7 @@
 //! A scenario waits for what it needs, so its neighbours are just other seeds. A valid run is evidence,
 //! because it claims that every step has happened.
 
-use super::{RUNS_PER_TESTED, Status, pass};
+use super::{RUNS_PER_TESTED, Status, pass_all};
 use crate::Listener;
 use cluster::HarnessError;
 use runner::backends::Cost;
@@ -32,17 +32,15 @@ pub fn run(spec: &TestSpec, stop: &AtomicBool, listener: &dyn Listener) -> Resul
 
     let mut tested = 0;
     let mut doubt = String::new();
-    for number in 0..count {
-        listener.status(&format!("run {} of {count}", number + 1));
-        let test = Test::from(spec.clone()).seed(spec.seed.unwrap_or(1).wrapping_add(number as u64));
-        let rerun = match pass(test, stop) {
-            Ok(rerun) => rerun,
-            Err(ended) => return ended.into_result(),
-        };
-        match rerun.reason() {
-            Some(why) => doubt = why,
-            None => tested += 1,
-        }
+    let first_seed = spec.seed.unwrap_or(1);
+    let tests =
+        (0..count as u64).map(|number| Test::from(spec.clone()).seed(first_seed.wrapping_add(number)));
+    let passed = pass_all(tests.collect(), stop, listener, |rerun| match rerun.reason() {
+        Some(why) => doubt = why,
+        None => tested += 1,
+    });
+    if let Err(ended) = passed {
+        return ended.into_result();
     }
 
     let mut claims = Claims::default();

@@ -242,7 +242,7 @@ impl Triage {
     }
 
     pub fn write(&self, sweep: &Path) -> std::io::Result<()> {
-        files::replace(sweep, FILE, serde_json::to_vec(self)?)
+        files::keeping_earlier(sweep, &[FILE], || files::replace(sweep, FILE, serde_json::to_vec(self)?))?
     }
 
     /// Returns the known findings of the systems that were tested, with their states.
