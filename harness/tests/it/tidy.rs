@@ -39,10 +39,15 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (LINUX, &["tribunal-history", "tribunal-requests"]),
     (CRYPTO, &[]),
     (TIERS, &[]),
+    (RUNNER, &[]),
+    (EXPLORE, &[]),
     (HARNESS, &[]),
 ];
 
-/// The harness connects all crates, so it may depend on each.
+/// The three crates of the harness connect all others, so they may depend on each. Cargo refuses a cycle among
+/// them, except through tests.
+const RUNNER: &str = "tribunal-runner";
+const EXPLORE: &str = "tribunal-explore";
 const HARNESS: &str = "tribunal";
 
 /// The readers of files, for which the crates that need none must not wait.
@@ -182,7 +187,10 @@ fn tests_use_the_libraries_of_the_program_with_the_same_features() {
 fn the_library_needs_neither_clap_nor_ssh() {
     let tree = cargo("tree --package tribunal --no-default-features --edges normal --prefix none");
     let has = |name: &str| tree.lines().any(|line| line.split(' ').next() == Some(name));
-    assert_eq!(["tokio", "clap", "ssh2", "openssl-sys"].map(has), [true, false, false, false]);
+    assert_eq!(
+        ["tokio", "clap", "ssh2", "openssl-sys", "mimalloc"].map(has),
+        [true, false, false, false, false]
+    );
 }
 
 #[test]
@@ -224,6 +232,8 @@ fn a_forbidden_dependency_is_found() {
         ("tribunal-sim", "tribunal-nemesis"),
         ("tribunal-node", "tribunal-cluster"),
         ("tribunal-live", "tribunal"),
+        (RUNNER, EXPLORE),
+        (EXPLORE, HARNESS),
     ] {
         let fault = forbidden(from, to).expect("it is forbidden");
         assert!(fault.contains(from) && fault.contains(to), "{fault}");
@@ -300,6 +310,7 @@ fn forbidden(from: &str, to: &str) -> Option<String> {
     match DEPENDENCIES.iter().find(|(name, _)| *name == from) {
         None => Some(format!("{from} is missing in docs/internals/architecture.md and in this test")),
         Some((HARNESS, _)) => None,
+        Some((RUNNER | EXPLORE, _)) if ![EXPLORE, HARNESS].contains(&to) => None,
         Some((_, known)) if known.contains(&to) => None,
         Some(_) => Some(format!("{from} may not depend on {to}: see docs/internals/architecture.md")),
     }

@@ -288,7 +288,7 @@ fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::{Target, VmOptions};
+    use crate::spec::VmOptions;
     use std::collections::BTreeSet;
 
     fn swarm(on: Target) -> TestSpec {

@@ -3,35 +3,38 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folders and files of `harness/src` that handle runs which were recorded earlier.
+/// The folders and files of `harness` that handle runs which were recorded earlier.
 const GUARDED: [&str; 14] = [
-    "store",
-    "stored.rs",
-    "recorded",
-    "check",
-    "report",
-    "explore",
-    "cli/serve",
-    "cli/check.rs",
-    "cli/runs.rs",
-    "cli/replay.rs",
-    "cli/shrink.rs",
-    "cli/sweep.rs",
-    "cli/sweep_plan.rs",
-    "cli/recorded.rs",
+    "runner/src/store",
+    "runner/src/stored.rs",
+    "runner/src/recorded",
+    "runner/src/check",
+    "runner/src/report",
+    "explore/src",
+    "src/cli/serve",
+    "src/cli/check.rs",
+    "src/cli/runs.rs",
+    "src/cli/replay.rs",
+    "src/cli/shrink.rs",
+    "src/cli/sweep.rs",
+    "src/cli/sweep_plan.rs",
+    "src/cli/recorded.rs",
 ];
 
 /// What may open files itself, and why that is safe.
 const EXEMPT: [(&str, &str); 9] = [
-    ("store/files.rs", "it is the one place"),
-    ("store/masking.rs", "it changes the run that has just ended, and skips links"),
-    ("check/rules/hidden_failures.rs", "it reads a temporary directory, and scripts that are about to run"),
-    ("check/rules/answers.rs", "it reads the run in progress"),
-    ("check/rules/progress.rs", "it reads the run in progress"),
-    ("check/rules/look.rs", "it belongs to commands that need consent"),
-    ("check/rules/operations.rs", "it writes into a temporary directory"),
-    ("explore/steps", "it writes into the runs that it has just made"),
-    ("explore/sweep/kubernetes", "it works in pods, in new directories, and in a sweep that was vetted"),
+    ("runner/src/store/files.rs", "it is the one place"),
+    ("runner/src/store/masking.rs", "it changes the run that has just ended, and skips links"),
+    (
+        "runner/src/check/rules/hidden_failures.rs",
+        "it reads a temporary directory, and scripts that are about to run",
+    ),
+    ("runner/src/check/rules/answers.rs", "it reads the run in progress"),
+    ("runner/src/check/rules/progress.rs", "it reads the run in progress"),
+    ("runner/src/check/rules/look.rs", "it belongs to commands that need consent"),
+    ("runner/src/check/rules/operations.rs", "it writes into a temporary directory"),
+    ("explore/src/steps", "it writes into the runs that it has just made"),
+    ("explore/src/sweep/kubernetes", "it works in pods, in new directories, and in a sweep that was vetted"),
 ];
 
 /// The calls that follow links to open or create something.
@@ -71,7 +74,7 @@ fn sources(path: PathBuf) -> Vec<PathBuf> {
 
 #[test]
 fn the_files_of_runs_are_opened_in_one_place() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let exempt: Vec<PathBuf> = EXEMPT.iter().map(|(name, _)| root.join(name)).collect();
     let mut guarded: Vec<PathBuf> = GUARDED.iter().flat_map(|name| sources(root.join(name))).collect();
     guarded.retain(|path| !path.ends_with("tests.rs") && !exempt.iter().any(|it| path.starts_with(it)));
