@@ -10,6 +10,7 @@
 
 use libtest_mimic::{Arguments, Completion, Trial};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 /// Returns whether the soak tier is running: whether `TRIBUNAL_SOAK` is 1.
 pub fn is_soak() -> bool {
@@ -19,6 +20,19 @@ pub fn is_soak() -> bool {
 /// Returns `soak` in the soak tier, and else `default`: a number of seeds or cases, or a duration.
 pub fn scaled<T>(default: T, soak: T) -> T {
     if is_soak() { soak } else { default }
+}
+
+/// Waits until `done` returns true.
+///
+/// # Panics
+/// After a time that only a defect reaches, also on a busy machine.
+#[track_caller]
+pub fn wait_until(mut done: impl FnMut() -> bool) {
+    let limit = Instant::now() + Duration::from_secs(60);
+    while !done() {
+        assert!(Instant::now() < limit, "this did not happen within a minute");
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }
 
 /// The name of a test, and a function that panics if it fails.

@@ -36,12 +36,6 @@ pub trait System: Send + Sync {
     /// Returns the kinds of operations that clients can request from the system.
     fn serves(&self) -> Vec<CallKind>;
 
-    /// Returns whether clients send a call again if no response arrived. The system must then recognise the
-    /// call by its call id and execute it only once.
-    fn retries(&self) -> bool {
-        false
-    }
-
     /// Returns how the streams between peers are divided into messages, so that a proxy can drop, duplicate
     /// and reorder whole messages.
     fn framing(&self) -> Framing;

@@ -1,4 +1,4 @@
-//! Reads the files of `/proc` that describe processes, mounts and memory.
+//! Reads the files of `/proc` that describe processes, mounts, sockets and memory.
 //!
 //! An argument `process` is the name of a directory in `/proc`, such as a pid, `self` or `7/task/8`.
 //!
@@ -7,10 +7,12 @@
 //! kernel does with a space, and decodes the paths afterwards.
 
 pub use procfs_core::Meminfo;
+pub use procfs_core::net::{TcpNetEntry, TcpState};
 pub use procfs_core::process::{Stat, Status};
 
-use procfs_core::FromRead;
+use procfs_core::net::TcpNetEntries;
 use procfs_core::process::MountInfos;
+use procfs_core::{ExplicitSystemInfo, FromRead, FromReadSI};
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::os::unix::ffi::OsStringExt;
@@ -87,6 +89,41 @@ pub fn parse_mounts(table: &[u8]) -> io::Result<Vec<Mount>> {
     Ok(mounts)
 }
 
+/// Returns the TCP sockets in the network namespace of a process.
+///
+/// # Errors
+/// If there is no such process.
+pub fn tcp_sockets(process: impl Display) -> io::Result<Vec<TcpNetEntry>> {
+    let mut sockets = parse_tcp_sockets(&fs::read(format!("/proc/{process}/net/tcp"))?)?;
+    // The file is missing where IPv6 is disabled.
+    let ipv6 = fs::read(format!("/proc/{process}/net/tcp6")).unwrap_or_default();
+    sockets.extend(parse_tcp_sockets(&ipv6)?);
+    Ok(sockets)
+}
+
+/// Parses the contents of a file `net/tcp` or `net/tcp6`. An IPv4 address is returned as such also if an IPv6
+/// socket has it, as is usual with Java.
+///
+/// # Errors
+/// If a line after the header describes no socket.
+pub fn parse_tcp_sockets(table: &[u8]) -> io::Result<Vec<TcpNetEntry>> {
+    // Only the byte order matters for these files.
+    let machine = ExplicitSystemInfo {
+        boot_time_secs: 0,
+        ticks_per_second: 0,
+        page_size: 0,
+        is_little_endian: cfg!(target_endian = "little"),
+    };
+    let TcpNetEntries(mut sockets) = TcpNetEntries::from_read(table, &machine)
+        .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why.to_string()))?;
+    for socket in &mut sockets {
+        for address in [&mut socket.local_address, &mut socket.remote_address] {
+            address.set_ip(address.ip().to_canonical());
+        }
+    }
+    Ok(sockets)
+}
+
 /// Parses the contents of a file, whatever bytes the names in it have.
 pub(crate) fn parse<T: FromRead>(contents: &[u8]) -> io::Result<T> {
     let mut text = Vec::with_capacity(contents.len());
@@ -115,6 +152,32 @@ fn unescaped(field: &[u8]) -> PathBuf {
 mod tests {
     use super::*;
     use history::Rng;
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn listening_and_connected_sockets_are_listed() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let _open = TcpStream::connect(address).unwrap();
+        // A reading can miss a socket if other tests close theirs meanwhile.
+        tiers::wait_until(|| {
+            let all = tcp_sockets("self").unwrap();
+            all.iter().any(|socket| socket.state == TcpState::Listen && socket.local_address == address)
+                && all
+                    .iter()
+                    .any(|socket| socket.state == TcpState::Established && socket.remote_address == address)
+        });
+    }
+
+    #[test]
+    #[cfg(target_endian = "little")]
+    fn an_ipv6_socket_may_have_an_ipv4_address() {
+        let ends = "0000000000000000FFFF00000100000A:0001 000000FD000000000000000002000000:0002";
+        let table = format!("header\n0: {ends} 02 00000000:00000000 00:00000000 00000000 0 0 1");
+        let sockets = parse_tcp_sockets(table.as_bytes()).unwrap();
+        assert_eq!(sockets[0].local_address.to_string(), "10.0.0.1:1");
+        assert_eq!(sockets[0].remote_address.to_string(), "[fd00::2]:2");
+    }
 
     #[test]
     fn a_mount_point_may_have_any_bytes() {

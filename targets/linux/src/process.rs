@@ -281,8 +281,7 @@ mod tests {
         assert!(all.iter().all(|process| process.pid == child.id()), "{all:?}");
     }
     use std::process::{Child, Stdio};
-    use std::thread::yield_now;
-    use std::time::{Duration, Instant};
+    use tiers::wait_until;
 
     /// A shell that leads its own process group, which is killed on drop.
     struct Shell(Child);
@@ -302,14 +301,6 @@ mod tests {
         }
     }
 
-    fn soon(done: impl Fn() -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while !done() {
-            assert!(Instant::now() < deadline, "this should not take long");
-            yield_now();
-        }
-    }
-
     fn has_state(pid: u32, state: char) -> bool {
         proc::stat(pid).is_ok_and(|stat| stat.state == state)
     }
@@ -320,19 +311,19 @@ mod tests {
         let shell = Shell::run("true & true & exec sleep 60");
         let pid = shell.0.id();
         let unreaped = || tree(pid).iter().filter(|process| has_state(process.pid, 'Z')).count();
-        soon(|| unreaped() == 2);
+        wait_until(|| unreaped() == 2);
         assert_eq!(is_stopped(pid), Some(false));
         signal_all(pid, libc::SIGSTOP).unwrap();
-        soon(|| has_state(pid, 'T'));
+        wait_until(|| has_state(pid, 'T'));
         assert_eq!((is_stopped(pid), unreaped()), (Some(true), 2));
         signal_all(pid, libc::SIGCONT).unwrap();
-        soon(|| is_stopped(pid) == Some(false));
+        wait_until(|| is_stopped(pid) == Some(false));
     }
 
     #[test]
     fn an_ended_process_does_not_count_as_stopped() {
         let mut child = Command::new("true").spawn().unwrap();
-        soon(|| has_state(child.id(), 'Z'));
+        wait_until(|| has_state(child.id(), 'Z'));
         assert_eq!(is_stopped(child.id()), None);
         child.wait().unwrap();
         assert_eq!(is_stopped(u32::MAX), None);
@@ -344,10 +335,10 @@ mod tests {
         // An orphan, and a process in its own session.
         let shell = Shell::run("(sleep 61 &); setsid sleep 62 & wait");
         let pid = shell.0.id();
-        soon(|| tree_and_group(pid).len() >= 3 && tree(pid).len() == 2);
+        wait_until(|| tree_and_group(pid).len() >= 3 && tree(pid).len() == 2);
         let all = tree_and_group(pid);
         signal_all(pid, libc::SIGKILL).unwrap();
-        soon(|| all.iter().all(|process| process.is_gone()));
+        wait_until(|| all.iter().all(|process| process.is_gone()));
     }
 
     #[test]
@@ -358,7 +349,7 @@ mod tests {
         assert_eq!(other.signal(libc::SIGKILL).unwrap_err().raw_os_error(), Some(libc::ESRCH));
         assert!(!process.is_gone());
         process.signal(libc::SIGKILL).unwrap();
-        soon(|| process.is_gone());
+        wait_until(|| process.is_gone());
     }
 
     #[test]

@@ -76,8 +76,9 @@ mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::path::{Path, PathBuf};
     use std::thread::sleep;
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
     use tempfile::TempDir;
+    use tiers::wait_until;
 
     /// Set for the copy of this program below that is a controller: the directory for its node's PID.
     const COPY: &str = "TRIBUNAL_TEST_TETHER";
@@ -100,23 +101,12 @@ mod tests {
         command.spawn().unwrap()
     }
 
-    fn wait_until<T>(look: impl Fn() -> Option<T>) -> T {
-        let deadline = Instant::now() + Duration::from_secs(10);
-        loop {
-            if let Some(found) = look() {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "timed out");
-            sleep(Duration::from_millis(5));
-        }
-    }
-
     /// Starts such a node, writes its PID, and waits to be killed.
     fn control(directory: &Path) -> ! {
         let mut node = node();
         let pid = node.id();
         let _tether = std::env::var_os(HELD).map(|_| Tether::hold(pid).unwrap());
-        wait_until(|| (process::tree(node.id()).len() == 2).then_some(()));
+        wait_until(|| process::tree(node.id()).len() == 2);
         fs::write(directory.join("draft"), node.id().to_string()).unwrap();
         fs::rename(directory.join("draft"), directory.join("node")).unwrap();
         node.wait().unwrap();
@@ -137,13 +127,14 @@ mod tests {
             controller.env(HELD, "1");
         }
         let mut controller = controller.spawn().unwrap();
-        let node: u32 =
-            wait_until(|| fs::read_to_string(directory.path().join("node")).ok()).parse().unwrap();
+        let file = directory.path().join("node");
+        wait_until(|| file.exists());
+        let node: u32 = fs::read_to_string(file).unwrap().parse().unwrap();
         let family = process::tree(node);
         assert_eq!(family.len(), 2);
         if paused {
             process::signal_all(node, libc::SIGSTOP).unwrap();
-            wait_until(|| process::is_stopped(node).filter(|stopped| *stopped));
+            wait_until(|| process::is_stopped(node) == Some(true));
         }
         controller.kill().unwrap();
         controller.wait().unwrap();
@@ -159,7 +150,7 @@ mod tests {
         assert!(fs::metadata("/proc/self").unwrap().uid() == 0, "only root can become another user");
         for paused in [false, true] {
             let family = orphans(true, paused);
-            wait_until(|| family.iter().all(|process| process.is_gone()).then_some(()));
+            wait_until(|| family.iter().all(|process| process.is_gone()));
         }
         // Without a tether, the kernel has dropped the setting by which it would kill the node.
         let family = orphans(false, false);
@@ -178,7 +169,7 @@ mod tests {
         let mut node = command.spawn().unwrap();
         let pid = node.id();
         let tether = Tether::hold(pid).unwrap();
-        wait_until(|| Process::of(pid).is_none_or(Process::is_gone).then_some(()));
+        wait_until(|| Process::of(pid).is_none_or(Process::is_gone));
         process::signal_all(node.id(), libc::SIGSTOP).unwrap();
         drop(tether);
         assert_eq!(node.wait().unwrap().code(), Some(3));

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tiers::wait_until;
 use tribunal_linux::clock::{ClockChange, ClockError, ClockObserver, Jump, Restored, Shift, Skew};
 
 const SECOND: i64 = 1_000_000_000;
@@ -161,7 +162,6 @@ fn a_wall_clock_jumps_and_the_machines_own_does_not() {
     let host = Host::look();
     let mut process = ClockProcess::new();
     let mut skew = Skew::attach(process.pid()).unwrap();
-    println!("stopped for {:?}", skew.stopped_for());
     assert!(process.wall().iter().all(|ahead| ahead.is(0)), "{:?}", process.wall());
     for (jump, expected) in [(5, 5), (-10, -5), (5, 0), (-3_000_000_000, -3_000_000_000)] {
         let before = (Instant::now(), process.exactly());
@@ -310,10 +310,8 @@ fn a_vdso_function_that_only_jumps_is_replaced_at_its_target() {
 fn a_hundred_changes_under_load_do_not_disturb_the_process() {
     let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
     let mut changes = 0;
-    let mut stopped = Duration::ZERO;
     for round in 0..15 {
         let mut skew = Skew::attach(hammer.pid()).unwrap();
-        stopped = stopped.max(skew.stopped_for());
         for change in 0..10 {
             let wild = rate([2_000_000, 1_000_000, 1, 0, 50_000_000][(round + change) % 5]);
             skew.change(by(if change % 2 == 0 { SECOND } else { -SECOND }), wild).unwrap();
@@ -326,7 +324,7 @@ fn a_hundred_changes_under_load_do_not_disturb_the_process() {
     drop(hammer.input.take());
     let fine = hammer.line();
     assert!(fine.starts_with("fine "), "{fine:?}");
-    println!("{changes} changes, stopped for at most {stopped:?}: {fine}");
+    println!("{changes} changes: {fine}");
     assert!(hammer.child.wait().unwrap().success());
 }
 
@@ -421,32 +419,24 @@ fn signal(pid: i32, name: &str) {
     assert!(Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap().success());
 }
 
-fn soon(done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !done() {
-        assert!(Instant::now() < deadline, "this should not take long");
-        sleep(Duration::from_millis(2));
-    }
-}
-
 #[test]
 #[ignore = "real: needs the right to trace processes"]
 fn a_stopped_process_stays_stopped_and_resumes_with_changed_clocks() {
     let mut process = ClockProcess::new();
     let pid = process.pid();
     signal(pid, "STOP");
-    soon(|| state(pid) == 'T');
+    wait_until(|| state(pid) == 'T');
     let mut skew = Skew::attach(pid).unwrap();
-    soon(|| state(pid) == 'T');
+    wait_until(|| state(pid) == 'T');
     skew.change(by(5 * SECOND), ClockChange::STEADY).unwrap();
     sleep(Duration::from_millis(50));
     assert_eq!(state(pid), 'T');
     signal(pid, "CONT");
     assert!(process.wall()[0].is(5 * SECOND));
     signal(pid, "STOP");
-    soon(|| state(pid) == 'T');
+    wait_until(|| state(pid) == 'T');
     assert_eq!(skew.restore().unwrap(), Restored::Wholly);
-    soon(|| state(pid) == 'T');
+    wait_until(|| state(pid) == 'T');
     signal(pid, "CONT");
     assert!(process.wall()[0].is(0));
 }

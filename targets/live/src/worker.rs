@@ -111,15 +111,11 @@ async fn travel(time: Duration, deadline: Instant) -> bool {
 }
 
 impl Connections {
-    /// Sends a call, and follows redirects to the leader; or, if the system requires that, retries it on
+    /// Sends a call, and follows redirects to the leader; or, if the test asks for that, retries it on
     /// other members.
     async fn make_call(&mut self, call_id: CallId, Job { node, call, deadline }: Job) -> Outcome {
-        let retry = match self.options.retry {
-            // A call about one node cannot be answered by another.
-            _ if call.reads_node_state() => Retry::Never,
-            _ if self.cluster.system.retries() => Retry::All,
-            retry => retry,
-        };
+        // A call about one node cannot be answered by another.
+        let retry = if call.reads_node_state() { Retry::Never } else { self.options.retry };
         let mut redirect = retry.begin(node, || self.cluster.members.roster(|roster| roster.members()));
         let first = node;
         let mut node = node;

@@ -25,7 +25,6 @@ pub struct ReferenceSystem {
     program: PathBuf,
     protocol: String,
     bug: Option<String>,
-    retries: bool,
     timing: Timing,
     variant: Variant,
 }
@@ -35,20 +34,7 @@ impl ReferenceSystem {
     /// each node with its command `node`. `bug` is the name of the planted bug that the nodes have; `None`
     /// for the correct protocol.
     pub fn new(program: PathBuf, protocol: String, bug: Option<String>) -> ReferenceSystem {
-        ReferenceSystem {
-            program,
-            protocol,
-            bug,
-            retries: false,
-            timing: Timing::default(),
-            variant: Variant::default(),
-        }
-    }
-
-    /// Sets whether clients send a call again if no response arrived.
-    #[must_use]
-    pub fn retrying(self, retries: bool) -> ReferenceSystem {
-        ReferenceSystem { retries, ..self }
+        ReferenceSystem { program, protocol, bug, timing: Timing::default(), variant: Variant::default() }
     }
 
     /// Sets the interval of heartbeats and the election timeout of the nodes.
@@ -92,10 +78,6 @@ impl System for ReferenceSystem {
 
     fn serves(&self) -> Vec<CallKind> {
         catalog::lookup(&self.protocol).map_or_else(Vec::new, |info| info.serves.to_vec())
-    }
-
-    fn retries(&self) -> bool {
-        self.retries
     }
 
     fn framing(&self) -> Framing {

@@ -3,12 +3,9 @@
 //! The kernel lists each TCP socket with its owner's user ID in `/proc/net/tcp` and `tcp6`. The client's
 //! socket is the entry that has the client as its local address and the server as its remote address.
 
-use runner::store::files;
-use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use linux::proc::{self, TcpNetEntry};
+use std::net::SocketAddr;
 
-/// The kernel's lists of the TCP sockets in this network namespace (`proc_net(5)`).
-const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 /// How often the tables are read. A reading can miss a socket if others are closed meanwhile.
 const READINGS: usize = 3;
 
@@ -23,48 +20,22 @@ impl Connection {
     /// Returns the user that has created the client's socket; `None` if it is on another machine, or was
     /// closed.
     pub fn user(self) -> Option<u32> {
-        let tables = TABLES.iter().cycle().take(READINGS * TABLES.len());
-        let mut lines = tables
-            .filter_map(|table| files::open_named(Path::new(table)).ok())
-            .flat_map(|table| files::lines(table).map_while(Result::ok));
-        lines.find_map(|line| self.user_in(str::from_utf8(&line).ok()?))
+        let mut sockets = (0..READINGS).flat_map(|_| proc::tcp_sockets("self").unwrap_or_default());
+        sockets.find_map(|socket| self.user_of(&socket))
     }
 
-    /// Returns the user in a line of a table, if the line describes the client's socket.
-    fn user_in(self, line: &str) -> Option<u32> {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let [_, local, remote, _, _, _, _, user, _, inode, ..] = fields[..] else { return None };
-        if !is_address(local, self.client) || !is_address(remote, self.server) {
-            return None;
-        }
+    /// Returns the owner of a socket, if it is the client's.
+    fn user_of(self, socket: &TcpNetEntry) -> Option<u32> {
+        let is_of_client =
+            is_same(socket.local_address, self.client) && is_same(socket.remote_address, self.server);
         // A socket that its process has closed has no inode, and is listed as one of root.
-        if inode == "0" {
-            return None;
-        }
-        user.parse().ok()
+        (is_of_client && socket.inode != 0).then_some(socket.uid)
     }
 }
 
-/// Returns whether a field of a table is the address `expected`.
-fn is_address(field: &str, expected: SocketAddr) -> bool {
-    address(field) == Some((expected.ip().to_canonical(), expected.port()))
-}
-
-/// Parses an address such as `0100007F:211A`, which consists of words of 32 bits in the byte order of this
-/// machine.
-fn address(text: &str) -> Option<(IpAddr, u16)> {
-    let (host, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for start in (0..host.len()).step_by(8) {
-        let word = u32::from_str_radix(host.get(start..start + 8)?, 16).ok()?;
-        bytes.extend(word.to_ne_bytes());
-    }
-
-    let host = match <[u8; 4]>::try_from(&bytes[..]) {
-        Ok(ipv4) => IpAddr::from(ipv4),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?),
-    };
-    Some((host.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+/// Returns whether the address of a listed socket is `expected`, which may be an IPv4 address within IPv6.
+fn is_same(listed: SocketAddr, expected: SocketAddr) -> bool {
+    listed.ip() == expected.ip().to_canonical() && listed.port() == expected.port()
 }
 
 #[cfg(test)]
@@ -90,7 +61,8 @@ mod tests {
         let connection =
             Connection { client: end("127.0.0.1:40000"), server: end("[::ffff:127.0.0.1]:8474") };
         let user = |ends: &str, owner: &str| {
-            connection.user_in(&format!("7: {ends} 01 00000000:00000000 00:00000000 00000000 {owner} 1"))
+            let table = format!("header\n7: {ends} 01 00000000:00000000 00:00000000 00000000 {owner} 1");
+            connection.user_of(&proc::parse_tcp_sockets(table.as_bytes()).unwrap()[0])
         };
 
         assert_eq!(user("0100007F:9C40 0100007F:211A", "1000 0 5521"), Some(1000));

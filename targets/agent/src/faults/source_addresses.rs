@@ -4,7 +4,7 @@
 //! kernel prefers, unless a program binds its socket first. So a cut works for a program only if its
 //! connections leave from the address that the other nodes have for this machine.
 
-use std::fs;
+use linux::proc::{self, TcpState};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::thread::sleep;
@@ -12,8 +12,6 @@ use std::time::{Duration, Instant};
 
 /// How long it may take until a node reopens a connection that it has lost.
 const RECONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// The states of connections that are open or being opened (ESTABLISHED and SYN_SENT), in `/proc/net/tcp`.
-const IN_USE: [&str; 2] = ["01", "02"];
 
 /// A TCP connection: the local and the remote end.
 type Connection = (SocketAddr, SocketAddr);
@@ -105,48 +103,11 @@ fn preferred(to: SocketAddr) -> Option<IpAddr> {
     socket.local_addr().ok().map(|address| address.ip())
 }
 
-/// Returns the TCP connections of this machine.
+/// Returns the TCP connections of this machine that are open or being opened.
 fn connections() -> io::Result<Vec<Connection>> {
-    let mut text = fs::read_to_string("/proc/thread-self/net/tcp")?;
-    // The file does not exist on kernels without IPv6.
-    text.push_str(&fs::read_to_string("/proc/thread-self/net/tcp6").unwrap_or_default());
-    Ok(text.lines().filter_map(connection).collect())
-}
-
-/// Parses a line of `/proc/net/tcp` or `tcp6`; `None` for the header and for connections that are not in use.
-fn connection(line: &str) -> Option<Connection> {
-    let mut fields = line.split_whitespace().skip(1);
-    let local = fields.next()?;
-    let remote = fields.next()?;
-    let state = fields.next()?;
-    if !IN_USE.contains(&state) {
-        return None;
-    }
-    Some((address(local)?, address(remote)?))
-}
-
-/// Returns the bytes of one of the words in an address, each of which has eight hexadecimal digits.
-fn word(words: &str, index: usize) -> Option<[u8; 4]> {
-    let digits = words.get(index * 8..index * 8 + 8)?;
-    Some(u32::from_str_radix(digits, 16).ok()?.to_ne_bytes())
-}
-
-/// Parses an address in the kernel's format: words of 32 bits in the byte order of the machine, and the port.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (words, port) = text.split_once(':')?;
-    let address = match words.len() {
-        8 => IpAddr::from(word(words, 0)?),
-        32 => {
-            let mut bytes = [0; 16];
-            for (index, bytes) in bytes.chunks_exact_mut(4).enumerate() {
-                bytes.copy_from_slice(&word(words, index)?);
-            }
-            // IPv4 connections of sockets that support both protocols are listed like this.
-            IpAddr::from(bytes).to_canonical()
-        }
-        _ => return None,
-    };
-    Some(SocketAddr::new(address, u16::from_str_radix(port, 16).ok()?))
+    let mut sockets = proc::tcp_sockets("thread-self")?;
+    sockets.retain(|socket| matches!(socket.state, TcpState::Established | TcpState::SynSent));
+    Ok(sockets.iter().map(|socket| (socket.local_address, socket.remote_address)).collect())
 }
 
 #[cfg(test)]
@@ -159,19 +120,6 @@ mod tests {
 
     fn ip(text: &str) -> IpAddr {
         text.parse().unwrap()
-    }
-
-    #[test]
-    #[cfg(target_endian = "little")]
-    fn connections_are_parsed_from_the_kernels_format() {
-        let four =
-            "   2: 0100007F:1F90 0200000A:1B59 01 00000000:00000000 00:00000000 00000000     0        0 1";
-        let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(connection(four), Some((at("127.0.0.1:8080"), at("10.0.0.2:7001"))));
-        assert_eq!(connection(&four.replace(" 01 ", " 0A ")), None, "a listening socket");
-        let six = "   0: 0000000000000000FFFF00000100000A:0001 000000FD000000000000000002000000:0002 02 0";
-        assert_eq!(connection(six), Some((at("10.0.0.1:1"), at("[fd00::2]:2"))));
-        assert_eq!(connection("  sl  local_address rem_address   st tx_queue"), None);
     }
 
     #[test]

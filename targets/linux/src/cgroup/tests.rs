@@ -7,6 +7,7 @@ use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tiers::wait_until;
 
 const CPU: Limit = Limit::Cpu { permille: 50 };
 
@@ -21,14 +22,6 @@ fn require(test: &str, limit: Limit) {
 
 fn shell(script: &str) -> Child {
     Command::new("sh").args(["-c", script]).stdout(Stdio::null()).stdin(Stdio::piped()).spawn().unwrap()
-}
-
-fn soon(mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !done() {
-        assert!(Instant::now() < deadline, "this should take less than 10 seconds");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 /// Returns how much CPU time a process has used, in hundredths of a second.
@@ -49,7 +42,7 @@ fn a_process_with_a_cpu_limit_is_throttled_until_the_limit_is_removed() {
     require("cpu", CPU);
     let busy = shell("while :; do :; done");
     let mut limit = AppliedLimit::in_new_group(&name("cpu"), &[busy.id()], CPU).unwrap();
-    soon(|| limit.stats().unwrap().throttled >= 3);
+    wait_until(|| limit.stats().unwrap().throttled >= 3);
     let before = ticks(&busy);
     let begin = Instant::now();
     std::thread::sleep(Duration::from_millis(1000));
@@ -58,7 +51,7 @@ fn a_process_with_a_cpu_limit_is_throttled_until_the_limit_is_removed() {
     limit.release().unwrap();
     let before = ticks(&busy);
     // Even on a busy machine it gets more than before.
-    soon(|| ticks(&busy) - before > 20);
+    wait_until(|| ticks(&busy) - before > 20);
     ended(busy);
     assert_eq!(find(&name("cpu")), Vec::<std::path::PathBuf>::new());
 }
@@ -73,7 +66,7 @@ fn a_process_that_exceeds_its_memory_limit_is_killed() {
     let mut limit = AppliedLimit::in_new_group(&name("memory"), &[greedy.id()], limit).unwrap();
     assert_eq!(limit.stats().unwrap().failures, 0);
     drop(greedy.stdin.take());
-    soon(|| limit.stats().unwrap().failures > 0);
+    wait_until(|| limit.stats().unwrap().failures > 0);
     let end = greedy.wait().unwrap();
     let stats = limit.stats().unwrap();
     assert!(stats.usage <= stats.most && stats.most < 64 << 20, "{stats:?}");
@@ -101,7 +94,7 @@ fn a_frozen_process_does_not_run_in_either_version() {
         std::thread::sleep(Duration::from_millis(300));
         assert!(ticks(&busy) <= before);
         limit.release().unwrap();
-        soon(|| ticks(&busy) > before);
+        wait_until(|| ticks(&busy) > before);
         ended(busy);
     }
 }
@@ -142,7 +135,7 @@ fn an_existing_group_gets_its_settings_back() {
         Ok(())
     });
     let mut limit = limit.unwrap();
-    soon(|| limit.stats().unwrap().throttled > 0);
+    wait_until(|| limit.stats().unwrap().throttled > 0);
     assert_ne!(has(&group), had);
     // The noted settings suffice to restore the group.
     noted.unwrap().restore().unwrap();
@@ -150,7 +143,7 @@ fn an_existing_group_gets_its_settings_back() {
     limit.release().unwrap();
     assert_eq!(has(&group), had);
     let before = ticks(&busy);
-    soon(|| ticks(&busy) - before > 20);
+    wait_until(|| ticks(&busy) - before > 20);
     theirs.release().unwrap();
     let alone = AppliedLimit::in_existing_group(busy.id(), CPU, |_| Ok(())).unwrap_err().to_string();
     assert!(alone.contains("shares its cgroup"), "{alone}");
@@ -168,7 +161,7 @@ fn a_leftover_group_is_found_and_removed_even_if_it_is_frozen() {
     assert_eq!(left.len(), 1, "{left:?}");
     let before = ticks(&busy);
     thaw(busy.id()).unwrap();
-    soon(|| ticks(&busy) > before);
+    wait_until(|| ticks(&busy) > before);
     fs::write(
         left[0].join(if left[0].join("freezer.state").exists() { "freezer.state" } else { "cgroup.freeze" }),
         if left[0].join("freezer.state").exists() { "FROZEN" } else { "1" },
@@ -177,6 +170,6 @@ fn a_leftover_group_is_found_and_removed_even_if_it_is_frozen() {
     remove_group(&left[0]).unwrap();
     assert_eq!(find(&name("left")), Vec::<std::path::PathBuf>::new());
     let before = ticks(&busy);
-    soon(|| ticks(&busy) > before);
+    wait_until(|| ticks(&busy) > before);
     ended(busy);
 }

@@ -16,7 +16,6 @@ use super::stopped_process::{self, StoppedProcess};
 use super::vdso::Vdso;
 use super::{ClockChange, ClockShifts, Restored, memory, probe, stub};
 use std::fs;
-use std::time::Duration;
 
 /// How many instructions a thread may need to leave a function of the vDSO. Those that read the time are
 /// shorter.
@@ -32,7 +31,6 @@ const STEPS: usize = 2000;
 pub struct Skew {
     control: ControlPage,
     patches: Vec<Patch>,
-    stopped_for: Duration,
     /// Whether the drop leaves the clocks alone: they are restored already, or belong to an `Heir`.
     restored: bool,
 }
@@ -62,20 +60,12 @@ impl Skew {
             return Err(ClockError::Refused { pid, why });
         }
         must_share_time_namespace(pid)?;
-        let (mut skew, stopped_for) =
-            stopped_process::while_stopped(pid, |stopped| replace_functions(stopped, pid))?;
-        skew.stopped_for = stopped_for;
-        Ok(skew)
+        stopped_process::while_stopped(pid, |stopped| replace_functions(stopped, pid))
     }
 
     /// Returns the pid of the process whose clocks can be changed.
     pub fn pid(&self) -> i32 {
         self.control.pid
-    }
-
-    /// Returns how long the process was stopped while it was prepared for changes of its clocks.
-    pub fn stopped_for(&self) -> Duration {
-        self.stopped_for
     }
 
     /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by
@@ -157,12 +147,11 @@ impl Heir {
     /// Those of [`Skew::attach`].
     pub fn of(source: ControlPage, pid: i32) -> Result<Heir, ClockError> {
         must_share_time_namespace(pid)?;
-        let (heir, _) = stopped_process::while_stopped(pid, |stopped| {
+        stopped_process::while_stopped(pid, |stopped| {
             let mut skew = replace_functions(stopped, pid)?;
             skew.restored = true;
             Ok(Heir { copied: skew.control.copy_from(&source)?, skew, source })
-        })?;
-        Ok(heir)
+        })
     }
 
     /// Copies the clocks again if they have changed.
@@ -287,7 +276,7 @@ fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, Clo
         }
     }
     let control = ControlPage { pid, address: control };
-    Ok(Skew { control, patches, stopped_for: Duration::ZERO, restored: false })
+    Ok(Skew { control, patches, restored: false })
 }
 
 /// Gives the functions of the vDSO their original code.

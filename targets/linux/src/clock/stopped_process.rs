@@ -65,25 +65,22 @@ enum Stop {
 }
 
 /// Stops every thread of the process `pid`, runs `work`, which may change the process, and lets the process
-/// go on. Returns the result of `work`, and how long the process was stopped.
+/// go on. Returns the result of `work`.
 ///
 /// # Errors
 /// If the process cannot be stopped, and the errors of `work`. Either way the process goes on.
 pub fn while_stopped<T: Send>(
     pid: i32,
     work: impl FnOnce(&mut StoppedProcess) -> Result<T, ClockError> + Send,
-) -> Result<(T, Duration), ClockError> {
+) -> Result<T, ClockError> {
     // Another part of this program may be tracing the process to pause a thread, and a thread can have only
     // one tracer.
     let _exclusive = preemption::exclusive_tracing();
     thread::scope(|scope| {
         let thread = thread::Builder::new().name("clock skew".to_owned()).spawn_scoped(scope, move || {
-            let begun = Instant::now();
             let mut process = StoppedProcess { pid, threads: Vec::new() };
             process.stop()?;
-            let done = work(&mut process)?;
-            drop(process);
-            Ok((done, begun.elapsed()))
+            work(&mut process)
         });
         let thread = thread.map_err(ClockError::system(pid, "start a thread that traces it"))?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -3,7 +3,6 @@
 
 use super::{ClockChange, ClockError, ClockShifts, Restored};
 use std::convert::Infallible;
-use std::time::Duration;
 
 /// Checks whether the clocks of processes can be changed. That needs an x86-64 or ARM64 processor, and this
 /// function is compiled for all others, so it always fails.
@@ -45,11 +44,6 @@ impl Skew {
 
     /// Returns the pid of the process whose clocks can be changed.
     pub fn pid(&self) -> i32 {
-        match self.0 {}
-    }
-
-    /// Returns how long the process was stopped while it was prepared for changes of its clocks.
-    pub fn stopped_for(&self) -> Duration {
         match self.0 {}
     }
 

@@ -219,5 +219,5 @@ fn a_disk_has_few_descriptors_however_many_files_it_has() {
     for number in 0..1000 {
         fs::remove_dir_all(bench.data.join(format!("{number}"))).unwrap();
     }
-    super::tests::wait_until(|| open() < 50);
+    tiers::wait_until(|| open() < 50);
 }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tiers::wait_until;
 
 /// A lossy disk over a new directory.
 struct Bench {
@@ -576,14 +577,6 @@ fn wait_for_its_own_disk(data: &Path) {
     wait_until(|| disk.counters().delayed_syncs == 1);
     fs::write(data.with_file_name("waiting"), b"").unwrap();
     sync.join().unwrap().unwrap();
-}
-
-pub(super) fn wait_until(mut what: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !what() {
-        assert!(Instant::now() < deadline, "this should take less than the limit");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tiers::wait_until;
 use tribunal_linux::net::{IsolatedProcess, Namespace, VirtualNetwork};
 use tribunal_linux::process;
 
@@ -33,14 +34,6 @@ fn running(what: &str) -> usize {
         String::from_utf8_lossy(&line).split('\0').any(|word| word == what)
     };
     fs::read_dir("/proc").unwrap().flatten().filter(says).count()
-}
-
-fn soon(what: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !done() {
-        assert!(Instant::now() < deadline, "this should take less than 10 seconds: {what}");
-        thread::sleep(Duration::from_millis(5));
-    }
 }
 
 pub fn own_namespaces() {
@@ -78,7 +71,7 @@ pub fn ends() {
     assert_eq!(run("kill -KILL $$").signal(), Some(9));
     // Orphans are killed when the program ends.
     assert_eq!(run(&format!("sleep {} & exit 0", own_sleep())).code(), Some(0));
-    soon("orphans", || running(&own_sleep()) == 0);
+    wait_until(|| running(&own_sleep()) == 0);
     let network = Namespace::create().unwrap();
     let missing = || IsolatedProcess::start(Command::new("/no/such/program"), "n7", &network).map(|_| ());
     let error = thread::scope(|scope| scope.spawn(missing).join()).unwrap().unwrap_err();
@@ -94,7 +87,7 @@ pub fn kill() {
         sender.send(cell.id()).unwrap();
         cell.wait().unwrap()
     });
-    soon("three sleepers", || running(&own_sleep()) == 3);
+    wait_until(|| running(&own_sleep()) == 3);
     let first = first.recv().unwrap().to_string();
     assert!(Command::new("/bin/kill").args(["-KILL", &first]).status().unwrap().success());
     assert_eq!(cell.join().unwrap().signal(), Some(9));
@@ -118,7 +111,7 @@ pub fn thread() {
         let network = Namespace::create().unwrap();
         let script = format!("sleep {}; exit", own_sleep());
         let cell = IsolatedProcess::start(shell(&script), "n7", &network).unwrap();
-        soon("a sleeper", || running(&own_sleep()) == 1);
+        wait_until(|| running(&own_sleep()) == 1);
         cell
     };
     let mut cell = thread::spawn(start).join().unwrap();
@@ -130,11 +123,11 @@ pub fn controller() {
     let place = tempfile::tempdir().unwrap();
     let mut controller = Command::new(std::env::current_exe().unwrap());
     let mut controller = controller.env(KILLED_CONTROLLER, place.path()).spawn().unwrap();
-    soon("it is up", || place.path().join("up").exists());
-    soon("its three processes run", || running(&sleep_of(controller.id())) == 3);
+    wait_until(|| place.path().join("up").exists());
+    wait_until(|| running(&sleep_of(controller.id())) == 3);
     controller.kill().unwrap();
     controller.wait().unwrap();
-    soon("every process has ended", || running(&sleep_of(controller.id())) == 0);
+    wait_until(|| running(&sleep_of(controller.id())) == 0);
 }
 
 /// Returns the argument of `sleep` by which the processes of this controller differ from those of other
@@ -162,7 +155,7 @@ pub fn wait_to_be_killed(directory: &Path) {
                     .wait()
             });
         }
-        soon("three sleepers", || running(&seconds) == 3);
+        wait_until(|| running(&seconds) == 3);
         fs::write(directory.join("up"), "").unwrap();
         thread::sleep(Duration::from_secs(60));
     });

@@ -96,14 +96,6 @@ impl DockerOptions {
             .map_err(|why| HarnessError::new(format!("find the containers of {}", file.display()), why))
     }
 
-    /// Returns a static build of this program, which runs beside the programs of any image.
-    ///
-    /// # Errors
-    /// If there is none: how to build it.
-    pub fn static_program(&self) -> Result<PathBuf, HarnessError> {
-        docker::image::static_program(self.program.as_deref())
-    }
-
     /// Returns the program that runs in containers, however it is linked.
     pub fn program_file(&self) -> Result<PathBuf, HarnessError> {
         docker::program(self.program.as_deref())

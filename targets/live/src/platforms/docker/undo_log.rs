@@ -444,11 +444,7 @@ mod tests {
 
     fn stop(process: Process) {
         process::signal(Pid::from_raw(process.pid.cast_signed()), Signal::SIGSTOP).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while !is_stopped(process) {
-            assert!(Instant::now() < deadline, "{process:?} does not stop");
-            sleep(Duration::from_millis(5));
-        }
+        tiers::wait_until(|| is_stopped(process));
     }
 
     /// An engine that logs its subcommands and their last arguments. None of its containers is running.
