@@ -98,7 +98,7 @@ fn parts(fault: &Fault) -> BTreeSet<Link> {
 }
 
 fn self_link(node: NodeId) -> Link {
-    Link { from: node, to: node }
+    Link::between(node, node)
 }
 
 /// Why a node may exit because of an injected fault.
@@ -155,7 +155,7 @@ impl<'h> FaultSpan<'h> {
 
     /// Returns the nodes on which the fault was neither repaired nor replaced when the history ends.
     pub fn unrepaired_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.remaining.iter().filter(|link| link.from == link.to).map(|link| link.from)
+        self.remaining.iter().filter(|link| link.from == link.to).filter_map(|link| link.from.node())
     }
 
     /// Returns the time from which on the fault was certainly repaired or replaced; [`Time::NEVER`] if it was

@@ -45,7 +45,7 @@ fn halves() -> Fault {
     let across = |from: u16, to: u16| [(from, to), (to, from)];
     let links =
         [1, 2].into_iter().flat_map(|one| [3, 4, 5].into_iter().flat_map(move |other| across(one, other)));
-    let links = links.map(|(from, to)| Link { from: NodeId(from), to: NodeId(to) }).collect();
+    let links = links.map(|(from, to)| Link::between(NodeId(from), NodeId(to))).collect();
     Fault::Cut { shape: "halves".to_owned(), links }
 }
 

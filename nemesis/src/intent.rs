@@ -7,9 +7,8 @@
 use crate::description::{Effect, FaultType, Series, Variant};
 use crate::faults::describe;
 use crate::parameters::{Parameter, Parameters, Setting};
-use crate::selector::check_node;
-use crate::{ResolveContext, Selector};
-use history::{End, Fault, FaultKind, NodeId, Rng};
+use crate::{NamedEnd, ResolveContext, Selector};
+use history::{Fault, FaultKind, NodeId, Rng};
 use std::time::Duration;
 
 /// A fault as users write it, such as `kill:loop:primaries:times=3`. In a request, any part but the kind may
@@ -81,10 +80,10 @@ impl Intent {
     }
 
     /// Returns the nodes and clients that it names.
-    pub fn named_ends(&self) -> Vec<End> {
-        let listed = if let Some(Selector::These(nodes)) = &self.of { &nodes[..] } else { &[] };
+    pub fn named_ends(&self) -> Vec<NamedEnd> {
+        let listed = self.of.as_ref().and_then(Selector::listed).unwrap_or_default();
         let linked = self.parameters.links().into_iter().flatten().flat_map(|(from, to)| [*from, *to]);
-        listed.iter().copied().map(End::Node).chain(linked).collect()
+        listed.into_iter().chain(linked).collect()
     }
 
     /// Checks that a cluster of `nodes` nodes has all that it names.
@@ -92,8 +91,8 @@ impl Intent {
     /// # Errors
     /// If the cluster lacks one.
     pub fn check_nodes(&self, nodes: u16) -> Result<(), String> {
-        for node in self.named_ends().into_iter().filter_map(End::node) {
-            check_node(node, nodes)?;
+        for named in self.named_ends() {
+            named.check(nodes)?;
         }
         Ok(())
     }

@@ -43,6 +43,7 @@ pub use parameters::{NumberRange, Parameter, Setting, Unit};
 pub use plan::{Action, Plan, Step};
 pub use random::planner::MAX_STEPS;
 pub use random::swarm::{swarm_interval, swarm_size};
+pub use relative_nodes::{NamedEnd, RelativeNodes};
 pub use request::Request;
 pub use schedule::{Order, Schedule, Timing};
 pub use selector::{ResolveContext, Selector};

@@ -4,7 +4,8 @@
 //! Numbers are always stored as ranges: the user may give a range such as `3..8`, and drawing the fault
 //! narrows it to a single number.
 
-use history::{End, MessageKind, Rng};
+use crate::NamedEnd;
+use history::{Link, MessageKind, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The description of a parameter of a kind of fault.
@@ -57,7 +58,7 @@ pub struct NumberRange {
 }
 
 /// Directed links, each as its sending and its receiving end.
-pub type Links = BTreeSet<(End, End)>;
+pub type Links = BTreeSet<(NamedEnd, NamedEnd)>;
 
 /// The value of a parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -176,6 +177,12 @@ impl Parameters {
         self.0
             .values()
             .find_map(|setting| if let Setting::Links(links) = setting { Some(links) } else { None })
+    }
+
+    /// Returns the links that the fault names, without those that depend on the leader.
+    pub(crate) fn fixed_links(&self) -> Option<Vec<Link>> {
+        let named = self.links()?.iter();
+        Some(named.filter_map(|(from, to)| Some(Link { from: from.end()?, to: to.end()? })).collect())
     }
 
     /// Replaces each range by one of its numbers. Single numbers use no randomness.

@@ -1,7 +1,4 @@
 //! Nodes that are named by their relation to the leader, as in `partition:leader/follower1`.
-//!
-//! Selectors and links hold only ids of nodes. So these names get ids that no cluster has, and only this
-//! file knows them.
 
 use crate::intent::Intent;
 use crate::parameters::{Links, Setting, Unit};
@@ -9,17 +6,24 @@ use crate::selector::{ResolveContext, Selector, minority};
 use history::{End, NodeId};
 use std::fmt;
 
-/// The id of the leader. Follower number `n` has the id `LEADER + n`.
-const LEADER: u16 = 60_000;
-/// The id `FOLLOWERS_FROM + n` stands for follower `n` and all later followers.
-const FOLLOWERS_FROM: u16 = 61_000;
-const LEADER_MINORITY: u16 = 62_000;
+/// What a fault names in its list of nodes, or as an end of its links.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NamedEnd {
+    /// The node with this number.
+    Node(NodeId),
+    /// Nodes that are known only when the fault is due.
+    Relative(RelativeNodes),
+    /// All clients together.
+    Clients,
+}
 
 /// Nodes that depend on the leader. Followers count from 1, beginning with the node whose number follows the
 /// leader's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RelativeNodes {
+    /// The leader.
     Leader,
+    /// The follower with this number.
     Follower(u8),
     /// This follower and all later ones.
     FollowersFrom(u8),
@@ -32,16 +36,84 @@ fn number(digits: &str) -> Option<u8> {
     digits.parse().ok().filter(|number| *number > 0)
 }
 
-/// Returns the nodes that an id stands for. `order` has the leader, and then its followers.
-fn absolute(id: NodeId, order: &[NodeId]) -> Vec<NodeId> {
-    match RelativeNodes::of(id) {
-        Some(relative) => relative.among(order).to_vec(),
-        None => vec![id],
+/// Returns the leader, and then its followers. Of several leaders, the first counts.
+fn leader_first(context: &ResolveContext<'_>) -> Result<Vec<NodeId>, String> {
+    let mut order = context.nodes.to_vec();
+    let leader = order.iter().position(|node| context.primaries.contains(node)).ok_or("no node is leader")?;
+    order.rotate_left(leader);
+    Ok(order)
+}
+
+/// Returns the selector of the nodes that a list stands for now.
+pub(crate) fn absolute(listed: &[NamedEnd], context: &ResolveContext<'_>) -> Result<Selector, String> {
+    let order = leader_first(context)?;
+    let ends = listed.iter().flat_map(|named| named.among(&order));
+    Ok(Selector::These(ends.filter_map(NamedEnd::node).collect()))
+}
+
+impl NamedEnd {
+    /// Returns the end; `None` if it depends on the leader.
+    pub(crate) fn end(self) -> Option<End> {
+        match self {
+            NamedEnd::Node(node) => Some(End::Node(node)),
+            NamedEnd::Relative(_) => None,
+            NamedEnd::Clients => Some(End::Clients),
+        }
+    }
+
+    /// Returns the node, if it is named by its number.
+    pub(crate) fn node(self) -> Option<NodeId> {
+        self.end()?.node()
+    }
+
+    /// Replaces a relative name by its nodes. `order` has the leader, and then its followers.
+    fn among(self, order: &[NodeId]) -> Vec<NamedEnd> {
+        match self {
+            NamedEnd::Relative(relative) => {
+                relative.among(order).iter().copied().map(NamedEnd::Node).collect()
+            }
+            fixed => vec![fixed],
+        }
+    }
+
+    /// Checks that a cluster of `nodes` nodes has what this names.
+    pub(crate) fn check(self, nodes: u16) -> Result<(), String> {
+        let exists = match self {
+            NamedEnd::Node(node) => (1..=nodes).contains(&node.0),
+            // One node is the leader, so there is one follower fewer than there are nodes.
+            NamedEnd::Relative(RelativeNodes::Follower(number) | RelativeNodes::FollowersFrom(number)) => {
+                u16::from(number) < nodes
+            }
+            NamedEnd::Relative(RelativeNodes::Leader | RelativeNodes::LeaderMinority) | NamedEnd::Clients => {
+                true
+            }
+        };
+        if exists {
+            Ok(())
+        } else {
+            Err(format!("{self} is not in a cluster of {nodes} nodes (n1 to n{nodes})"))
+        }
+    }
+}
+
+impl From<End> for NamedEnd {
+    fn from(end: End) -> NamedEnd {
+        end.node().map_or(NamedEnd::Clients, NamedEnd::Node)
+    }
+}
+
+impl fmt::Display for NamedEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NamedEnd::Node(node) => node.fmt(f),
+            NamedEnd::Relative(relative) => relative.fmt(f),
+            NamedEnd::Clients => f.write_str(End::CLIENTS),
+        }
     }
 }
 
 impl RelativeNodes {
-    pub fn parse(word: &str) -> Option<RelativeNodes> {
+    pub(crate) fn parse(word: &str) -> Option<RelativeNodes> {
         Some(match word {
             "leader" | "coordinator" | "primary" => RelativeNodes::Leader,
             "leader-minority" => RelativeNodes::LeaderMinority,
@@ -52,25 +124,6 @@ impl RelativeNodes {
                 _ => RelativeNodes::Follower(number(word.strip_prefix("follower")?)?),
             },
         })
-    }
-
-    pub fn id(self) -> NodeId {
-        NodeId(match self {
-            RelativeNodes::Leader => LEADER,
-            RelativeNodes::Follower(number) => LEADER + u16::from(number),
-            RelativeNodes::FollowersFrom(number) => FOLLOWERS_FROM + u16::from(number),
-            RelativeNodes::LeaderMinority => LEADER_MINORITY,
-        })
-    }
-
-    /// Returns what an id stands for; `None` for the id of a real node.
-    pub fn of(NodeId(id): NodeId) -> Option<RelativeNodes> {
-        match id {
-            LEADER => Some(RelativeNodes::Leader),
-            LEADER_MINORITY => Some(RelativeNodes::LeaderMinority),
-            FOLLOWERS_FROM.. => u8::try_from(id - FOLLOWERS_FROM).ok().map(RelativeNodes::FollowersFrom),
-            _ => u8::try_from(id.checked_sub(LEADER)?).ok().map(RelativeNodes::Follower),
-        }
     }
 
     /// Returns these nodes. `order` has the leader, and then its followers.
@@ -100,19 +153,15 @@ impl fmt::Display for RelativeNodes {
 impl Intent {
     /// Returns whether it names nodes by their relation to the leader.
     pub fn has_relative_nodes(&self) -> bool {
-        self.named_ends().into_iter().filter_map(End::node).any(|node| RelativeNodes::of(node).is_some())
+        self.named_ends().into_iter().any(|named| matches!(named, NamedEnd::Relative(_)))
     }
 
-    /// Replaces such names by the nodes that they stand for now. Of several leaders, the first counts.
+    /// Replaces such names by the nodes that they stand for now.
     pub(crate) fn with_absolute_nodes(&self, context: &ResolveContext<'_>) -> Result<Intent, String> {
-        let mut order = context.nodes.to_vec();
-        let leader =
-            order.iter().position(|node| context.primaries.contains(node)).ok_or("no node is leader")?;
-        order.rotate_left(leader);
-
+        let order = leader_first(context)?;
         let mut intent = self.clone();
-        if let Some(Selector::These(listed)) = &mut intent.of {
-            *listed = listed.iter().flat_map(|id| absolute(*id, &order)).collect();
+        if let Some(Selector::Relative(listed)) = &self.of {
+            intent.of = Some(absolute(listed, context)?);
         }
 
         let parameter = self.description.parameters.iter().find(|parameter| parameter.unit == Unit::Links);
@@ -121,9 +170,9 @@ impl Intent {
         {
             let mut links = Links::new();
             for (senders, receivers) in relative {
-                for from in absolute((*senders).into(), &order) {
-                    for to in absolute((*receivers).into(), &order) {
-                        links.insert((from.into(), to.into()));
+                for from in senders.among(&order) {
+                    for to in receivers.among(&order) {
+                        links.insert((from, to));
                     }
                 }
             }
@@ -156,6 +205,8 @@ mod tests {
         for (relative, absolute) in [
             ("kill:leader", "kill:n4"),
             ("kill:follower+follower2", "kill:n1+n5"),
+            ("kill:n2+leader", "kill:n2+n4"),
+            ("connection:reset:links=clients/leader", "connection:reset:links=clients/n4"),
             ("pause:followers", "pause:n1+n2+n3+n5"),
             ("partition:isolate:leader-minority", "partition:isolate:n4+n5"),
             ("partition:leader/follower3..", "partition:n4/n2+n3"),
@@ -170,6 +221,7 @@ mod tests {
         for (text, why) in [
             ("kill:follower", "no node is leader"),
             ("kill:follower5", "not in a cluster of 5 nodes"),
+            ("kill:n60000", "not in a cluster of 5 nodes"),
             ("kill:followers:one", "two selectors"),
             ("kill:follower0", "unknown"),
         ] {

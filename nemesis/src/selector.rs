@@ -1,13 +1,13 @@
 //! Chooses the nodes that a selector stands for.
 
-use crate::relative_nodes::RelativeNodes;
+use crate::relative_nodes::{NamedEnd, absolute};
 use history::{NodeId, Rng};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::fmt;
 use std::str::FromStr;
 
 /// The rule by which the affected nodes are chosen when a fault is injected.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Selector {
     /// One random node.
@@ -26,6 +26,9 @@ pub enum Selector {
     Subject,
     /// The listed nodes.
     These(Vec<NodeId>),
+    /// The listed nodes, of which at least one is named by its relation to the leader.
+    #[serde(skip)]
+    Relative(Vec<NamedEnd>),
 }
 
 /// The state of the cluster when a fault is injected, from which the affected nodes are chosen.
@@ -66,6 +69,21 @@ fn among(members: &[NodeId], wanted: &[NodeId]) -> Vec<NodeId> {
 }
 
 impl Selector {
+    /// Returns the selector of the listed nodes.
+    pub(crate) fn listing(listed: Vec<NamedEnd>) -> Selector {
+        let numbered: Option<Vec<NodeId>> = listed.iter().map(|named| named.node()).collect();
+        numbered.map_or(Selector::Relative(listed), Selector::These)
+    }
+
+    /// Returns the nodes that it lists; `None` if it is a rule.
+    pub(crate) fn listed(&self) -> Option<Vec<NamedEnd>> {
+        match self {
+            Selector::These(nodes) => Some(nodes.iter().copied().map(NamedEnd::Node).collect()),
+            Selector::Relative(listed) => Some(listed.clone()),
+            _ => None,
+        }
+    }
+
     /// Returns the nodes that this selector chooses in a cluster in this state, ascending. `rng` draws random
     /// nodes.
     ///
@@ -90,6 +108,7 @@ impl Selector {
             ),
             Selector::All => (nodes.to_vec(), "the cluster has no node"),
             Selector::These(these) => (among(nodes, these), "none of these nodes is a member of the cluster"),
+            Selector::Relative(listed) => return absolute(listed, context)?.resolve(context, rng),
         };
 
         chosen.sort_unstable();
@@ -104,7 +123,7 @@ impl Selector {
             Selector::Majority => Some(majority(size)),
             Selector::MinorityThird => Some((size / 3).max(1)),
             Selector::All => Some(size),
-            Selector::Primaries | Selector::Subject | Selector::These(_) => None,
+            Selector::Primaries | Selector::Subject | Selector::These(_) | Selector::Relative(_) => None,
         }
     }
 }
@@ -127,29 +146,13 @@ impl FromStr for Selector {
 
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Selector::These(nodes) = self {
-            let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+        if let Some(listed) = self.listed() {
+            let names: Vec<String> = listed.iter().map(NamedEnd::to_string).collect();
             return f.write_str(&names.join("+"));
         }
         let named = NAMED.iter().find(|(_, selector)| selector == self);
         f.write_str(named.map_or("", |(name, _)| *name))
     }
-}
-
-/// Checks that a cluster of `nodes` nodes has this one.
-///
-/// # Errors
-/// If the cluster has no such node.
-pub(crate) fn check_node(node: NodeId, nodes: u16) -> Result<(), String> {
-    let (exists, node) = match RelativeNodes::of(node) {
-        Some(relative @ (RelativeNodes::Follower(number) | RelativeNodes::FollowersFrom(number))) => {
-            // One node is the leader, so there is one follower fewer than there are nodes.
-            (u16::from(number) < nodes, relative.to_string())
-        }
-        Some(RelativeNodes::Leader | RelativeNodes::LeaderMinority) => return Ok(()),
-        None => ((1..=nodes).contains(&node.0), node.to_string()),
-    };
-    if exists { Ok(()) } else { Err(format!("{node} is not in a cluster of {nodes} nodes (n1 to n{nodes})")) }
 }
 
 /// Returns the largest number below half of `size`: as many failures as a majority quorum survives.

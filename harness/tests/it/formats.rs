@@ -137,7 +137,7 @@ fn selector_name(selector: &Selector) -> &'static str {
         Selector::Primaries => "primaries",
         Selector::All => "all",
         Selector::Subject => "subject",
-        Selector::These(_) => "these",
+        Selector::These(_) | Selector::Relative(_) => "these",
     }
 }
 

@@ -2,20 +2,11 @@
 
 use super::interned;
 use crate::{
-    ConnectionFault, Connections, DnsFault, End, FaultKind, MessageKind, NodeId, PodFault, RequestFault,
-    Requests, StrikeHit,
+    ConnectionFault, Connections, DnsFault, End, FaultKind, Link, MessageKind, NodeId, PodFault,
+    RequestFault, Requests, StrikeHit,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// One direction of the path between two nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Link {
-    /// The sending node.
-    pub from: NodeId,
-    /// The receiving node.
-    pub to: NodeId,
-}
 
 /// What happens to the messages on an impaired link, such as delay or loss. Rates are out of a thousand.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -381,7 +372,7 @@ impl Fault {
 
 /// Groups links by sender, `n1→n2,n3`, so that a partition of nine nodes stays readable.
 fn paths(links: &[Link]) -> String {
-    let mut senders: Vec<NodeId> = links.iter().map(|link| link.from).collect();
+    let mut senders: Vec<End> = links.iter().map(|link| link.from).collect();
     senders.sort_unstable();
     senders.dedup();
     let all = senders.len() > 2 && links.len() == senders.len() * (senders.len() - 1);
@@ -404,12 +395,6 @@ fn of_file(file: Option<&str>) -> String {
 
 pub(super) fn names<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(" ")
-}
-
-impl fmt::Display for Link {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}→{}", self.from, self.to)
-    }
 }
 
 impl fmt::Display for LinkFault {
@@ -553,7 +538,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_grouped_by_sender() {
-        let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
+        let link = |from, to| Link::between(NodeId(from), NodeId(to));
         let cut = |links| Fault::Cut { shape: "mute".to_owned(), links }.to_string();
         assert_eq!(cut(vec![link(1, 2), link(1, 3), link(2, 3)]), "cut mute: n1→n2,n3 n2→n3");
         let nodes = [1, 2, 3];

@@ -1,6 +1,5 @@
 //! Identifiers. Each is displayed in a short form such as `n1`.
 
-use crate::End;
 use crate::naming::write_name;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -61,9 +60,6 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if End::from(*self) == End::Clients {
-            return f.write_str(End::CLIENTS);
-        }
         write_name(f, |names| names.node(*self)).unwrap_or_else(|| write!(f, "n{}", self.0))
     }
 }
@@ -89,9 +85,6 @@ impl fmt::Display for Value {
 impl FromStr for NodeId {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        if text == End::CLIENTS {
-            return Ok(End::Clients.into());
-        }
         let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok()).filter(|n| *n > 0);
         number.map(NodeId).ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
     }

@@ -5,7 +5,7 @@ use crate::description::{Draw, Effect, FaultType, Need, Series, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Parameters, Setting, Unit};
 use crate::{ResolveContext, Selector};
-use history::{Fault, FaultKind, Link, LinkFault, MessageKind, Rng};
+use history::{End, Fault, FaultKind, Link, LinkFault, MessageKind, Rng};
 use std::time::Duration;
 
 pub const PACKETS: FaultType = FaultType {
@@ -163,7 +163,7 @@ fn impair(intent: &Intent, links: Vec<Link>) -> Fault {
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
     let chosen = intent.nodes(context, rng)?;
     let mut links = one_way(context.nodes, context.nodes);
-    links.retain(|link| chosen.contains(&link.from) || chosen.contains(&link.to));
+    links.retain(|link| chosen.iter().any(|node| link.ends().contains(&End::Node(*node))));
 
     if links.is_empty() {
         return Err("a single node has no links".to_owned());

@@ -208,9 +208,9 @@ pub fn links(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Re
 
 /// Returns those links of a grudge that exist among the current members.
 fn given_links(intent: &Intent, nodes: &[NodeId]) -> Vec<Link> {
-    let given = intent.parameters.links().into_iter().flatten();
-    let existing = given.filter(|(from, to)| from != to && exists(*from, nodes) && exists(*to, nodes));
-    existing.map(|(from, to)| Link::between(*from, *to)).collect()
+    let mut given = intent.parameters.fixed_links().unwrap_or_default();
+    given.retain(|link| link.from != link.to && exists(link.from, nodes) && exists(link.to, nodes));
+    given
 }
 
 /// Whether an end is the clients, or one of these nodes.
@@ -220,7 +220,7 @@ fn exists(end: End, nodes: &[NodeId]) -> bool {
 
 /// Returns the links from some nodes to others.
 pub fn one_way(from: &[NodeId], to: &[NodeId]) -> Vec<Link> {
-    let links = from.iter().flat_map(|from| to.iter().map(|to| Link { from: *from, to: *to }));
+    let links = from.iter().flat_map(|from| to.iter().map(|to| Link::between(*from, *to)));
     links.filter(|link| link.from != link.to).collect()
 }
 
@@ -236,7 +236,7 @@ fn majorities_ring(ring: &[NodeId]) -> Vec<Link> {
     let mut cut = Vec::new();
     for receiver in 0..size {
         for step in majority(size)..size {
-            cut.push(Link { from: ring[(receiver + step) % size], to: ring[receiver] });
+            cut.push(Link::between(ring[(receiver + step) % size], ring[receiver]));
         }
     }
     cut

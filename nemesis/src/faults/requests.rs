@@ -5,14 +5,13 @@
 //! `times` and `share` choose which of those are affected. In a list of variants, the empty name stands for
 //! the kind without a variant.
 
-use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
+use crate::{NamedEnd, Selector};
 use cluster::{GRPC_FAILURES, grpc_code, http_headers};
 use history::{
-    ConnectionFault, Connections, End, Fault, FaultKind, Link, NodeId, RequestFault, Requests, Rng,
-    StatusReply,
+    ConnectionFault, Connections, Fault, FaultKind, NodeId, RequestFault, Requests, Rng, StatusReply,
 };
 use std::collections::BTreeSet;
 
@@ -120,7 +119,7 @@ const USUAL_SHARE: i64 = 200;
 
 fn check_links(intent: &Intent) -> Result<(), String> {
     if let Some(links) = intent.parameters.links()
-        && !links.iter().any(|(from, to)| from != to && *to != End::Clients)
+        && !links.iter().any(|(from, to)| from != to && *to != NamedEnd::Clients)
     {
         return Err("the links name no server: write the callers first, as in links=clients/n1".to_owned());
     }
@@ -174,8 +173,9 @@ fn draw_variant(draw: &Draw<'_>, default_nodes: Selector, rng: &mut Rng) -> Inte
     let of = match draw.given.parameters.links() {
         _ if !draw.is_open => draw.of.clone(),
         Some(links) => {
-            let servers: BTreeSet<_> = links.iter().filter_map(|(_, to)| to.node()).collect();
-            Selector::These(servers.into_iter().collect())
+            let mut servers: BTreeSet<_> = links.iter().map(|(_, to)| *to).collect();
+            servers.remove(&NamedEnd::Clients);
+            Selector::listing(servers.into_iter().collect())
         }
         None => default_nodes,
     };
@@ -204,11 +204,7 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
 }
 
 fn connections(intent: &Intent) -> Connections {
-    let links = intent.parameters.links();
-    Connections {
-        links: links.map(|links| links.iter().map(|(from, to)| Link::between(*from, *to)).collect()),
-        port: intent.parameters.given(&PORT),
-    }
+    Connections { links: intent.parameters.fixed_links(), port: intent.parameters.given(&PORT) }
 }
 
 fn record_connection(intent: &Intent, nodes: Vec<NodeId>) -> Fault {

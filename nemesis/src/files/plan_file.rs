@@ -5,12 +5,11 @@
 //! upgrades all other objects. An object may be preceded by the event for which it waits: `[time, event,
 //! fault]`.
 
-use crate::Selector;
 use crate::notation::Registry;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
-use crate::selector::check_node;
 use crate::stored::steps::{Object, awaited_event};
+use crate::{NamedEnd, Selector};
 use history::{Fault, FaultKind, Rng, Time, Trigger, typed};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -156,7 +155,9 @@ fn check(step: &Step, nodes: u16) -> Result<(), String> {
         }
         // Nodes may join before the step is due, so its nodes cannot be validated here.
         (action, _) if action.kind() == FaultKind::Members => Ok(()),
-        (Action::Exact(fault), _) => fault.victims().into_iter().try_for_each(|node| check_node(node, nodes)),
+        (Action::Exact(fault), _) => {
+            fault.victims().into_iter().try_for_each(|node| NamedEnd::Node(node).check(nodes))
+        }
         (Action::Inject(intent), when) => match &intent.of {
             Some(Selector::Subject) if when.is_none() => {
                 Err("the selector subject needs an event to wait for: [time, \"new_leader\", …]".to_owned())

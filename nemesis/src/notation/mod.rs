@@ -16,13 +16,11 @@ mod words;
 
 pub use list::{AT_END, FaultList, Selection};
 
-use crate::Selector;
 use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
 use history::{
-    ANY_PLACE, Access, AwaitedEvent, CallTrigger, End, FaultKind, PLACES_IN_CODE, PlaceTrigger, Trigger,
-    typed,
+    ANY_PLACE, Access, AwaitedEvent, CallTrigger, FaultKind, PLACES_IN_CODE, PlaceTrigger, Trigger, typed,
 };
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -223,13 +221,12 @@ impl Registry {
             }
         }
 
-        let _ = match &intent.of {
-            Some(Selector::These(these)) => {
-                write!(text, ":{}", nodes::print(these.iter().copied().map(End::Node), &self.roles))
-            }
-            Some(rule) => write!(text, ":{rule}"),
-            None => Ok(()),
-        };
+        if let Some(of) = &intent.of {
+            let _ = match of.listed() {
+                Some(listed) => write!(text, ":{}", nodes::print(listed, &self.roles)),
+                None => write!(text, ":{of}"),
+            };
+        }
 
         // The main parameter was written with the variant, as in `drift=5`. The others follow the nodes.
         let others = intent

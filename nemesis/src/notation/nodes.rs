@@ -5,38 +5,38 @@
 //! links from n1 to n2 and from n1 to n3.
 
 use crate::parameters::{Links, Parameter};
-use crate::relative_nodes::RelativeNodes;
+use crate::relative_nodes::{NamedEnd, RelativeNodes};
 use cluster::Roles;
 use history::{End, NodeId};
 use std::collections::BTreeSet;
 
 /// Returns the ends that a word such as `db+app1+n4` lists; `None` if it is something else.
-pub fn parse(word: &str, roles: &Roles) -> Option<Vec<End>> {
+pub fn parse(word: &str, roles: &Roles) -> Option<Vec<NamedEnd>> {
     let mut ends = Vec::new();
     for part in word.split('+') {
         if let Some(nodes) = roles.select(part) {
-            ends.extend(nodes.into_iter().map(End::from));
+            ends.extend(nodes.into_iter().map(NamedEnd::Node));
             continue;
         }
         let name = history::typed::name(part);
-        let node: NodeId = match RelativeNodes::parse(&name) {
-            Some(relative) => relative.id(),
-            None => name.parse().ok()?,
-        };
-        ends.push(End::from(node));
+        ends.push(match RelativeNodes::parse(&name) {
+            Some(relative) => NamedEnd::Relative(relative),
+            None => name.parse::<End>().ok()?.into(),
+        });
     }
     Some(ends)
 }
 
 /// Writes ends as the name of their role if they are a whole one, and otherwise one by one.
-pub fn print(ends: impl IntoIterator<Item = End>, roles: &Roles) -> String {
-    let nodes: Vec<NodeId> = ends.into_iter().map(NodeId::from).collect();
-    if let Some((role, _)) = roles.iter().find(|(_, all)| *all == nodes) {
+pub fn print(ends: impl IntoIterator<Item = NamedEnd>, roles: &Roles) -> String {
+    let ends: Vec<NamedEnd> = ends.into_iter().collect();
+    let nodes: Option<Vec<NodeId>> = ends.iter().map(|end| end.node()).collect();
+    if let Some((role, _)) = roles.iter().find(|(_, all)| nodes.as_deref() == Some(*all)) {
         return role.to_owned();
     }
-    let names = nodes.iter().map(|node| match RelativeNodes::of(*node) {
-        Some(relative) => relative.to_string(),
-        None => roles.name(*node),
+    let names = ends.iter().map(|end| match end {
+        NamedEnd::Node(node) => roles.name(*node),
+        other => other.to_string(),
     });
     names.collect::<Vec<_>>().join("+")
 }
@@ -78,7 +78,7 @@ pub fn parse_links(text: &str, roles: &Roles) -> Result<Links, String> {
 }
 
 /// Returns the links from each sender to each receiver.
-fn from_to(senders: impl IntoIterator<Item = End>, receivers: &[End]) -> Links {
+fn from_to(senders: impl IntoIterator<Item = NamedEnd>, receivers: &[NamedEnd]) -> Links {
     senders.into_iter().flat_map(|from| receivers.iter().map(move |to| (from, *to))).collect()
 }
 
@@ -89,11 +89,11 @@ pub fn both_ways(links: &Links) -> Links {
 
 /// Returns two disjoint groups of ends, if `links` are exactly all links between the groups, in both
 /// directions.
-fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
+fn sides(links: &Links) -> Option<[Vec<NamedEnd>; 2]> {
     // If there are two such groups, the senders to any one end are the whole opposite group. Guess the groups
     // in this way, and then verify the guess.
-    let right: Vec<End> = senders(links, links.iter().map(|(_, to)| *to).min()?).collect();
-    let left: Vec<End> = senders(links, *right.first()?).collect();
+    let right: Vec<NamedEnd> = senders(links, links.iter().map(|(_, to)| *to).min()?).collect();
+    let left: Vec<NamedEnd> = senders(links, *right.first()?).collect();
 
     let are_disjoint = left.iter().all(|end| !right.contains(end));
     if are_disjoint && both_ways(&from_to(left.clone(), &right)) == *links {
@@ -103,7 +103,7 @@ fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
     }
 }
 
-fn senders(links: &Links, receiver: End) -> impl Iterator<Item = End> {
+fn senders(links: &Links, receiver: NamedEnd) -> impl Iterator<Item = NamedEnd> {
     links.iter().filter(move |(_, to)| *to == receiver).map(|(from, _)| *from)
 }
 
@@ -113,7 +113,7 @@ pub fn print_links(parameter: &Parameter, links: &Links, roles: &Roles) -> Strin
         return format!("{}/{}", print(left, roles), print(right, roles));
     }
 
-    let receivers: BTreeSet<End> = links.iter().map(|(_, to)| *to).collect();
+    let receivers: BTreeSet<NamedEnd> = links.iter().map(|(_, to)| *to).collect();
     let words = receivers
         .into_iter()
         .map(|to| format!("{}={}/{}", parameter.name, print(senders(links, to), roles), print([to], roles)));

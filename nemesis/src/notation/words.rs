@@ -6,14 +6,13 @@
 //! nodes.
 
 use super::{nodes, places, values};
-use crate::Selector;
 use crate::description::Variant;
 use crate::intent::Intent;
 use crate::parameters::{Links, Parameter, Setting, Unit};
-use crate::relative_nodes::RelativeNodes;
 use crate::request::Request;
+use crate::{NamedEnd, Selector};
 use cluster::Roles;
-use history::{End, NodeId, typed};
+use history::{NodeId, typed};
 
 /// The parameters that every fault has.
 pub const WEIGHT: &str = "weight";
@@ -24,7 +23,7 @@ pub struct Words<'r> {
     request: Request,
     roles: &'r Roles,
     /// The nodes that a word has listed, by their roles, names or numbers.
-    listed: Option<Vec<NodeId>>,
+    listed: Option<Vec<NamedEnd>>,
     /// The rule that chooses among them, or among all nodes.
     rule: Option<Selector>,
     /// The parameters that were given.
@@ -153,16 +152,15 @@ impl<'r> Words<'r> {
         }
     }
 
-    fn set_listed(&mut self, word: &str, ends: Vec<End>) -> Result<(), String> {
-        let listed: Option<Vec<NodeId>> = ends.into_iter().map(End::node).collect();
-        let listed = listed.ok_or(
-            "the clients are no node; they can be one side of a partition, as in partition:clients/n1",
-        )?;
+    fn set_listed(&mut self, word: &str, listed: Vec<NamedEnd>) -> Result<(), String> {
+        if listed.contains(&NamedEnd::Clients) {
+            let why =
+                "the clients are no node; they can be one side of a partition, as in partition:clients/n1";
+            return Err(why.to_owned());
+        }
         match self.listed.replace(listed) {
             None => Ok(()),
-            Some(before) => {
-                Err(two_selectors(&nodes::print(before.into_iter().map(End::Node), self.roles), word))
-            }
+            Some(before) => Err(two_selectors(&nodes::print(before, self.roles), word)),
         }
     }
 
@@ -192,22 +190,17 @@ impl<'r> Words<'r> {
     pub fn finish(self) -> Result<Vec<Request>, String> {
         let choices = match (self.listed, self.rule) {
             (Some(listed), Some(rule)) => {
-                let has_known_size = listed.iter().all(|node| RelativeNodes::of(*node).is_none());
-                let count = match rule.size_among(listed.len()) {
-                    Some(count) if has_known_size => count,
-                    _ => {
-                        return Err(two_selectors(
-                            &nodes::print(listed.iter().copied().map(End::Node), self.roles),
-                            &rule,
-                        ));
-                    }
+                // The number of nodes behind a relative name is not known yet.
+                let numbered: Option<Vec<NodeId>> = listed.iter().map(|named| named.node()).collect();
+                let Some((numbered, count)) = numbered.zip(rule.size_among(listed.len())) else {
+                    return Err(two_selectors(&nodes::print(listed, self.roles), &rule));
                 };
-                nodes::choices(&listed, count)?
+                nodes::choices(&numbered, count)?
                     .into_iter()
                     .map(|nodes| Some(Selector::These(nodes)))
                     .collect()
             }
-            (listed, rule) => vec![listed.map(Selector::These).or(rule)],
+            (listed, rule) => vec![listed.map(Selector::listing).or(rule)],
         };
 
         let mut requests = Vec::new();

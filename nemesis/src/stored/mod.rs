@@ -7,12 +7,12 @@ pub mod tables;
 use crate::faults::packets;
 use crate::intent::Intent;
 use crate::parameters::Links;
-use history::{FaultKind, LinkFault, NodeId, typed};
+use history::{End, FaultKind, LinkFault, typed};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The links that a partition cuts: for each receiving node, the senders whose messages are dropped.
-type Grudge = BTreeMap<NodeId, Vec<NodeId>>;
+type Grudge = BTreeMap<End, Vec<End>>;
 
 /// The fields whose values are not names of this crate: a file, a recorded fault, and kinds of messages.
 const VERBATIM: [&str; 4] = ["file", "fault", "only", "received"];

@@ -7,7 +7,7 @@ use crate::parameters::Setting;
 use crate::request::Request;
 use crate::toml_values::{Notation, ReadNotation, low_and_high, text};
 use crate::{DurationRange, NumberRange, Selector};
-use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId, typed};
+use history::{AwaitedEvent, End, FaultKind, LinkFault, MessageKind, typed};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use std::collections::BTreeMap;
 use toml::Value;
@@ -36,7 +36,7 @@ struct FaultTable {
     down_ms: Option<Notation<NumberRange>>,
     up_ms: Option<Notation<NumberRange>>,
     delay_ms: Option<Notation<NumberRange>>,
-    grudge: Option<BTreeMap<String, Vec<Notation<NodeId>>>>,
+    grudge: Option<BTreeMap<String, Vec<Notation<End>>>>,
     /// The name of a fault of the definition, in place of `kind`.
     own: Option<MessageKind>,
 }
@@ -150,7 +150,7 @@ impl FaultTable {
     }
 }
 
-fn grudge(written: BTreeMap<String, Vec<Notation<NodeId>>>) -> Result<Grudge, String> {
+fn grudge(written: BTreeMap<String, Vec<Notation<End>>>) -> Result<Grudge, String> {
     let mut grudge = Grudge::new();
     for (receiver, senders) in written {
         let senders = senders.into_iter().map(|Notation(node)| node).collect();
@@ -194,8 +194,8 @@ impl ReadNotation for Selector {
     }
 }
 
-impl ReadNotation for NodeId {
-    fn read(value: &Value) -> Result<NodeId, String> {
+impl ReadNotation for End {
+    fn read(value: &Value) -> Result<End, String> {
         name(value, "a node such as \"n1\"")?.parse()
     }
 }

@@ -49,7 +49,9 @@ fn a_fault_of_a_service_keeps_its_variant_and_each_parameter() {
             for parameter in parameters.filter(|parameter| parameter.variants.contains(&variant.name)) {
                 let setting = match parameter.unit {
                     Unit::Text => Setting::Text("text".to_owned()),
-                    Unit::Links => Setting::Links([(NodeId(2).into(), NodeId(1).into())].into()),
+                    Unit::Links => {
+                        Setting::Links([(NamedEnd::Node(NodeId(2)), NamedEnd::Node(NodeId(1)))].into())
+                    }
                     _ => 1.into(),
                 };
                 intent = intent.with(parameter, setting);

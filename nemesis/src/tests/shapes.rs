@@ -14,7 +14,7 @@ fn links(shape: &str, size: u16, seed: u64) -> Vec<Link> {
 /// Returns the nodes from which each node receives, itself included.
 fn receives(shape: &str, size: u16, seed: u64) -> Vec<BTreeSet<NodeId>> {
     let cut = links(shape, size, seed);
-    let receives = |to: NodeId, from: NodeId| !cut.contains(&Link { from, to });
+    let receives = |to: NodeId, from: NodeId| !cut.contains(&Link::between(from, to));
     let nodes = NodeId::all(size);
     nodes.iter().map(|to| nodes.iter().copied().filter(|from| receives(*to, *from)).collect()).collect()
 }
@@ -66,8 +66,8 @@ fn isolated_nodes_reach_only_one_another() {
 
 #[test]
 fn mute_nodes_receive_and_deaf_nodes_send() {
-    assert!(links("mute:n2", 4, 0).iter().all(|link| link.from == NodeId(2)));
-    assert!(links("deaf:n2", 4, 0).iter().all(|link| link.to == NodeId(2)));
+    assert!(links("mute:n2", 4, 0).iter().all(|link| link.from.node() == Some(NodeId(2))));
+    assert!(links("deaf:n2", 4, 0).iter().all(|link| link.to.node() == Some(NodeId(2))));
     assert_eq!(links("mute:n2", 4, 0).len(), 3);
     assert_eq!(links("deaf:n2", 4, 0).len(), 3);
 }
@@ -100,7 +100,7 @@ fn a_minority_third_leaves_a_majority() {
 #[test]
 fn an_explicit_grudge_is_followed() {
     let grudge = "drop=n1+n2+n3/n1:drop=n9/n3";
-    let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
+    let link = |from, to| Link::between(NodeId(from), NodeId(to));
     assert_eq!(
         links(grudge, 3, 0),
         [link(2, 1), link(3, 1)],

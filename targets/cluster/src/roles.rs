@@ -1,6 +1,6 @@
 //! Roles: groups of nodes that run the same processes.
 
-use history::{End, NodeId};
+use history::NodeId;
 
 /// The roles of a cluster, such as `db` and `app`. Nodes are numbered in the order of their roles. Empty if
 /// all nodes are alike.
@@ -40,7 +40,6 @@ impl Roles {
         match self.iter().find(|(_, nodes)| nodes.contains(&node)) {
             Some((role, [_])) => role.to_owned(),
             Some((role, nodes)) => format!("{role}{}", node.0 - nodes[0].0 + 1),
-            None if End::from(node) == End::Clients => End::CLIENTS.to_owned(),
             None => format!("n{}", node.0),
         }
     }

@@ -607,8 +607,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn resource_usage(&self) -> ResourceUsage {
         let Some(Running { cluster, .. }) = &self.running else { return ResourceUsage::default() };
-        let pairs =
-            self.nodes.iter().flat_map(|from| self.nodes.iter().map(|to| Link { from: *from, to: *to }));
+        let pairs = self.nodes.iter().flat_map(|from| self.nodes.iter().map(|to| Link::between(*from, *to)));
         let links: Vec<Link> = pairs.filter(|link| link.from != link.to).collect();
         let counts = cluster.hosts.network().counts(&links).unwrap_or_default();
         // Nothing is counted if the nodes' traffic does not pass the proxies. Delayed links count no bytes.

@@ -22,7 +22,7 @@ impl Delays {
                 let round_trip = zones.round_trip(zones.of_node(*from), *to).as_millis() as u32;
                 let delay = if from < to { round_trip / 2 } else { round_trip.div_ceil(2) };
                 if delay > 0 {
-                    delays.0.entry(delay).or_default().push(Link { from: *from, to: *to });
+                    delays.0.entry(delay).or_default().push(Link::between(*from, *to));
                 }
             }
         }

@@ -59,7 +59,7 @@ mod tests {
                 while sim.next(until).unwrap().is_some() {}
             };
             let all = NodeId::all(3);
-            let links = all.iter().flat_map(|from| all.iter().map(|to| Link { from: *from, to: *to }));
+            let links = all.iter().flat_map(|from| all.iter().map(|to| Link::between(*from, *to)));
             let links = links.filter(|link| link.from != link.to).collect();
             let trouble = LinkFault { bytes_per_second: 100, ..LinkFault::default() };
             sim.inject(Fault::Impair { links, trouble }).unwrap();

@@ -8,7 +8,7 @@
 use crate::delay_seed::DelaySeed;
 use crate::{Conditions, Environment};
 use cluster::SentMessage;
-use history::{FaultKind, Link, LinkFault, MessageKind, Rng, Time};
+use history::{FaultKind, Link, LinkFault, MessageKind, NodeId, Rng, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
@@ -106,7 +106,7 @@ impl<M> Network<M> {
     }
 
     /// Makes all messages of a link take this much longer. That is no fault, so no repair undoes it.
-    pub(crate) fn set_detour(&mut self, link: Link, detour: Duration) {
+    pub(crate) fn set_detour(&mut self, link: Link<NodeId>, detour: Duration) {
         let at = self.index(link);
         self.links[at].detour = detour;
     }
@@ -125,7 +125,7 @@ impl<M> Network<M> {
     pub fn send(
         &mut self,
         now: Time,
-        link: Link,
+        link: Link<NodeId>,
         kind: impl Fn() -> MessageKind,
         hold: impl FnOnce() -> M,
     ) -> ArrivalTimes {
@@ -159,7 +159,7 @@ impl<M> Network<M> {
     fn transmit(
         &mut self,
         now: Time,
-        link: Link,
+        link: Link<NodeId>,
         kind: &impl Fn() -> MessageKind,
         hold: impl FnOnce() -> M,
     ) -> ArrivalTimes {
@@ -245,8 +245,8 @@ impl<M> Network<M> {
 
     /// Cuts these links: every message on them is lost until [`Network::heal`] restores them.
     pub fn cut(&mut self, links: &[Link]) {
-        for link in links {
-            let at = self.index(*link);
+        for link in links.iter().filter_map(Link::nodes) {
+            let at = self.index(link);
             self.links[at].cut = true;
         }
     }
@@ -260,8 +260,8 @@ impl<M> Network<M> {
 
     /// Impairs these links, for example by delays or random losses. The fault replaces an earlier one.
     pub fn impair(&mut self, links: &[Link], fault: LinkFault) {
-        for link in links {
-            let at = self.index(*link);
+        for link in links.iter().filter_map(Link::nodes) {
+            let at = self.index(link);
             self.links[at].fault = fault;
         }
     }
@@ -276,7 +276,7 @@ impl<M> Network<M> {
     }
 
     /// Returns whether messages wait at `now` to be sent on this link, because its rate is limited.
-    pub fn is_busy(&self, now: Time, link: Link) -> bool {
+    pub fn is_busy(&self, now: Time, link: Link<NodeId>) -> bool {
         self.links[self.index(link)].busy_until > now
     }
 
@@ -329,7 +329,7 @@ impl<M> Network<M> {
         link.busy_until
     }
 
-    fn index(&self, link: Link) -> usize {
+    fn index(&self, link: Link<NodeId>) -> usize {
         usize::from(link.from.0 - 1) * self.nodes + usize::from(link.to.0 - 1)
     }
 }
@@ -337,10 +337,9 @@ impl<M> Network<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::NodeId;
 
-    const LINK: Link = Link { from: NodeId(1), to: NodeId(2) };
-    const BACK: Link = Link { from: NodeId(2), to: NodeId(1) };
+    const LINK: Link<NodeId> = Link { from: NodeId(1), to: NodeId(2) };
+    const BACK: Link<NodeId> = Link { from: NodeId(2), to: NodeId(1) };
 
     fn network() -> Network<u32> {
         let mut rng = Rng::new(3);
@@ -352,14 +351,14 @@ mod tests {
         "append".parse().unwrap()
     }
 
-    fn copies(network: &mut Network<u32>, link: Link) -> usize {
+    fn copies(network: &mut Network<u32>, link: Link<NodeId>) -> usize {
         (0..1000).map(|n| network.send(Time(n), link, append, || 7).iter().flatten().count()).sum()
     }
 
     #[test]
     fn a_cut_affects_one_direction_until_it_is_repaired() {
         let mut network = network();
-        network.cut(&[LINK]);
+        network.cut(&[LINK.into()]);
         assert_eq!((copies(&mut network, LINK), copies(&mut network, BACK)), (0, 1000));
         network.heal();
         assert_eq!(copies(&mut network, LINK), 1000);
@@ -368,9 +367,9 @@ mod tests {
     #[test]
     fn loss_and_duplication_have_the_requested_rate() {
         let mut network = network();
-        network.impair(&[LINK], LinkFault { loss: 300, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { loss: 300, ..LinkFault::default() });
         assert!((620..780).contains(&copies(&mut network, LINK)));
-        network.impair(&[LINK], LinkFault { duplicate: 300, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { duplicate: 300, ..LinkFault::default() });
         assert!((1220..1380).contains(&copies(&mut network, LINK)));
     }
 
@@ -378,7 +377,7 @@ mod tests {
     fn a_duplicated_message_is_recorded_with_its_first_arrival() {
         let mut network = network();
         network.recorded = Some(Vec::new());
-        network.impair(&[LINK], LinkFault { duplicate: 1000, jitter_ms: 50, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { duplicate: 1000, jitter_ms: 50, ..LinkFault::default() });
         let mut overtaken = 0;
         for now in 0..100 {
             let [Some(first), Some(second)] = network.send(Time(now), LINK, append, || 7) else {
@@ -394,7 +393,7 @@ mod tests {
     #[test]
     fn messages_that_are_held_back_are_returned_by_the_repair() {
         let mut network = network();
-        network.impair(&[LINK], LinkFault { hold: true, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { hold: true, ..LinkFault::default() });
         assert_eq!(copies(&mut network, LINK), 0);
         assert_eq!(network.clear(), vec![7; 1000]);
         assert_eq!(copies(&mut network, LINK), 1000);
@@ -403,9 +402,9 @@ mod tests {
     #[test]
     fn delay_adds_and_a_limited_rate_queues() {
         let mut network = network();
-        network.impair(&[LINK], LinkFault { delay_ms: 500, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { delay_ms: 500, ..LinkFault::default() });
         assert!(network.send(Time(0), LINK, append, || 7)[0].unwrap() >= Time::from_millis(500));
-        network.impair(&[LINK], LinkFault { bytes_per_second: 2000, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { bytes_per_second: 2000, ..LinkFault::default() });
         let last = (0..10).filter_map(|_| network.send(Time(0), LINK, append, || 7)[0]).max().unwrap();
         assert!(last >= Time::from_millis(999), "ten frames of 200 bytes at 2000 B/s take a second");
         assert!(network.is_busy(Time::from_millis(999), LINK) && !network.is_busy(Time(0), BACK));
@@ -416,9 +415,9 @@ mod tests {
     #[test]
     fn corrupted_messages_are_discarded() {
         let mut network = network();
-        network.impair(&[LINK], LinkFault { corrupt: 1000, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { corrupt: 1000, ..LinkFault::default() });
         assert_eq!((copies(&mut network, LINK), copies(&mut network, BACK)), (0, 1000));
-        network.impair(&[LINK], LinkFault { corrupt: 300, ..LinkFault::default() });
+        network.impair(&[LINK.into()], LinkFault { corrupt: 300, ..LinkFault::default() });
         assert!((600..800).contains(&copies(&mut network, LINK)));
     }
 
@@ -427,9 +426,9 @@ mod tests {
         let mut network = network();
         let only =
             |kind: &str| LinkFault { loss: 1000, only: Some(kind.parse().unwrap()), ..LinkFault::default() };
-        network.impair(&[LINK], only("vote"));
+        network.impair(&[LINK.into()], only("vote"));
         assert_eq!((copies(&mut network, LINK), network.matched_messages()), (1000, Some(0)));
-        network.impair(&[LINK], only("append"));
+        network.impair(&[LINK.into()], only("append"));
         assert_eq!((copies(&mut network, LINK), network.matched_messages()), (0, Some(1000)));
         network.clear();
         assert_eq!((copies(&mut network, LINK), network.matched_messages()), (1000, None));

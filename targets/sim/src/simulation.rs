@@ -341,7 +341,7 @@ impl<P: Protocol> Simulation<P> {
             "a message arrives before it is sent"
         );
         if let Some(kind) = self.network.last_effect {
-            self.unconfirmed.confirm(kind, Link { from, to });
+            self.unconfirmed.confirm(kind, Link::between(from, to));
         }
         match arrivals {
             [Some(first), Some(second)] => {

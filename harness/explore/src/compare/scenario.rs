@@ -298,6 +298,7 @@ fn is_tolerated(action: &Action, system: &SystemSpec, nodes: u16) -> bool {
     tolerated.any(|intent| match &intent.of {
         None => true,
         Some(Selector::These(these)) => victims.iter().all(|node| these.contains(node)),
+        Some(Selector::Relative(_)) => false,
         Some(selector) => {
             selector.resolve(&context, &mut Rng::new(0)).is_ok_and(|most| victims.len() <= most.len())
         }

@@ -449,8 +449,8 @@ mod tests {
             node: NodeId(node),
             call: Call::Read { key: Key(0) },
         };
-        let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
-        let replies = Link::between(End::Node(NodeId(2)), End::Clients);
+        let link = |from, to| Link::between(NodeId(from), NodeId(to));
+        let replies = Link::between(NodeId(2), End::Clients);
         let cut = Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5), replies] };
         let kill = Fault::Kill { nodes: vec![NodeId(4)] };
         Candidate {

@@ -239,7 +239,7 @@ impl Writer<'_> {
     fn partition(&mut self, links: &[Link]) -> Result<String, String> {
         let mut receivers: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for link in links {
-            let [Some(from), Some(to)] = link.ends().map(|end| end.node()) else {
+            let Some(Link { from, to }) = link.nodes() else {
                 return Err("scenarios cannot cut single links to clients".to_owned());
             };
             receivers.entry(from).or_default().insert(to);
@@ -295,8 +295,8 @@ impl Writer<'_> {
 
         // The notation names nodes, and affects all their links.
         let others = usize::from(self.run.file.nodes) - 1;
-        let mut nodes: Vec<NodeId> = links.iter().map(|link| link.from).collect();
-        nodes.retain(|node| links.iter().filter(|link| link.from == *node).count() >= others);
+        let mut nodes: Vec<NodeId> = links.iter().filter_map(|link| link.from.node()).collect();
+        nodes.retain(|node| links.iter().filter(|link| link.from.node() == Some(*node)).count() >= others);
         if nodes.is_empty() { text } else { format!("{text}:{}", self.nodes(&nodes)) }
     }
 }

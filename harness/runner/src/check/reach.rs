@@ -4,7 +4,7 @@
 //! names the situations that are missing.
 
 use cluster::Roles;
-use history::{AwaitedEvent, CallTrigger, Event, Fault, History, Injection, NodeId, Time};
+use history::{AwaitedEvent, CallTrigger, End, Event, Fault, History, Injection, Link, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -294,8 +294,8 @@ fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
 
     let mut cut_off = Vec::new();
     for &node in &all {
-        let of_node = links.iter().filter(|link| link.from == node || link.to == node);
-        let ends: BTreeSet<NodeId> = of_node.flat_map(|link| [link.from, link.to]).collect();
+        let of_node = links.iter().filter(|link| link.ends().contains(&End::Node(node)));
+        let ends: BTreeSet<End> = of_node.flat_map(Link::ends).collect();
         let lost_peers = ends.len() - 1;
         if 2 * lost_peers >= usize::from(nodes) {
             cut_off.push(node);
@@ -307,13 +307,13 @@ fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{AwaitedEvent, Evidence, Link};
+    use history::{AwaitedEvent, Evidence};
 
     #[test]
     fn faults_count_for_the_nodes_that_they_met_and_the_rest_is_named() {
         let [n1, n2, n3] = [1, 2, 3].map(NodeId);
         let mut history = History::new();
-        let isolated = [(n2, n1), (n2, n3)].map(|(from, to)| Link { from, to }).to_vec();
+        let isolated = [(n2, n1), (n2, n3)].map(|(from, to)| Link::between(from, to)).to_vec();
         let installed = Injection::Installed(Evidence::from(String::new()));
         let steps = [
             (Fault::Kill { nodes: vec![n1] }, None, installed.clone()),

@@ -8,7 +8,7 @@ use super::course::{Course, GAP, Moment, Sources};
 use crate::check::fault_results::FaultAttempt;
 use checkers::Anomaly;
 use history::wording::listed;
-use history::{Event, Fault, FaultKind, Link, NodeId, Time};
+use history::{End, Event, Fault, FaultKind, Link, NodeId, Time};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -169,10 +169,11 @@ impl Past<'_> {
         self.has_led_until(node, from) && changes.all(|(_, leaders)| leaders.contains(&node))
     }
 
-    /// Names some nodes, and marks those that led at this time.
-    fn names(&self, nodes: &[NodeId], time: Time) -> String {
-        let names = nodes.iter().map(|node| {
-            if self.has_led_until(*node, time) { format!("the leader {node}") } else { node.to_string() }
+    /// Names some nodes or the clients, and marks the nodes that led at this time.
+    fn names(&self, ends: &[impl Into<End> + Copy], time: Time) -> String {
+        let names = ends.iter().map(|end| match (*end).into() {
+            End::Node(node) if self.has_led_until(node, time) => format!("the leader {node}"),
+            other => other.to_string(),
         });
         listed(names)
     }
@@ -234,8 +235,8 @@ impl Past<'_> {
 
         let is_isolated = shape == "isolate" && receivers.len() > 1 && self.has_only(sides);
         let others = if is_isolated { "all others" } else { &others };
-        let stale =
-            election.and_then(|election| senders.iter().find(|node| self.still_led(**node, at, election)));
+        let mut nodes = senders.iter().filter_map(|end| end.node());
+        let stale = election.and_then(|election| nodes.find(|node| self.still_led(*node, at, election)));
         match (&senders[..], stale) {
             ([only], Some(_)) => format!("{only} was cut off from {others} {period} and still led"),
             (_, Some(leader)) => {
@@ -255,25 +256,28 @@ impl Past<'_> {
         nodes.extend(analysis.faults.iter().flat_map(|attempt| &attempt.victims));
         nodes.extend(observations.terms.iter().map(|(_, node, _)| node));
         nodes.extend(run.map(crate::store::node_logs::nodes).unwrap_or_default());
-        nodes.iter().all(|node| sides.senders.contains(node) || sides.receivers.contains(node))
+        nodes
+            .into_iter()
+            .map(End::Node)
+            .all(|end| sides.senders.contains(&end) || sides.receivers.contains(&end))
     }
 }
 
 /// The two sides of a partition. If it is mutual, the senders are the smaller side.
 struct Sides {
-    senders: Vec<NodeId>,
-    receivers: Vec<NodeId>,
+    senders: Vec<End>,
+    receivers: Vec<End>,
     is_mutual: bool,
 }
 
 impl Sides {
     /// Returns `None` unless the links are all those from one group of nodes to another, or between them.
     fn of(links: &[Link]) -> Option<Sides> {
-        let cut: BTreeSet<(NodeId, NodeId)> = links.iter().map(|link| (link.from, link.to)).collect();
+        let cut: BTreeSet<(End, End)> = links.iter().map(|link| (link.from, link.to)).collect();
         let (first_sender, first_receiver) = *cut.first()?;
-        let mut senders: Vec<NodeId> =
+        let mut senders: Vec<End> =
             cut.iter().filter(|(_, to)| *to == first_receiver).map(|(from, _)| *from).collect();
-        let mut receivers: Vec<NodeId> =
+        let mut receivers: Vec<End> =
             cut.iter().filter(|(from, _)| *from == first_sender).map(|(_, to)| *to).collect();
         let is_mutual = cut.contains(&(first_receiver, first_sender));
 
@@ -296,7 +300,7 @@ impl Sides {
     }
 }
 
-fn was_or_were(nodes: &[NodeId]) -> &'static str {
+fn was_or_were<T>(nodes: &[T]) -> &'static str {
     if nodes.len() == 1 { "was" } else { "were" }
 }
 
@@ -308,7 +312,7 @@ mod tests {
     use history::{Evidence, History, Injection};
 
     fn cut(shape: &str, links: &[(u16, u16)]) -> Fault {
-        let links = links.iter().map(|(from, to)| Link { from: NodeId(*from), to: NodeId(*to) }).collect();
+        let links = links.iter().map(|(from, to)| Link::between(NodeId(*from), NodeId(*to))).collect();
         Fault::Cut { shape: shape.to_owned(), links }
     }
 

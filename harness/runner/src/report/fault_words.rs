@@ -91,7 +91,7 @@ mod tests {
     use history::{Fault, Link, NodeId};
 
     fn partition(shape: &str, links: &[(u16, u16)]) -> String {
-        let links = links.iter().map(|(from, to)| Link { from: NodeId(*from), to: NodeId(*to) }).collect();
+        let links = links.iter().map(|(from, to)| Link::between(NodeId(*from), NodeId(*to))).collect();
         of_fault(&Fault::Cut { shape: shape.to_owned(), links }.to_string())
     }
 

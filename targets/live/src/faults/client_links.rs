@@ -18,7 +18,7 @@ pub struct AllLinks<'c>(pub &'c Injector);
 
 /// Returns the links of a node's requests and replies.
 fn links_of(node: NodeId) -> [Link; 2] {
-    [Link::between(End::Clients, End::Node(node)), Link::between(End::Node(node), End::Clients)]
+    [Link::between(End::Clients, node), Link::between(node, End::Clients)]
 }
 
 /// Returns the node at the other end of a link of clients; `None` for other links.
@@ -100,7 +100,7 @@ impl Network for AllLinks<'_> {
             };
             let [requests, replies]: [u64; 2] =
                 in_namespaces(&self.0.cluster, NamespaceRequest::ClientDrops(node))?;
-            let dropped = if link.from == node { replies } else { requests };
+            let dropped = if link.to == End::Clients { replies } else { requests };
             counts.push(LinkCounts { dropped, ..LinkCounts::default() });
         }
         Ok(counts)

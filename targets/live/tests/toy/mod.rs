@@ -235,7 +235,7 @@ pub fn nodes<const N: usize>(nodes: [u16; N]) -> Vec<NodeId> {
 }
 
 pub fn link(from: u16, to: u16) -> Link {
-    Link { from: NodeId(from), to: NodeId(to) }
+    Link::between(NodeId(from), NodeId(to))
 }
 
 pub fn kill(node: u16) -> Fault {

@@ -18,8 +18,10 @@ use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
 use crate::spec::themes::Theme;
 use cluster::{Abilities, HarnessError};
-use history::{End, FaultKind, Rng, Trigger};
-use nemesis::{Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe};
+use history::{FaultKind, Rng, Trigger};
+use nemesis::{
+    Effect, Intent, NamedEnd, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use systems::SystemSpec;
@@ -427,7 +429,7 @@ impl FaultPlanner<'_> {
             let why = "triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns";
             return Err(why.to_owned());
         }
-        if intent.is_some_and(|intent| intent.named_ends().contains(&End::Clients))
+        if intent.is_some_and(|intent| intent.named_ends().contains(&NamedEnd::Clients))
             && !properties.cuts_client_links
         {
             return Err("links of clients can be cut only with --on netns, docker, kubernetes or vm, and for servers with --on sim".to_owned());

@@ -95,6 +95,8 @@ fn allows(intent: &Intent, fault: &Fault, down: &BTreeSet<NodeId>, nodes: usize)
 
     match &intent.of {
         Some(Selector::These(named)) => fault.victims().iter().all(|victim| named.contains(victim)),
+        // The history does not show which nodes these names stood for.
+        Some(Selector::Relative(_)) => false,
         selector => allows_count(selector.as_ref(), down.len(), nodes),
     }
 }
@@ -107,6 +109,7 @@ pub fn allows_count(selector: Option<&Selector>, count: usize, nodes: usize) -> 
         Some(Selector::MinorityThird) => 3 * count < nodes,
         Some(Selector::Majority) => count <= nodes / 2 + 1,
         Some(Selector::These(named)) => count <= named.len(),
+        Some(Selector::Relative(named)) => count <= named.len(),
         Some(Selector::All | Selector::Subject) | None => true,
     }
 }

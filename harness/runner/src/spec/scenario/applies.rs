@@ -211,6 +211,7 @@ fn tolerates(
         let has_variant = promised.variant.is_none() || promised.variant == fault.variant;
         let has_victims = match &promised.of {
             Some(Selector::These(listed)) => victims.iter().all(|victim| listed.contains(victim)),
+            Some(Selector::Relative(_)) => false,
             selector => promise::allows_count(selector.as_ref(), victims.len(), nodes.into()),
         };
         covers_delay || (promised.kind == fault.kind && has_variant && has_victims)

@@ -55,17 +55,17 @@ pub struct ContainerNetwork {
 struct State {
     /// Every address that a node has or had, unless it has given it up.
     addresses: BTreeMap<NodeId, BTreeSet<IpAddr>>,
-    conditions: BTreeMap<Link, LinkCondition>,
+    conditions: BTreeMap<Link<NodeId>, LinkCondition>,
     /// The receiving side of each container that has a network namespace. Its process may have ended.
     ingresses: BTreeMap<NodeId, Ingress>,
     /// The packet counts of each link from before the receiving container's last restart or the link's last
     /// repair.
-    past_counts: BTreeMap<Link, LinkCounts>,
+    past_counts: BTreeMap<Link<NodeId>, LinkCounts>,
     /// What the filters have counted for each link, but is not its traffic: the probes of its cuts, and the
     /// packets of earlier owners of its addresses.
-    excluded: BTreeMap<Link, LinkCounts>,
+    excluded: BTreeMap<Link<NodeId>, LinkCounts>,
     /// For each node that is being started, the links on which its peers drop its replies until then.
-    blocked: BTreeMap<NodeId, Vec<Link>>,
+    blocked: BTreeMap<NodeId, Vec<Link<NodeId>>>,
 }
 
 /// The receiving side of all links to one container.
@@ -185,7 +185,7 @@ impl ContainerNetwork {
     }
 
     /// Returns the faults of each link that was ever changed.
-    pub(super) fn conditions(&self) -> BTreeMap<Link, LinkCondition> {
+    pub(super) fn conditions(&self) -> BTreeMap<Link<NodeId>, LinkCondition> {
         self.state.lock().conditions.clone()
     }
 
@@ -247,7 +247,7 @@ impl ContainerNetwork {
     fn apply(
         &self,
         filter: &mut InputFilter,
-        link: Link,
+        link: Link<NodeId>,
         condition: LinkCondition,
         from: &[IpAddr],
     ) -> Result<(), NetError> {
@@ -267,7 +267,7 @@ impl ContainerNetwork {
 
     /// Returns the source and destination addresses of a link, one pair for each network that both nodes are
     /// attached to.
-    fn address_pairs(&self, link: Link) -> Vec<(IpAddr, IpAddr)> {
+    fn address_pairs(&self, link: Link<NodeId>) -> Vec<(IpAddr, IpAddr)> {
         let mut pairs = Vec::new();
         for from in self.attachments.get(&link.from).into_iter().flatten() {
             for to in self.attachments.get(&link.to).into_iter().flatten() {
@@ -280,7 +280,7 @@ impl ContainerNetwork {
     }
 
     /// Sends a probe packet on every path of a link.
-    fn send_probes(&self, state: &State, link: Link) {
+    fn send_probes(&self, state: &State, link: Link<NodeId>) {
         if let Some(ingress) = state.ingresses.get(&link.from) {
             for (_, to) in self.address_pairs(link) {
                 ingress.probe.send(to);
@@ -290,7 +290,7 @@ impl ContainerNetwork {
 
     /// Waits until every path of these links, which were just cut, has dropped a packet. Only links with
     /// several paths (pairs of addresses) between two running nodes are checked.
-    fn verify_cut(&self, state: &mut State, links: &[Link]) -> Result<(), String> {
+    fn verify_cut(&self, state: &mut State, links: &[Link<NodeId>]) -> Result<(), String> {
         let mut unconfirmed = Vec::new();
         for link in links.iter().filter(|link| state.is_running(link.from) && state.is_running(link.to)) {
             let pairs = self.address_pairs(*link);
@@ -372,7 +372,7 @@ impl State {
         self.ingresses.get(&node).is_some_and(|ingress| ingress.process.is_alive())
     }
 
-    fn is_cut(&self, link: Link) -> bool {
+    fn is_cut(&self, link: Link<NodeId>) -> bool {
         self.conditions.get(&link).is_some_and(|condition| condition.cut)
     }
 
@@ -387,18 +387,18 @@ impl State {
     }
 
     /// Returns every source address of these links.
-    fn sources(&self, links: &[Link]) -> Vec<IpAddr> {
+    fn sources(&self, links: &[Link<NodeId>]) -> Vec<IpAddr> {
         links.iter().flat_map(|link| self.of(link.from)).collect()
     }
 
     /// Returns the links from a node to those peers from which it is cut off, but to which it can send.
-    fn return_links(&self, node: NodeId) -> Vec<Link> {
+    fn return_links(&self, node: NodeId) -> Vec<Link<NodeId>> {
         let outgoing = self.ingresses.keys().map(|peer| Link { from: node, to: *peer });
         outgoing.filter(|link| !self.is_cut(*link) && self.is_cut(Link { from: link.to, to: node })).collect()
     }
 
     /// Repairs these links, all of which lead to this node.
-    fn repair(&mut self, node: NodeId, links: &[Link]) -> Result<(), NetError> {
+    fn repair(&mut self, node: NodeId, links: &[Link<NodeId>]) -> Result<(), NetError> {
         let sources = self.sources(links);
         let Some(ingress) = self.ingresses.get_mut(&node) else { return Ok(()) };
         let dropped = ingress.filter.dropped_by_address()?;
@@ -463,25 +463,26 @@ impl Network for ContainerNetwork {
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
         let state = self.state.lock();
-        state.conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
+        let selected = state.conditions.iter().filter(|(_, condition)| which(**condition));
+        selected.map(|(link, _)| Link::from(*link)).collect()
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state.lock();
         // Work out what changes. Cuts and repairs are grouped by the receiving node, which has the filter.
-        let mut cut = BTreeMap::<NodeId, Vec<Link>>::new();
-        let mut repaired = BTreeMap::<NodeId, Vec<Link>>::new();
+        let mut cut = BTreeMap::<NodeId, Vec<Link<NodeId>>>::new();
+        let mut repaired = BTreeMap::<NodeId, Vec<Link<NodeId>>>::new();
         let mut impairments = Vec::new();
-        for link in links {
-            let before = state.conditions.get(link).copied().unwrap_or_default();
+        for link in links.iter().filter_map(Link::nodes) {
+            let before = state.conditions.get(&link).copied().unwrap_or_default();
             let mut after = before;
             change(&mut after);
             if before.impairment != after.impairment {
-                impairments.push((*link, after.impairment));
+                impairments.push((link, after.impairment));
             }
             match (before.cut, after.cut) {
-                (false, true) => cut.entry(link.to).or_default().push(*link),
-                (true, false) => repaired.entry(link.to).or_default().push(*link),
+                (false, true) => cut.entry(link.to).or_default().push(link),
+                (true, false) => repaired.entry(link.to).or_default().push(link),
                 _ => {}
             }
         }
@@ -514,10 +515,11 @@ impl Network for ContainerNetwork {
         drop(state);
 
         // The probes that verify a cut are no traffic of the system.
-        let cut: Vec<Link> = cut.into_values().flatten().collect();
-        let before = self.counts(&cut)?;
+        let cut: Vec<Link<NodeId>> = cut.into_values().flatten().collect();
+        let counted: Vec<Link> = cut.iter().copied().map(Link::from).collect();
+        let before = self.counts(&counted)?;
         let verified = self.verify_cut(&mut self.state.lock(), &cut);
-        for ((link, now), before) in cut.iter().zip(self.counts(&cut)?).zip(before) {
+        for ((link, now), before) in cut.iter().zip(self.counts(&counted)?).zip(before) {
             self.state.lock().excluded.entry(*link).or_default().dropped += now.dropped - before.dropped;
         }
         verified
@@ -532,11 +534,11 @@ impl Network for ContainerNetwork {
         }
 
         let mut counts = Vec::new();
-        for link in links {
-            let before = past_counts.get(link).copied().unwrap_or_default();
+        for link in links.iter().filter_map(Link::nodes) {
+            let before = past_counts.get(&link).copied().unwrap_or_default();
             let from = addresses.get(&link.from).into_iter().flatten();
             let all = before + now.get(&link.to).map(|seen| seen.from(from)).unwrap_or_default();
-            let excluded = excluded.get(link).copied().unwrap_or_default();
+            let excluded = excluded.get(&link).copied().unwrap_or_default();
             counts.push(all - LinkCounts { dropped: excluded.dropped.min(all.dropped), ..excluded });
         }
         Ok(counts)
@@ -598,7 +600,7 @@ mod tests {
         let network = network();
         let [first, second] = NODES;
         network.register(first, &Sleeper::start(&pod).process()).unwrap();
-        network.change(&[Link { from: second, to: first }], &|condition| condition.cut = true).unwrap();
+        network.change(&[Link::between(second, first)], &|condition| condition.cut = true).unwrap();
         let restarted = Sleeper::start(&pod);
         network.register(first, &restarted.process()).unwrap();
         assert_eq!(cut_off_from(&network, first), [address(second)]);
@@ -614,7 +616,7 @@ mod tests {
         let network = network();
         let [first, second] = NODES;
         network.register(first, &container.process()).unwrap();
-        network.change(&[Link { from: second, to: first }], &|condition| condition.cut = true).unwrap();
+        network.change(&[Link::between(second, first)], &|condition| condition.cut = true).unwrap();
 
         let new = address(NodeId(7));
         network.readdress(second, [new].into()).unwrap();
@@ -631,7 +633,7 @@ mod tests {
         let network = network();
         let [first, second] = NODES;
         network.register(second, &containers[1].process()).unwrap();
-        let links = [Link { from: second, to: first }];
+        let links = [Link::between(second, first)];
         network.change(&links, &|condition| condition.cut = true).unwrap();
         let started = network.start_node(first, || {
             assert_eq!(cut_off_from(&network, second), [address(first)], "no connection can be established");

@@ -186,8 +186,9 @@ impl Site {
 
             SiteRequest::Links => {
                 let conditions = self.network()?.conditions().into_iter();
-                let links: Vec<_> =
-                    conditions.map(|(link, condition)| (link, condition.cut, condition.impairment)).collect();
+                let links: Vec<(Link, _, _)> = conditions
+                    .map(|(link, condition)| (link.into(), condition.cut, condition.impairment))
+                    .collect();
                 json!(links)
             }
             SiteRequest::SetLinks(links, cut, impairment) => {

@@ -6,7 +6,7 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::Proxy;
 use cluster::Framing;
-use history::{Link as Between, NodeId, Rng};
+use history::{Link, NodeId, Rng};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -18,8 +18,8 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub struct Proxies {
     framing: Framing,
-    links: BTreeMap<Between, Arc<ProxiedLink>>,
-    proxies: BTreeMap<Between, Proxy>,
+    links: BTreeMap<Link<NodeId>, Arc<ProxiedLink>>,
+    proxies: BTreeMap<Link<NodeId>, Proxy>,
     addresses: BTreeMap<NodeId, watch::Sender<Option<SocketAddr>>>,
 }
 
@@ -34,7 +34,7 @@ impl Proxies {
         let addresses: BTreeMap<_, _> = nodes.iter().map(|node| (*node, watch::Sender::new(None))).collect();
         let mut pairs = Vec::new();
         for &from in nodes {
-            pairs.extend(nodes.iter().filter(|to| **to != from).map(|&to| Between { from, to }));
+            pairs.extend(nodes.iter().filter(|to| **to != from).map(|&to| Link { from, to }));
         }
 
         let mut links = BTreeMap::new();
@@ -45,7 +45,7 @@ impl Proxies {
 
         let mut proxies = BTreeMap::new();
         for pair in pairs {
-            let back = Between { from: pair.to, to: pair.from };
+            let back = Link { from: pair.to, to: pair.from };
             let to = addresses[&pair.to].subscribe();
             let proxy = proxy::open(to, Arc::clone(&links[&pair]), Arc::clone(&links[&back]))?;
             proxies.insert(pair, proxy);
@@ -75,18 +75,22 @@ impl Network for Proxies {
         }
     }
 
-    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Between> {
-        self.links.iter().filter(|(_, link)| which(link.condition())).map(|(between, _)| *between).collect()
+    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
+        self.links
+            .iter()
+            .filter(|(_, link)| which(link.condition()))
+            .map(|(pair, _)| Link::from(*pair))
+            .collect()
     }
 
-    fn change(&self, links: &[Between], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        for link in links.iter().filter_map(|link| self.links.get(link)) {
+    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+        for link in links.iter().filter_map(|link| self.links.get(&link.nodes()?)) {
             link.change(change);
         }
         Ok(())
     }
 
-    fn counts(&self, links: &[Between]) -> Result<Vec<LinkCounts>, String> {
-        Ok(links.iter().filter_map(|link| self.links.get(link)).map(|link| link.counts()).collect())
+    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        Ok(links.iter().filter_map(|link| self.links.get(&link.nodes()?)).map(|link| link.counts()).collect())
     }
 }

@@ -86,7 +86,11 @@ impl NamespaceHosts {
     }
 
     fn pairs(&self, links: &[Link]) -> Vec<MachinePair> {
-        links.iter().map(|link| (self.index(link.from), self.index(link.to))).collect()
+        links
+            .iter()
+            .filter_map(Link::nodes)
+            .map(|link| (self.index(link.from), self.index(link.to)))
+            .collect()
     }
 }
 

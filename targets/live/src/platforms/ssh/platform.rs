@@ -276,7 +276,7 @@ impl Hosts for SshHosts {
         let mut links = self.links.lock();
         // The new agent counts from zero, so the counts so far become the base.
         let Links { last, past, .. } = &mut *links;
-        for (link, counts) in last.iter().filter(|(link, _)| link.to == node) {
+        for (link, counts) in last.iter().filter(|(link, _)| link.to.node() == Some(node)) {
             past.insert(*link, *counts);
         }
         drop(links);
@@ -346,9 +346,9 @@ impl Network for SshHosts {
         let mut destinations: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
         let mut state = self.links.lock();
         let Links { conditions, unchanged, .. } = &mut *state;
-        for link in links {
-            let condition = conditions.entry(*link).or_default();
-            unchanged.entry(*link).or_insert(*condition);
+        for link in links.iter().filter_map(Link::nodes) {
+            let condition = conditions.entry(link.into()).or_default();
+            unchanged.entry(link.into()).or_insert(*condition);
             change(condition);
             let from = self.host(link.from).listen;
             let to = self.host(link.to).listen;
@@ -374,7 +374,7 @@ impl Network for SshHosts {
                         .links
                         .lock()
                         .unchanged
-                        .retain(|link, _| link.to != host.node || !links.contains(link)),
+                        .retain(|link, _| link.to.node() != Some(host.node) || !links.contains(link)),
                     Err(why) => failures.push(format!("{}: {why}", host.label())),
                 }
             }
@@ -385,8 +385,9 @@ impl Network for SshHosts {
 
     /// For hosts that are disconnected, returns the last known counts.
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        let receivers = links.iter().filter_map(|link| link.to.node());
         let pending_counts: BTreeMap<NodeId, _> =
-            links.iter().map(|link| (link.to, self.host(link.to).send_request(Request::Counts))).collect();
+            receivers.map(|node| (node, self.host(node).send_request(Request::Counts))).collect();
         let answers = block_in_place(|| {
             let answers = pending_counts
                 .into_iter()
@@ -397,8 +398,10 @@ impl Network for SshHosts {
         let Links { last, past, .. } = &mut *state;
         let mut counts = Vec::new();
         for link in links {
-            if let Some(Ok(Answer::Counts(answers))) = answers.get(&link.to) {
-                let now = answers.get(&self.host(link.from).listen).copied().unwrap_or_default();
+            if let Some(Link { from, to }) = link.nodes()
+                && let Some(Ok(Answer::Counts(answers))) = answers.get(&to)
+            {
+                let now = answers.get(&self.host(from).listen).copied().unwrap_or_default();
                 let before = past.get(link).copied().unwrap_or_default();
                 last.insert(*link, before + now);
             }
@@ -494,7 +497,7 @@ mod tests {
     fn a_link_that_could_not_be_repaired_is_repaired_by_the_next_attempt() {
         let hosts = hosts("m1 10.0.0.1 data=10.0.0.1\nm2 10.0.0.2 data=10.0.0.2");
         let hosts = SshHosts { hosts, options: Arc::default(), links: Mutex::default() };
-        let link = Link { from: NodeId(1), to: NodeId(2) };
+        let link = Link::between(NodeId(1), NodeId(2));
         let is_cut = |condition: LinkCondition| condition.cut;
         hosts.links.lock().conditions.insert(link, LinkCondition { cut: true, ..LinkCondition::default() });
         for _ in 0..2 {
