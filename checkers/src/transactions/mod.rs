@@ -30,6 +30,7 @@ mod recorder;
 mod register;
 pub(crate) mod rules;
 pub(crate) mod search;
+mod serial_replay;
 #[cfg(test)]
 mod tests;
 mod timestamp_check;

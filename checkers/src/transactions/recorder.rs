@@ -15,9 +15,8 @@ pub(crate) trait TxnRecorder: Default {
     /// The end of the message about an unsupported call. The message begins with the call.
     const UNSUPPORTED: &'static str;
 
-    /// Returns the recorded transactions, and the index of the first event that cannot be checked, with the
-    /// reason; `None` if there is no such event.
-    fn txns_and_error(&mut self) -> (&mut TxnTable, &mut Option<(usize, String)>);
+    /// Returns the recorded transactions.
+    fn table(&mut self) -> &mut TxnTable;
 
     /// Adds the micro-operations of a call to the transaction that has just begun. Fails with the description
     /// of one that is not supported.
@@ -30,7 +29,7 @@ pub(crate) trait TxnRecorder: Default {
     }
 
     /// Records the results of the successful transaction with the number `txn`. Fails with the reason if they
-    /// do not fit its micro-operations.
+    /// do not fit its micro-operations. A [`Reply::Txn`] has one result for each of these.
     fn reply(&mut self, txn: u32, reply: &Reply) -> Result<(), String>;
 
     /// Records a whole history.
@@ -44,12 +43,10 @@ pub(crate) trait TxnRecorder: Default {
 
     /// Records the event at `index`. After an event that cannot be checked, the others are ignored.
     fn observe(&mut self, index: usize, entry: &TimedEvent) {
-        let (_, error) = self.txns_and_error();
-        if error.is_none()
+        if self.table().unsupported.is_none()
             && let Err(why) = self.try_observe(index, entry)
         {
-            let (_, error) = self.txns_and_error();
-            *error = Some((index, why));
+            self.table().unsupported = Some((index, why));
         }
     }
 
@@ -60,7 +57,7 @@ pub(crate) trait TxnRecorder: Default {
         {
             return Ok(());
         }
-        let (table, _) = self.txns_and_error();
+        let table = self.table();
         match &entry.event {
             Event::Invoke { call, .. } => {
                 let mop_count = if let Call::Txn { mops } = call { mops.len() } else { 1 };
@@ -76,7 +73,15 @@ pub(crate) trait TxnRecorder: Default {
             }
             Event::Complete { process, outcome } => {
                 let Some(txn) = table.end(index, entry.time, *process, outcome) else { return Ok(()) };
-                if let Outcome::Ok(reply) = outcome { self.reply(txn, reply) } else { Ok(()) }
+                let Outcome::Ok(reply) = outcome else { return Ok(()) };
+                let mops = table.span(txn).len();
+                match reply {
+                    Reply::Txn(results) if results.len() != mops => Err(format!(
+                        "the transaction has {mops} micro-operations but {} results",
+                        results.len()
+                    )),
+                    _ => self.reply(txn, reply),
+                }
             }
             _ => Ok(()),
         }

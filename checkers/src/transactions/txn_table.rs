@@ -4,8 +4,9 @@
 //! their own vectors. A *micro-operation* (`mop`) is one read or write within a transaction. The
 //! micro-operations of all transactions are in one vector, and each transaction has a range of it.
 
+use crate::Budget;
 use crate::explanation::hints;
-use history::{Event, Key, Outcome, ProcessId, Stamp, Time};
+use history::{Event, EventNumber, Key, Outcome, ProcessId, Stamp, Time};
 use rustc_hash::FxHashMap;
 
 /// Stands for the index of an event that does not exist, such as the completion of a transaction that never
@@ -53,6 +54,8 @@ pub(crate) struct TxnTable {
     /// The failed transactions that may have taken effect all the same, each with an index into `reasons`.
     unclear: Vec<(u32, u32)>,
     reasons: Vec<String>,
+    /// The index of the first event that cannot be checked, with the reason. Later events are not recorded.
+    pub unsupported: Option<(usize, String)>,
 }
 
 /// A micro-operation of a transaction: a read or a write of one object.
@@ -70,11 +73,6 @@ const WRITE: u32 = 1 << 31;
 const MAX_REASONS: usize = 32;
 
 impl MicroOp {
-    /// Creates a read of the object with the number `key`. The result is not known yet.
-    pub(crate) fn read(key: u32) -> MicroOp {
-        MicroOp { key_and_kind: key, arg: UNREAD }
-    }
-
     /// Creates a write of the version `arg` to the object with the number `key`.
     pub(crate) fn write(key: u32, arg: u32) -> MicroOp {
         MicroOp { key_and_kind: key | WRITE, arg }
@@ -142,6 +140,25 @@ impl TxnTable {
     /// Adds a micro-operation to the transaction that was invoked last.
     pub fn push(&mut self, mop: MicroOp) {
         self.mops.push(mop);
+    }
+
+    /// Adds a read, whose result is not known yet, to the transaction that was invoked last.
+    pub fn push_read(&mut self, key: Key) {
+        let key = self.key_number(key);
+        self.push(MicroOp { key_and_kind: key, arg: UNREAD });
+    }
+
+    /// Returns why the transactions cannot be checked by a checker that needs this many bytes.
+    pub fn refusal(&self, needed: usize, budget: &Budget) -> Option<String> {
+        if let Some((event, why)) = &self.unsupported {
+            return Some(format!("event {}: {why}", EventNumber(*event)));
+        }
+        if needed <= budget.bytes {
+            return None;
+        }
+        let needed = needed >> 20;
+        let have = budget.bytes >> 20;
+        Some(format!("{} transactions need {needed} MiB, but --memory-budget allows {have} MiB", self.len()))
     }
 
     /// Records the timestamps that the system reported for the open transaction of this process.

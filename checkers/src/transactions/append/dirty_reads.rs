@@ -47,5 +47,5 @@ pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> 
     }
     let values = recorded.values.clone();
     let txn_of_append = recorded.txn_of_append.clone();
-    Some(RecordedLists { table, lists, values, txn_of_append, unsupported: None })
+    Some(RecordedLists { table, lists, values, txn_of_append })
 }

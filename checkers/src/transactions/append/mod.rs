@@ -111,15 +111,8 @@ impl TxnChecker for ListAppend {
     type Recorded = RecordedLists;
 
     fn check_recorded(self, recorded: &RecordedLists, budget: &Budget) -> Report {
-        if let Some((event, why)) = &recorded.unsupported {
-            return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
-        }
         let needed = BYTES_PER_ENTRY * (recorded.table.len() + recorded.table.all_mops().len());
-        if needed > budget.bytes {
-            let txns = recorded.table.len();
-            let needed = needed >> 20;
-            let have = budget.bytes >> 20;
-            let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
+        if let Some(why) = recorded.table.refusal(needed, budget) {
             return Report::unknown(self.name(), why);
         }
 

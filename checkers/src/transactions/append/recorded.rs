@@ -17,16 +17,13 @@ pub(crate) struct RecordedLists {
     pub values: Vec<Value>,
     /// The number of the transaction that made each append.
     pub txn_of_append: Vec<u32>,
-    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such
-    /// event.
-    pub unsupported: Option<(usize, String)>,
 }
 
 impl TxnRecorder for RecordedLists {
     const UNSUPPORTED: &'static str = "is not supported: list-append checks reads and appends of lists only";
 
-    fn txns_and_error(&mut self) -> (&mut TxnTable, &mut Option<(usize, String)>) {
-        (&mut self.table, &mut self.unsupported)
+    fn table(&mut self) -> &mut TxnTable {
+        &mut self.table
     }
 
     fn call(&mut self, call: &Call) -> Result<(), String> {
@@ -34,14 +31,14 @@ impl TxnRecorder for RecordedLists {
             Call::Txn { mops } => {
                 for mop in mops {
                     match mop {
-                        Mop::Read { key } => self.read(*key),
+                        Mop::Read { key } => self.table.push_read(*key),
                         Mop::Append { key, value } => self.append(*key, *value),
                         other => return Err(other.to_string()),
                     }
                 }
             }
             Call::Append { key, value } => self.append(*key, *value),
-            Call::Elements { key } => self.read(*key),
+            Call::Elements { key } => self.table.push_read(*key),
             other => return Err(other.to_string()),
         }
         Ok(())
@@ -50,7 +47,7 @@ impl TxnRecorder for RecordedLists {
     fn reply(&mut self, txn: u32, reply: &Reply) -> Result<(), String> {
         let mops = self.table.mops_mut(txn);
         match reply {
-            Reply::Txn(results) if results.len() == mops.len() => {
+            Reply::Txn(results) => {
                 for (mop, result) in mops.iter_mut().zip(results) {
                     match result {
                         MopResult::List(list) if !mop.is_write() => {
@@ -66,13 +63,6 @@ impl TxnRecorder for RecordedLists {
                     }
                 }
             }
-            Reply::Txn(results) => {
-                return Err(format!(
-                    "the transaction has {} micro-operations but {} results",
-                    mops.len(),
-                    results.len()
-                ));
-            }
             Reply::List(list) if mops.len() == 1 && !mops[0].is_write() => {
                 mops[0].arg = self.lists.record_read(mops[0].key(), txn, list);
             }
@@ -87,11 +77,6 @@ impl TxnRecorder for RecordedLists {
 }
 
 impl RecordedLists {
-    fn read(&mut self, key: Key) {
-        let key = self.table.key_number(key);
-        self.table.push(MicroOp::read(key));
-    }
-
     fn append(&mut self, key: Key, value: Value) {
         let key = self.table.key_number(key);
         self.table.push(MicroOp::write(key, self.values.len() as u32));

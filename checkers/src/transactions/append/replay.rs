@@ -5,58 +5,20 @@ use super::recorded::RecordedLists;
 use crate::transactions::phenomenon::Order;
 use crate::transactions::search::saturate::ExecutionKind;
 use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
-use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, UNREAD};
-use history::Value;
+use crate::transactions::serial_replay;
+use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
 
 /// Returns whether a serial order of the transactions explains the history: every read returns its recorded
 /// result, every append ends at the position where it was read, no `ok` transaction is missing, and processes
 /// or real time are respected.
 pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order) -> bool {
-    let table = &recorded.table;
-    let keys = recorded.table.keys();
-    // The length of each list. Beyond its longest read this counts appends that were never read.
-    let mut lengths = vec![0usize; keys];
-    let mut done = vec![false; table.len()];
-    // The latest invocation among the transactions that have run, overall and in each process. A transaction
-    // that completed before that invocation runs too late.
-    let mut latest_call = 0;
-    let mut last_call = vec![0; table.processes()];
-    for txn in order {
-        if done[*txn as usize] || table.outcome_of(*txn) == TxnOutcome::Fail {
-            return false;
+    let mut lists = ListLengths::new(recorded);
+    serial_replay::explains(&recorded.table, order, respects, |mop| {
+        if mop.is_write() {
+            return lists.append(mop);
         }
-        done[*txn as usize] = true;
-
-        let invoked = table.invoked(*txn);
-        let completed = table.completed(*txn);
-        let end = if table.outcome_of(*txn) == TxnOutcome::Ok { completed } else { NEVER };
-        let last_call = &mut last_call[table.process(*txn) as usize];
-        if (respects == Order::Realtime && end < latest_call)
-            || (respects != Order::Plain && end < *last_call)
-        {
-            return false;
-        }
-        latest_call = latest_call.max(invoked);
-        *last_call = (*last_call).max(invoked);
-
-        for mop in table.mops(*txn) {
-            let length = &mut lengths[mop.key() as usize];
-            let longest = recorded.lists.longest(mop.key());
-            let fits = if mop.is_write() {
-                let value: Value = recorded.values[mop.arg as usize];
-                *length += 1;
-                longest.get(*length - 1).is_none_or(|seen| *seen == value)
-            } else {
-                table.outcome_of(*txn) != TxnOutcome::Ok
-                    || mop.arg == UNREAD
-                    || ListReadResult::of(mop.arg) == ListReadResult::Length(*length as u32)
-            };
-            if !fits {
-                return false;
-            }
-        }
-    }
-    (0..table.len()).all(|txn| done[txn] || table.outcome_of(txn as u32) != TxnOutcome::Ok)
+        ListReadResult::of(mop.arg) == ListReadResult::Length(lists.lengths[mop.key() as usize] as u32)
+    })
 }
 
 /// Returns whether an execution with snapshots, given by its beginnings and commits, explains every read and
@@ -82,6 +44,13 @@ impl<'h> ListLengths<'h> {
     /// Creates the lists at the beginning of an execution: all are empty.
     pub fn new(recorded: &'h RecordedLists) -> ListLengths<'h> {
         ListLengths { recorded, lengths: vec![0; recorded.table.keys()] }
+    }
+
+    /// Executes an append. Returns whether it ends at the position where it was read, if it was.
+    fn append(&mut self, mop: MicroOp) -> bool {
+        let place = self.lengths[mop.key() as usize];
+        self.lengths[mop.key() as usize] += 1;
+        self.fits_at(mop, place)
     }
 
     /// Whether an append may end at this position.
@@ -116,15 +85,7 @@ impl ObjectState for ListLengths<'_> {
     }
 
     fn apply(&mut self, txn: u32) -> Option<usize> {
-        for (at, mop) in self.recorded.table.mops(txn).iter().enumerate() {
-            if mop.is_write() {
-                let place = self.lengths[mop.key() as usize];
-                self.lengths[mop.key() as usize] += 1;
-                if !self.fits_at(*mop, place) {
-                    return Some(at);
-                }
-            }
-        }
-        None
+        let mops = self.recorded.table.mops(txn);
+        mops.iter().position(|mop| mop.is_write() && !self.append(*mop))
     }
 }

@@ -51,7 +51,7 @@ use super::{explainer, own_writes, visibility, weaker_level};
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
-use history::{EventNumber, History, Value};
+use history::History;
 use recorded::RecordedRegisters;
 use versions::{RegisterVersions, Update};
 use weak::WeakResult;
@@ -64,7 +64,8 @@ const BYTES_PER_MOP: usize = 200;
 /// Every value should be written at most once to each register, and the initial one never; otherwise a search
 /// decides strict serializability, and with it every model if it finds an order. The verdict is invalid if an
 /// anomaly was found that the model forbids, valid if some order of the versions satisfies the definition of
-/// the model, and unknown if neither could be shown.
+/// the model, and unknown if neither could be shown. Registers begin with the value that
+/// [`ProcessId::INITIAL_VALUES`](history::ProcessId::INITIAL_VALUES) wrote, or else with nil.
 ///
 /// ```
 /// # use tribunal_checkers as checkers;
@@ -82,13 +83,10 @@ const BYTES_PER_MOP: usize = 200;
 pub struct RwRegister {
     /// The consistency model that the database should satisfy.
     pub expect: Isolation,
-    /// The initial value of every register. If this is `None`, it is the value that
-    /// [`ProcessId::INITIAL_VALUES`](history::ProcessId::INITIAL_VALUES) wrote, or else nil.
-    pub initial: Option<Value>,
 }
 
 impl Default for RwRegister {
-    /// Returns a checker of strict serializability for registers that are initially nil.
+    /// Returns a checker of strict serializability.
     fn default() -> RwRegister {
         RwRegister::new(Isolation::StrictSerializable)
     }
@@ -97,23 +95,15 @@ impl Default for RwRegister {
 impl TxnChecker for RwRegister {
     type Recorded = RecordedRegisters;
 
-    fn check_recorded(mut self, recorded: &RecordedRegisters, budget: &Budget) -> Report {
-        self.initial = self.initial.or(recorded.initial);
-        if let Some((event, why)) = &recorded.unsupported {
-            return Report::unknown(self.name(), format!("event {}: {why}", EventNumber(*event)));
-        }
+    fn check_recorded(self, recorded: &RecordedRegisters, budget: &Budget) -> Report {
         let needed = BYTES_PER_MOP * recorded.table.all_mops().len();
-        if needed > budget.bytes {
-            let txns = recorded.table.len();
-            let needed = needed >> 20;
-            let have = budget.bytes >> 20;
-            let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
+        if let Some(why) = recorded.table.refusal(needed, budget) {
             return Report::unknown(self.name(), why);
         }
 
         // Find the anomalies that do not depend on the unknown order of the versions.
         let mut direct = DirectAnomalies::default();
-        let versions = RegisterVersions::of(recorded, self.initial, &mut direct);
+        let versions = RegisterVersions::of(recorded, &mut direct);
         let known = KnownDependencies::of(recorded, &versions);
         let analysis = CycleAnalysis::of(known.vertices as usize, &known.edges);
         let mut report_builder =
@@ -121,7 +111,7 @@ impl TxnChecker for RwRegister {
         let explainer = RegisterExplainer { recorded, versions: &versions };
         let execution = self.expect.execution();
         let respects = self.expect.respects();
-        let registers = replay::Registers::new(recorded, self.initial);
+        let registers = replay::Registers::new(recorded);
         let stamps =
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
 
@@ -155,12 +145,15 @@ impl TxnChecker for RwRegister {
         if !report_builder.is_violated() {
             return stamps.measure(report_builder.report(Vec::new(), None));
         }
-        let mut report = report_builder.report(self.hinted(&explainer, anomalies), None);
+        // If the initial value of the registers was not given and seems to be missing, hints say so.
+        if recorded.initial.is_none() {
+            anomalies = explainer.hinted(anomalies);
+        }
+        let mut report = report_builder.report(anomalies, None);
         if versions.ambiguous.is_empty() {
             report =
                 weaker_level::add_to(report, self.expect, &report_builder.found, budget, |expect, budget| {
-                    is_candidate(expect)
-                        && RwRegister { expect, ..self }.search(&explainer, &known, budget).is_ok()
+                    is_candidate(expect) && RwRegister { expect }.search(&explainer, &known, budget).is_ok()
                 });
         }
         stamps.measure(report)
@@ -174,14 +167,9 @@ fn is_candidate(model: Isolation) -> bool {
 }
 
 impl RwRegister {
-    /// Creates a checker that expects this consistency model of registers that are initially nil.
+    /// Creates a checker that expects this consistency model.
     pub fn new(expect: Isolation) -> RwRegister {
-        RwRegister { expect, initial: None }
-    }
-
-    /// Adds hints to set the initial value of the registers, if it was not given and seems to be missing.
-    fn hinted(self, explainer: &RegisterExplainer<'_>, anomalies: Vec<Anomaly>) -> Vec<Anomaly> {
-        if self.initial.is_none() { explainer.hinted(anomalies) } else { anomalies }
+        RwRegister { expect }
     }
 
     /// Decides a history in which this version was written twice. Only strict serializability can be decided
@@ -192,7 +180,7 @@ impl RwRegister {
         version: u32,
         budget: &Budget,
     ) -> Result<(), Failure> {
-        let why = match repeated_values::find_order(explainer, self.initial, budget) {
+        let why = match repeated_values::find_order(explainer, budget) {
             Err(Failure::Undecided(why)) => why,
             Err(Failure::Violated(..)) if self.expect != Isolation::StrictSerializable => {
                 "the history is not strict-serializable, and no other level can be decided then".to_owned()
@@ -290,7 +278,7 @@ impl RwRegister {
         let versions = explainer.versions;
         let respects = self.expect.respects();
         let index = serial_order::build_version_index(recorded, versions);
-        if serial_order::order(recorded, versions, &index, self.initial, respects, budget).is_some() {
+        if serial_order::order(recorded, versions, &index, respects, budget).is_some() {
             return Ok(());
         }
         let Some(execution) = self.expect.execution() else {
@@ -316,13 +304,12 @@ impl RwRegister {
         match polygraph.solve(budget) {
             PolygraphResult::Serial(mut order) => {
                 order.retain(|vertex| is_committed_txn(recorded, versions, *vertex));
-                let explains = replay::explains(recorded, self.initial, &order, respects);
+                let explains = replay::explains(recorded, &order, respects);
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
             }
             PolygraphResult::Snapshots(mut steps) => {
                 steps.retain(|step| is_committed_txn(recorded, versions, step.txn()));
-                let explains =
-                    replay::explains_snapshots(recorded, self.initial, &steps, (execution, respects));
+                let explains = replay::explains_snapshots(recorded, &steps, (execution, respects));
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
             }
             PolygraphResult::CheckerBug => Err(Failure::Undecided(checker_bug_message())),
@@ -347,7 +334,7 @@ fn is_committed_txn(recorded: &RecordedRegisters, versions: &RegisterVersions, v
     (vertex as usize) < recorded.table.len() && versions.committed[vertex as usize]
 }
 
-/// Whether an execution with snapshots explains a history of registers that are initially nil.
+/// Whether an execution with snapshots explains a history of registers.
 #[cfg(test)]
 pub(super) fn explains_snapshots(
     history: &History,
@@ -355,16 +342,16 @@ pub(super) fn explains_snapshots(
     promised: (ExecutionKind, Order),
 ) -> bool {
     let recorded = RecordedRegisters::of(history);
-    replay::explains_snapshots(&recorded, None, steps, promised)
+    replay::explains_snapshots(&recorded, steps, promised)
 }
 
-/// Whether a serial order is found by execution for a history of registers that are initially nil.
+/// Whether a serial order is found by execution for a history of registers.
 #[cfg(test)]
 pub(super) fn runs(history: &History, respects: Order) -> bool {
     let recorded = RecordedRegisters::of(history);
-    let versions = RegisterVersions::of(&recorded, None, &mut DirectAnomalies::default());
+    let versions = RegisterVersions::of(&recorded, &mut DirectAnomalies::default());
     let index = serial_order::build_version_index(&recorded, &versions);
-    serial_order::order(&recorded, &versions, &index, None, respects, &Budget::default()).is_some()
+    serial_order::order(&recorded, &versions, &index, respects, &Budget::default()).is_some()
 }
 
 /// Returns why the verdict must be unknown, although no forbidden anomaly was found.

@@ -17,17 +17,14 @@ pub(crate) struct RecordedRegisters {
     numbers: FxHashMap<(u32, Option<Value>), u32>,
     /// The initial value of every register, if the history begins with writes of it.
     pub initial: Option<Value>,
-    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such
-    /// event.
-    pub unsupported: Option<(usize, String)>,
 }
 
 impl TxnRecorder for RecordedRegisters {
     const UNSUPPORTED: &'static str =
         "is not supported: rw-register checks reads and writes of registers only";
 
-    fn txns_and_error(&mut self) -> (&mut TxnTable, &mut Option<(usize, String)>) {
-        (&mut self.table, &mut self.unsupported)
+    fn table(&mut self) -> &mut TxnTable {
+        &mut self.table
     }
 
     fn call(&mut self, call: &Call) -> Result<(), String> {
@@ -35,14 +32,14 @@ impl TxnRecorder for RecordedRegisters {
             Call::Txn { mops } => {
                 for mop in mops {
                     match mop {
-                        Mop::Read { key } => self.read(*key),
+                        Mop::Read { key } => self.table.push_read(*key),
                         Mop::Write { key, value } => self.write(*key, *value),
                         other => return Err(other.to_string()),
                     }
                 }
             }
             Call::Write { key, value } => self.write(*key, *value),
-            Call::Read { key } => self.read(*key),
+            Call::Read { key } => self.table.push_read(*key),
             other => return Err(other.to_string()),
         }
         Ok(())
@@ -64,14 +61,7 @@ impl TxnRecorder for RecordedRegisters {
         let span = self.table.span(txn);
         let one;
         let results = match reply {
-            Reply::Txn(results) if results.len() == span.len() => results.as_slice(),
-            Reply::Txn(results) => {
-                return Err(format!(
-                    "the transaction has {} micro-operations but {} results",
-                    span.len(),
-                    results.len()
-                ));
-            }
+            Reply::Txn(results) => results.as_slice(),
             Reply::Read(value) if span.len() == 1 => {
                 one = [MopResult::Value(*value)];
                 &one
@@ -107,11 +97,6 @@ impl RecordedRegisters {
     pub fn value_of(&self, version: u32) -> Option<Value> {
         let (_, value) = self.versions[version as usize];
         value
-    }
-
-    fn read(&mut self, key: Key) {
-        let key = self.table.key_number(key);
-        self.table.push(MicroOp::read(key));
     }
 
     fn write(&mut self, key: Key, value: Value) {

@@ -14,7 +14,7 @@ use crate::transactions::phenomenon::Failure;
 use crate::transactions::phenomenon::{Order, Phenomenon};
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable, UNREAD};
 use crate::{Anomaly, Budget, Interpretation, Item, Model, NEVER, Object};
-use history::{EventNumber, Op, Value};
+use history::{EventNumber, Op};
 use petgraph::unionfind::UnionFind;
 use std::collections::BTreeMap;
 
@@ -90,12 +90,8 @@ impl Object for Registers {
 }
 
 /// Searches for a serial order of all transactions that respects real time.
-pub(super) fn find_order(
-    explainer: &RegisterExplainer<'_>,
-    initial: Option<Value>,
-    budget: &Budget,
-) -> Result<(), Failure> {
-    let mut objects = objects(explainer.recorded, initial);
+pub(super) fn find_order(explainer: &RegisterExplainer<'_>, budget: &Budget) -> Result<(), Failure> {
+    let mut objects = objects(explainer.recorded);
     // The small ones first, so that a long search does not hide their violations.
     objects.sort_by_key(|(_, items)| items.len());
     let mut result = Ok(());
@@ -119,7 +115,7 @@ fn known_mops(table: &TxnTable, txn: u32) -> impl Iterator<Item = &MicroOp> {
 
 /// Returns each group of registers that transactions connect, with the transactions that may have taken
 /// effect.
-fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registers, Vec<Item<Vec<Access>>>)> {
+fn objects(recorded: &RecordedRegisters) -> Vec<(Registers, Vec<Item<Vec<Access>>>)> {
     let table = &recorded.table;
     let txns = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) != TxnOutcome::Fail);
     let mut groups = UnionFind::<u32>::new(table.keys());
@@ -146,7 +142,7 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
         let mut accesses = Vec::new();
         for mop in known_mops(table, txn) {
             let value = recorded.value_of(mop.arg);
-            let version = if value == initial { INITIAL } else { mop.arg };
+            let version = if value == recorded.initial { INITIAL } else { mop.arg };
             accesses.push(Access {
                 register: index_in_state[mop.key() as usize],
                 version,

@@ -4,63 +4,32 @@ use super::recorded::RecordedRegisters;
 use crate::transactions::phenomenon::Order;
 use crate::transactions::search::saturate::ExecutionKind;
 use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
-use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, UNREAD};
+use crate::transactions::serial_replay;
+use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
 use history::Value;
 
 /// Returns whether a serial order of the transactions explains the history: every read returns its recorded
 /// result, no `ok` transaction is missing, and processes or real time are respected.
-pub(crate) fn explains(
-    recorded: &RecordedRegisters,
-    initial: Option<Value>,
-    order: &[u32],
-    respects: Order,
-) -> bool {
-    let table = &recorded.table;
-    let mut held = vec![initial; table.keys()];
-    let mut done = vec![false; table.len()];
-    // The latest invocation among the transactions that have run, overall and in each process. A transaction
-    // that completed before that invocation runs too late.
-    let mut latest_call = 0;
-    let mut last_call = vec![0; table.processes()];
-    for txn in order {
-        if done[*txn as usize] || table.outcome_of(*txn) == TxnOutcome::Fail {
-            return false;
+pub(crate) fn explains(recorded: &RecordedRegisters, order: &[u32], respects: Order) -> bool {
+    let mut held = vec![recorded.initial; recorded.table.keys()];
+    serial_replay::explains(&recorded.table, order, respects, |mop| {
+        let held = &mut held[mop.key() as usize];
+        let value = recorded.value_of(mop.arg);
+        if mop.is_write() {
+            *held = value;
         }
-        done[*txn as usize] = true;
-
-        let ok = table.outcome_of(*txn) == TxnOutcome::Ok;
-        let invoked = table.invoked(*txn);
-        let end = if ok { table.completed(*txn) } else { NEVER };
-        let last_call = &mut last_call[table.process(*txn) as usize];
-        if (respects == Order::Realtime && end < latest_call)
-            || (respects != Order::Plain && end < *last_call)
-        {
-            return false;
-        }
-        latest_call = latest_call.max(invoked);
-        *last_call = (*last_call).max(invoked);
-
-        for mop in table.mops(*txn) {
-            let held = &mut held[mop.key() as usize];
-            if mop.is_write() {
-                *held = recorded.value_of(mop.arg);
-            } else if ok && differs(recorded, *mop, *held) {
-                return false;
-            }
-        }
-    }
-    (0..table.len()).all(|txn| done[txn] || table.outcome_of(txn as u32) != TxnOutcome::Ok)
+        *held == value
+    })
 }
 
 /// Returns whether an execution, given by its beginnings and commits, explains every read. `promised` is the
 /// kind of execution that must exist, and the order of transactions that it must respect.
 pub(crate) fn explains_snapshots(
     recorded: &RecordedRegisters,
-    initial: Option<Value>,
     steps: &[ExecutionStep],
     promised: (ExecutionKind, Order),
 ) -> bool {
-    snapshots::explains(&recorded.table, steps, promised, Registers::new(recorded, initial)).is_ok()
+    snapshots::explains(&recorded.table, steps, promised, Registers::new(recorded)).is_ok()
 }
 
 /// Returns whether a read returned another value than `held`. The result of some reads is unknown.
@@ -76,8 +45,8 @@ pub(crate) struct Registers<'h> {
 
 impl<'h> Registers<'h> {
     /// Creates the registers at the beginning of an execution: all have the initial value.
-    pub fn new(recorded: &'h RecordedRegisters, initial: Option<Value>) -> Registers<'h> {
-        Registers { recorded, held: vec![initial; recorded.table.keys()] }
+    pub fn new(recorded: &'h RecordedRegisters) -> Registers<'h> {
+        Registers { recorded, held: vec![recorded.initial; recorded.table.keys()] }
     }
 }
 

@@ -13,7 +13,6 @@ use crate::transactions::phenomenon::Order;
 use crate::transactions::search::schedule;
 use crate::transactions::search::version_index::{Rows, VersionIndex};
 use crate::transactions::txn_table::TxnTable;
-use history::Value;
 
 /// Returns a serial order of the transactions that explains every read and respects `respects`, after
 /// executing it again. `None` means that none was found, although there may be one.
@@ -21,7 +20,6 @@ pub(crate) fn order(
     recorded: &RecordedRegisters,
     versions: &RegisterVersions,
     index: &VersionIndex,
-    initial: Option<Value>,
     respects: Order,
     budget: &Budget,
 ) -> Option<Vec<u32>> {
@@ -41,7 +39,7 @@ pub(crate) fn order(
         }
         dues.sort_by_key(|(_, due)| *due);
         if let Some(order) = schedule::order(table, &versions.committed, index, attempt, &dues, budget)
-            && replay::explains(recorded, initial, &order, respects)
+            && replay::explains(recorded, &order, respects)
         {
             return Some(order);
         }

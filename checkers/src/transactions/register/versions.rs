@@ -11,7 +11,6 @@ use super::recorded::RecordedRegisters;
 use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE};
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{TxnOutcome, UNREAD};
-use history::Value;
 
 /// A transaction that read a version and then replaced it.
 #[derive(Debug, Clone, Copy)]
@@ -63,19 +62,15 @@ struct RegisterState {
 
 impl RegisterVersions {
     /// Derives the versions from the recorded reads and writes, and adds the anomalies that this shows to
-    /// `direct`. `initial` is the initial value of every register, or `None` for nil.
-    pub fn of(
-        recorded: &RecordedRegisters,
-        initial: Option<Value>,
-        direct: &mut DirectAnomalies,
-    ) -> RegisterVersions {
+    /// `direct`.
+    pub fn of(recorded: &RecordedRegisters, direct: &mut DirectAnomalies) -> RegisterVersions {
         let table = &recorded.table;
         let count = recorded.versions.len();
         let mut versions = RegisterVersions {
             writer: vec![NONE; count],
             mop: vec![NONE; count],
             is_final: vec![true; count],
-            is_initial: recorded.versions.iter().map(|(_, value)| *value == initial).collect(),
+            is_initial: recorded.versions.iter().map(|(_, value)| *value == recorded.initial).collect(),
             committed: (0..table.len() as u32).map(|txn| table.outcome_of(txn) == TxnOutcome::Ok).collect(),
             ambiguous: Vec::new(),
             is_ambiguous: vec![false; table.keys()],

@@ -5,7 +5,7 @@ use super::txn::{self, OracleMop};
 use super::{cases, random, tally};
 use crate::testing::script::script;
 use crate::{Checker, Isolation, RwRegister, Verdict};
-use history::Value;
+use history::{Call, Event, History, Key, NodeId, Outcome, ProcessId, Reply, Time, Value};
 
 #[test]
 fn verdicts_on_repeated_values_agree_with_brute_force() {
@@ -53,7 +53,17 @@ fn a_value_may_be_written_again_and_may_be_the_initial_one() {
         ),
         ("A txn w1=0; B txn w1=1; A txn r1=0".to_owned(), Some(0), Isolation::StrictSerializable, Invalid),
     ] {
-        let report = RwRegister { expect, initial: initial.map(Value) }.report(&script(&text));
+        let mut history = History::new();
+        if let Some(value) = initial.map(Value) {
+            let process = ProcessId::INITIAL_VALUES;
+            let call = Call::Write { key: Key(1), value };
+            history.push(Time(0), Event::Invoke { process, node: NodeId(0), call }).unwrap();
+            history.push(Time(0), Event::Complete { process, outcome: Outcome::Ok(Reply::Done) }).unwrap();
+        }
+        for entry in script(&text).entries() {
+            history.push(entry.time, entry.event.clone()).unwrap();
+        }
+        let report = RwRegister::new(expect).report(&history);
         assert_eq!(report.verdict, verdict, "{text}, {expect}: {report}");
     }
 }
