@@ -23,7 +23,9 @@ const SERVICE_UNAVAILABLE: u16 = 503;
 /// What the events of a history have shown so far.
 #[derive(Debug, Default)]
 pub struct Evidence {
+    /// What the workload tests.
     pub outline: Outline,
+    /// The spaces by their names.
     pub spaces: BTreeMap<String, Space>,
     /// The last answers to the requests of `login`, by their steps.
     pub logins: BTreeMap<u32, Write>,
@@ -123,6 +125,7 @@ impl Evidence {
         self.events += 1;
     }
 
+    /// Returns whether the result of an [`Interruption`] or of its repair is still missing.
     pub fn is_interrupting(&self) -> bool {
         self.awaits_fault_result || self.awaits_repair_result
     }

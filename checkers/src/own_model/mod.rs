@@ -69,5 +69,12 @@ pub enum Need {
     /// then read.
     Twin(Vec<usize>),
     /// One round of all reads of a space on a node, after the given wait.
-    Look { space: String, node: NodeId, wait: Wait },
+    Look {
+        /// The name of the space.
+        space: String,
+        /// The node that gets the reads.
+        node: NodeId,
+        /// How long to wait before them.
+        wait: Wait,
+    },
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Stands for the name of the space in the text of a step.
 pub const SPACE: &str = "${space}";
 
 /// Begins the body in the text of a step, if that could be taken for a header.
@@ -27,7 +28,9 @@ const INTERRUPTION: &str = "interruption";
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outline {
+    /// The names of the operations that write.
     pub writes: Vec<String>,
+    /// The names of the operations that read.
     pub reads: Vec<String>,
     /// The included operations that cannot be generated, with the reasons.
     pub skipped: BTreeMap<String, String>,
@@ -61,7 +64,9 @@ pub struct Progress {
 /// A request as it is in every space.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
+    /// The number by which symbols name its answer.
     pub id: u32,
+    /// The name of its operation.
     pub operation: String,
     /// `METHOD /path [Header:value …] [body]`, or a command of Redis.
     pub text: String,
@@ -71,6 +76,7 @@ pub struct Step {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wait {
+    /// Not at all.
     #[default]
     None,
     /// The time `settle` after the last write or fault.
@@ -97,7 +103,14 @@ pub enum Role {
     /// The request belongs to the pair of a twin.
     Twin,
     /// The request is one of the `of` reads of a look, whose steps count from 0.
-    Read { of: u32, wait: Wait, is_at_rest: bool },
+    Read {
+        /// The number of reads of the look.
+        of: u32,
+        /// How long the look has waited.
+        wait: Wait,
+        /// Whether the space has no pair, and the look has waited.
+        is_at_rest: bool,
+    },
 }
 
 /// What a driver sends.
@@ -106,18 +119,25 @@ pub enum Role {
 pub struct Sent {
     /// The method and the path, or the words of a command.
     pub line: String,
+    /// The headers by their names.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
+    /// The body; empty if there is none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub body: String,
 }
 
+/// A request of the workload, with its part in an experiment.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Request {
+    /// What the driver sends.
     #[serde(rename = "request")]
     pub sent: Sent,
+    /// What it is for.
     pub role: Role,
+    /// The name of its space.
     pub space: String,
+    /// The step from which it was made.
     pub step: Step,
     /// The number that a subject shares with its twins.
     pub trial: u32,
@@ -138,14 +158,17 @@ pub enum Interruption {
     Lose(u32),
     /// The reply to the write with this number is lost.
     LoseReply(u32),
+    /// No further write is lost.
     Repair,
 }
 
 impl Interruption {
+    /// Returns the call that records it.
     pub fn call(self) -> Call {
         Call::own(INTERRUPTION, &serde_json::json!({ OUTLINE: self }))
     }
 
+    /// Reads it from a call; `None` for another call.
     pub fn of(call: &Call) -> Option<Interruption> {
         let custom = call.as_own().filter(|custom| custom.name == INTERRUPTION)?;
         custom.arguments.parse::<BTreeMap<String, Interruption>>()?.remove(OUTLINE)
@@ -156,18 +179,23 @@ impl Interruption {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Answer {
+    /// The status of HTTP.
     pub status: u16,
+    /// The body as text.
     pub body: String,
+    /// The cookies that it sets, as a request would send them.
     pub cookie: Option<String>,
     /// The headers `etag`, `location` and `retry-after`, as far as it has them.
     pub headers: BTreeMap<String, String>,
 }
 
 impl Outline {
+    /// Returns the call that records it.
     pub fn call(&self) -> Call {
         Call::own(OUTLINE, &serde_json::json!({ OUTLINE: self }))
     }
 
+    /// Reads it from a call; `None` for another call.
     pub fn of(call: &Call) -> Option<Outline> {
         let custom = call.as_own().filter(|custom| custom.name == OUTLINE)?;
         custom.arguments.parse::<BTreeMap<String, Outline>>()?.remove(OUTLINE)
@@ -175,10 +203,12 @@ impl Outline {
 }
 
 impl Request {
+    /// Returns the call that sends it.
     pub fn call(&self) -> Call {
         Call::own(&self.step.operation, &serde_json::to_value(self).unwrap_or_default())
     }
 
+    /// Reads it from a call; `None` for another call.
     pub fn of(call: &Call) -> Option<Request> {
         call.as_own()?.arguments.parse()
     }
@@ -195,11 +225,13 @@ impl Answer {
         !matches!(self.status, TOO_MANY_REQUESTS | 502..=504)
     }
 
+    /// Returns `None` only if there was no answer.
     pub fn of_any_status(outcome: &Outcome) -> Option<Answer> {
         let Outcome::Ok(Reply::Custom { value }) = outcome else { return None };
         value.parse()
     }
 
+    /// Returns whether the status is 2xx, or 302 to 304.
     pub fn is_success(&self) -> bool {
         matches!(self.status, 200..=299 | 302..=304)
     }
@@ -228,6 +260,7 @@ impl Answer {
 }
 
 impl Step {
+    /// Returns whether its method is `GET`.
     pub fn is_read(&self) -> bool {
         self.text.starts_with("GET /")
     }

@@ -13,6 +13,7 @@ use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The name of the checker.
 pub const NAME: &str = "own-model";
 
 /// The names of the measures that limit what the verdict means.
@@ -29,12 +30,14 @@ pub const REMARKS: [&str; 10] = [
     "suspected",
 ];
 
-/// The names of the measures from which the claims about faults are decided. `COMPARED_ACROSS` has a value
-/// `KIND: COUNT` for each kind of fault that can affect data. The other three contain the evidence, or say
-/// what is missing.
+/// The measure with a value `KIND: COUNT` for each kind of fault that can affect data. This and the next
+/// three decide the claims about faults.
 pub const COMPARED_ACROSS: &str = "spaces compared across";
+/// The measure that says why no space was compared across faults.
 pub const NOT_COMPARED: &str = "not compared across faults";
+/// The measure with the evidence that the system has recovered.
 pub const RECOVERED: &str = "recovered";
+/// The measure that says which evidence of a recovery is missing.
 pub const NOT_RECOVERED: &str = "not recovered";
 
 /// Checks the history of a workload that tests a system against itself.

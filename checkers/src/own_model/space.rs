@@ -16,6 +16,7 @@ const SHORTEST_ID: usize = 12;
 /// The requests that were sent in one name space, and their answers.
 #[derive(Debug, Default)]
 pub struct Space {
+    /// The name, which replaces `${space}` in its requests.
     pub name: String,
     /// The number that a subject shares with its twins.
     pub trial: u32,
@@ -52,10 +53,13 @@ pub struct Space {
 /// A request with its answer.
 #[derive(Debug, Clone)]
 pub struct Write {
+    /// The step from which the request was made.
     pub step: Step,
     /// The request as it was sent, if it belongs to the pair of a subject.
     pub sent: Option<Box<Sent>>,
+    /// The node that got it.
     pub node: NodeId,
+    /// What the node has answered.
     pub answer: Answer,
     /// The index of the invocation in the history.
     pub event: usize,
@@ -78,6 +82,7 @@ impl Space {
         Space { name: name.to_owned(), trial, epoch, ..Space::default() }
     }
 
+    /// Returns the requests of the setup, and then those of the pair.
     pub fn writes(&self) -> impl DoubleEndedIterator<Item = &Write> {
         self.setup.iter().chain(&self.pair)
     }

@@ -23,8 +23,9 @@ pub const CLIENT_LOG: &str = "client.log";
 /// created for it.
 pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
 
-/// The files in the directory of a node that its processes see as `/etc/hosts` and `/etc/resolv.conf`.
+/// The file in the directory of a node that its processes see as `/etc/hosts`.
 pub const HOSTS_FILE: &str = "etc-hosts";
+/// The file beside it that they see as `/etc/resolv.conf`.
 pub const RESOLVER_FILE: &str = "etc-resolv.conf";
 
 /// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and

@@ -15,6 +15,7 @@ pub type Zone = usize;
 /// The zones that a test states.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Layout {
+    /// The name of each zone, by its index.
     pub names: Vec<String>,
     /// The round trip between any two different zones, with the lower index first.
     pub round_trips: BTreeMap<(Zone, Zone), Duration>,
@@ -41,6 +42,7 @@ impl Layout {
 /// The zones of one run, which its cluster and its engine share.
 #[derive(Debug)]
 pub struct Zones {
+    /// The zones as the test states them.
     pub layout: Layout,
     /// The number of clients.
     workers: u32,
@@ -49,6 +51,7 @@ pub struct Zones {
 }
 
 impl Zones {
+    /// Creates the zones of a run with so many clients.
     pub fn new(layout: Layout, workers: u32) -> Zones {
         Zones { layout, workers, exchanged: Mutex::new(None) }
     }
@@ -65,6 +68,7 @@ impl Zones {
         *self.exchanged.lock() = exchanged;
     }
 
+    /// Returns the zone of a node, after the first leader has moved.
     pub fn of_node(&self, node: NodeId) -> Zone {
         let place = match *self.exchanged.lock() {
             Some([leader, other]) if node == leader => other,

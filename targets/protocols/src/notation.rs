@@ -48,6 +48,7 @@ pub fn entry(index: u64, entry: &LogEntry, call: CallText) -> String {
     format!("{index}@{} {what}", entry.term)
 }
 
+/// Describes a record of Raft's log.
 pub fn raft_record(record: &Record, call: CallText) -> String {
     match record {
         Record::TermAndVote { term, vote: Some(node) } => format!("term {term}, vote for {node}"),
@@ -79,6 +80,7 @@ pub fn raft_kind(message: &Message) -> &'static str {
     }
 }
 
+/// Describes a message of Raft.
 pub fn raft_message(message: &Message, call: CallText) -> String {
     let rest = match message {
         Message::PreVote { term, last } | Message::RequestVote { term, last } => {

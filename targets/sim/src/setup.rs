@@ -12,8 +12,11 @@ use protocols::{Options, Protocol};
 /// All that distinguishes the simulations of one protocol, except the seed.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
+    /// The number of nodes that are members at the start.
     pub nodes: u16,
+    /// The number of further nodes that may join.
     pub spares: u16,
+    /// The options of the protocol.
     pub options: Options,
     /// Makes the network harsher than the seed has drawn it.
     pub conditions: Conditions,
@@ -22,6 +25,7 @@ pub struct Setup {
     pub has_stable_delays: bool,
     /// Lets the run go on if the protocol violates an invariant, so that only clients can notice it.
     pub skips_invariants: bool,
+    /// Which calls clients send again.
     pub retry: Retry,
     /// `None` if the seed draws the environment.
     pub hardware: Option<Hardware>,

@@ -54,11 +54,14 @@ pub struct ApiWorkload {
     /// The operations of the description that are used, by their names.
     include: Option<Pattern>,
     exclude: Option<Pattern>,
-    /// Templates of requests: those that are made once, those that create a space, and further operations.
+    /// Templates of requests: those that are made once, and those that create a space.
     login: Vec<String>,
     setup: Vec<String>,
+    /// Templates of further operations that write.
     pub writes: Vec<String>,
+    /// Templates of further operations that read.
     pub reads: Vec<String>,
+    /// The headers of each request, with symbols.
     pub headers: BTreeMap<String, String>,
     values: BTreeMap<String, Values>,
     ignore: Vec<String>,
@@ -92,11 +95,13 @@ enum Values {
 pub struct Conditions {
     /// The most calls per second; `None` for no limit.
     pub rate: Option<f64>,
+    /// The duration of the main phase.
     pub time_limit: Duration,
     /// How long the background work of the system may take.
     pub settle: Duration,
     /// The text of the document, unless a node serves it.
     pub document: Option<String>,
+    /// Whether requests are commands of Redis instead of HTTP.
     pub speaks_redis: bool,
     /// The headers that the driver adds, for explanations.
     pub headers: BTreeMap<String, String>,

@@ -104,7 +104,9 @@ pub struct Execution {
     pub uses_entry_point: bool,
     /// The variables that differ from those of the entry point.
     pub environment: Vec<(String, String)>,
+    /// The working directory, if it is not that of the entry point.
     pub directory: Option<PathBuf>,
+    /// The user, if it is not that of the entry point.
     pub user: Option<String>,
 }
 

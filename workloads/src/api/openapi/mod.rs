@@ -44,12 +44,15 @@ const RESERVED_HEADERS: [&str; 10] = [
 
 /// What a first definition needs to know about a document.
 pub struct Summary {
+    /// The title of the API.
     pub title: String,
-    /// The names of its writes and its reads.
+    /// The names of its writes.
     pub writes: Vec<String>,
+    /// The names of its reads.
     pub reads: Vec<String>,
     /// The operations that cannot be generated, with the reasons.
     pub skipped: BTreeMap<String, String>,
+    /// Whether it names a way to authenticate.
     pub has_security: bool,
 }
 

@@ -33,6 +33,7 @@ pub struct ComposeRun {
     platform: ComposePlatform,
     /// The files that override the first.
     pub overrides: Vec<PathBuf>,
+    /// What the test uses of the files.
     pub selection: super::project::Selection,
     /// The directory in which the output of services is kept.
     pub logs: Option<PathBuf>,
