@@ -7,11 +7,8 @@
 pub(crate) mod early_end;
 
 use crate::{Budget, Report, Verdict};
-use history::{AwaitedEvent, Event, History, Malformed, NodeId, TimedEvent};
+use history::{Event, History, Malformed, TimedEvent};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-
-/// Replaces each event of an operation that a checker does not get. It has no meaning for any checker.
-pub(crate) const LEFT_OUT: Event = Event::Noticed { moment: AwaitedEvent::Started, node: NodeId(0) };
 
 /// A checker: it decides whether a history, the recorded operations and faults of a run, satisfies one
 /// consistency model or other guarantee.

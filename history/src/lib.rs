@@ -27,7 +27,6 @@ pub mod typed;
 pub mod wildcards;
 pub mod wording;
 
-pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
 pub use model::call_name::CallName;
 pub use model::custom_call::{CustomCall, JsonText};

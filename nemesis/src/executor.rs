@@ -18,7 +18,7 @@ use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::strike::Strike;
 use crate::{ResolveContext, Selector};
-use history::{AwaitedEvent, Fault, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Time, Trigger};
+use history::{Fault, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Time, Trigger};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -120,16 +120,11 @@ impl ClusterView {
     /// Returns a node at which this event has happened since an earlier view, in which it held for the nodes
     /// `before`.
     fn new_node(&self, trigger: Trigger, before: &[NodeId]) -> Option<NodeId> {
-        match reported_as(trigger) {
+        match trigger.reported_as() {
             Some(name) => self.received.iter().find(|(received, _)| *received == name).map(|(_, node)| *node),
             None => self.nodes_for(trigger).iter().copied().find(|node| !before.contains(node)),
         }
     }
-}
-
-/// Returns the name by which a cluster reports a trigger; `None` if it shows in the state of the cluster.
-fn reported_as(trigger: Trigger) -> Option<MessageKind> {
-    if let AwaitedEvent::Received(name) = trigger.into() { Some(name) } else { None }
 }
 
 impl Executor {
@@ -213,7 +208,7 @@ impl Executor {
 
     /// Returns the kinds of messages for which faults wait.
     pub fn awaited_messages(&self) -> Vec<MessageKind> {
-        self.waiting.iter().filter_map(|(step, _)| reported_as(step.when?)).collect()
+        self.waiting.iter().filter_map(|(step, _)| step.when?.reported_as()).collect()
     }
 
     /// Returns the steps that wait for places.

@@ -5,13 +5,11 @@
 //! verdict into an unknown one.
 
 use crate::catalog::CallFilter;
-use crate::checker::LEFT_OUT;
 use crate::{Budget, Checker, OnlineChecker, Report, Verdict, weight};
 use history::{Event, History, ProcessId, TimedEvent};
 use rustc_hash::FxHashSet;
 
-/// A checker that gets only some of the operations. Events of the others are replaced by [`LEFT_OUT`], so
-/// that all events keep their indexes.
+/// A checker that gets only some of the operations. Events of the others are replaced by [`Event::LeftOut`].
 pub(crate) struct FilteredChecker {
     checker: Box<dyn Checker>,
     calls: CallFilter,
@@ -37,7 +35,7 @@ impl FilteredChecker {
 }
 
 impl EventFilter {
-    /// Returns the event, or [`LEFT_OUT`] in its place if it belongs to another checker.
+    /// Returns the event, or [`Event::LeftOut`] in its place if it belongs to another checker.
     fn pass(&mut self, entry: &TimedEvent) -> TimedEvent {
         let is_included = match &entry.event {
             Event::Invoke { process, call, .. } => {
@@ -54,7 +52,7 @@ impl EventFilter {
             Event::Complete { process, .. } => !self.foreign.remove(process),
             _ => true,
         };
-        if is_included { entry.clone() } else { TimedEvent { time: entry.time, event: LEFT_OUT } }
+        if is_included { entry.clone() } else { TimedEvent { time: entry.time, event: Event::LeftOut } }
     }
 
     /// Makes a valid report unknown if reads were left out, because they may show an anomaly.

@@ -125,7 +125,8 @@ impl Summary {
                 Event::Stamped { .. }
                 | Event::Complete { .. }
                 | Event::Noticed { .. }
-                | Event::Violated(_) => {}
+                | Event::Violated(_)
+                | Event::LeftOut => {}
             }
         }
 

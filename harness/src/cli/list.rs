@@ -4,7 +4,6 @@ use crate::cli::args::{TargetName, Topic};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use clap::ValueEnum;
-use history::AwaitedEvent;
 use nemesis::{AT_END, FaultType, Order, describe};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
@@ -101,12 +100,12 @@ fn with_parameters(help: &str, kind: &FaultType, variant: &str) -> String {
 
 /// Returns the rows of the `--nemesis` keywords that control when and in which order faults are injected.
 fn trigger_and_order_rows() -> Vec<Row> {
-    let mut rows = Vec::new();
-    for event in AwaitedEvent::ALL {
-        rows.push(Row::new(format!("…@{event}"), format!("as soon as {}", event.about())));
-    }
-    rows.push(Row::new("…@received:KIND", "as soon as a node receives such a message, in the simulator"));
-    rows.push(Row::new(format!("…{AT_END}"), "once, shortly before the final reads"));
+    let mut rows = vec![
+        Row::new("…@new-leader", "as soon as a node becomes leader"),
+        Row::new("…@started", "as soon as a node has started and accepts requests"),
+        Row::new("…@received:KIND", "as soon as a node receives such a message, in the simulator"),
+        Row::new(format!("…{AT_END}"), "once, shortly before the final reads"),
+    ];
     for word in Order::WORDS {
         rows.push(Row::new(word.name, word.help));
     }

@@ -7,7 +7,7 @@ use crate::simulated::{TestOptions, each_seed, stress_test};
 use crate::test_program::{latest_digest, run};
 use checkers::Verdict;
 use cluster::Cluster;
-use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, Phase, ProcessId, Rng, Time};
+use history::{Event, Fault, FaultKind, Injection, Phase, ProcessId, Rng, Time, Trigger};
 use nemesis::describe;
 use protocols::catalog::PROTOCOLS;
 use runner::run::{Simulated, Test};
@@ -116,7 +116,10 @@ fn a_new_leader_is_killed_immediately() {
         let result = run_repeatably(short_test("kill@new-leader", seed));
         let entries = result.history.entries();
         for (at, entry) in entries.iter().enumerate() {
-            let Event::Noticed { moment: AwaitedEvent::NewLeader, node } = entry.event else { continue };
+            let Event::Noticed { ref moment, node } = entry.event else { continue };
+            if **moment != Trigger::NewLeader {
+                continue;
+            }
             let fault = Fault::Kill { nodes: vec![node] };
             assert_eq!(entries[at + 1].event, Event::Inject(Box::new(fault.clone())), "seed {seed}");
             let result = entries[at..].iter().find_map(|entry| match &entry.event {
@@ -136,9 +139,9 @@ fn a_node_is_stopped_when_it_receives_the_awaited_message() {
     let result = run_repeatably(test.snapshot_every(20).seconds(20).rate(200.0));
     check_valid(&result).unwrap();
     let entries = result.history.entries();
-    let install = AwaitedEvent::Received("install".parse().unwrap());
+    let install = Trigger::Message("install".parse().unwrap());
     let received = entries.windows(2).filter_map(|pair| match &pair[0].event {
-        Event::Noticed { moment, node } if *moment == install => Some((*node, &pair[1])),
+        Event::Noticed { moment, node } if **moment == install => Some((*node, &pair[1])),
         _ => None,
     });
     let received: Vec<_> = received.collect();

@@ -1,8 +1,8 @@
 //! The examples in `docs/reference` are valid and complete.
 
 use history::{
-    AwaitedEvent, Call, Event, Evidence, FailReason, Fault, Injection, Mop, NodeId, Outcome, Phase,
-    TimedEvent, UnknownReason,
+    Call, Event, Evidence, FailReason, Fault, Injection, Mop, NodeId, Outcome, Phase, TimedEvent, Trigger,
+    UnknownReason,
 };
 use history::{Reply, Stamp, Time};
 use nemesis::{Plan, Registry, Selector};
@@ -51,9 +51,11 @@ fn names(event: &Event) -> Vec<&'static str> {
         Event::Stamped { stamp: Stamp { start: Some(_), .. }, .. } => vec!["stamped from and to"],
         Event::Stamped { stamp: Stamp { start: None, .. }, .. } => vec!["stamped"],
         Event::Complete { outcome, .. } => vec![outcome_name(outcome)],
-        Event::Noticed { moment: AwaitedEvent::NewLeader, .. } => vec!["new leader"],
-        Event::Noticed { moment: AwaitedEvent::Started, .. } => vec!["started"],
-        Event::Noticed { moment: AwaitedEvent::Received(_), .. } => vec!["received"],
+        Event::Noticed { moment, .. } => vec![match **moment {
+            Trigger::NewLeader => "new leader",
+            Trigger::Started => "started",
+            _ => "received",
+        }],
         Event::Inject(fault) => vec![fault_name(fault)],
         Event::Injected { result, .. } => vec![match **result {
             Injection::Installed(_) => "installed",
@@ -62,6 +64,7 @@ fn names(event: &Event) -> Vec<&'static str> {
         }],
         Event::Died { .. } => vec!["died"],
         Event::Violated(_) => vec!["violated"],
+        Event::LeftOut => Vec::new(),
     }
 }
 
@@ -193,8 +196,9 @@ fn a_plan_is_as_documented() {
     let intents = plan.0.iter().filter_map(|step| step.action.intent());
     let selectors: BTreeSet<_> = intents.filter_map(|intent| intent.of.as_ref()).map(selector_name).collect();
     assert_eq!(selectors.len(), 8, "{selectors:?}");
-    let awaited: BTreeSet<_> = plan.0.iter().filter_map(|step| step.when.map(AwaitedEvent::from)).collect();
-    assert_eq!(awaited.len(), AwaitedEvent::ALL.len() + 1, "{awaited:?}");
+    let awaited: BTreeSet<_> =
+        plan.0.iter().filter_map(|step| step.when.map(|when| when.to_string())).collect();
+    assert_eq!(awaited.len(), Trigger::OF_STATE.len() + 1, "{awaited:?}");
 }
 
 /// The operations in the documentation of the compact notation, without abbreviations, followed by their

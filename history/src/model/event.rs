@@ -1,6 +1,6 @@
 //! The events of a history.
 
-use crate::{AwaitedEvent, Call, Fault, Injection, NodeId, Outcome, ProcessId, Time};
+use crate::{Call, Fault, Injection, NodeId, Outcome, ProcessId, Time, Trigger};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -39,8 +39,8 @@ pub enum Event {
     },
     /// An event happened for which a fault waited, such as a new leader. Recorded before the fault.
     Noticed {
-        /// The event that happened.
-        moment: AwaitedEvent,
+        /// The event that happened. It is boxed because it would make all events larger.
+        moment: Box<Trigger>,
         /// The node where it happened.
         node: NodeId,
     },
@@ -63,6 +63,19 @@ pub enum Event {
     },
     /// The simulator found that a protocol violated its own invariant.
     Violated(Box<InvariantViolation>),
+    /// Replaces each event of an operation that a checker does not get, so that all others keep their
+    /// indexes. No file has it.
+    #[serde(skip_deserializing)]
+    LeftOut,
+}
+
+impl Event {
+    /// Creates the event for a trigger that has fired at a node. Files have each trigger that a cluster reports
+    /// as a message, and so has this event: a history must be the same before and after it is stored.
+    pub fn noticed(trigger: Trigger, node: NodeId) -> Event {
+        let moment = trigger.reported_as().map_or(trigger, Trigger::Message);
+        Event::Noticed { moment: Box::new(moment), node }
+    }
 }
 
 /// The timestamps of a transaction, as the system reported them. Only their order matters, not their unit.
@@ -143,6 +156,7 @@ impl fmt::Display for Event {
             Event::Injected { fault, result } => write!(f, "{fault} — {result}"),
             Event::Died { node, how } => write!(f, "{node} exited unexpectedly: {how}"),
             Event::Violated(violation) => write!(f, "{} violated: {}", violation.property, violation.story),
+            Event::LeftOut => f.write_str("left out"),
         }
     }
 }

@@ -1,9 +1,7 @@
 //! What a history consists of: ids, times, calls, outcomes, faults and events.
 
-pub(crate) mod awaited_event;
 pub(crate) mod call;
 pub(crate) mod call_name;
-pub(crate) mod compat;
 pub(crate) mod custom_call;
 pub(crate) mod event;
 pub(crate) mod evidence;

@@ -4,8 +4,7 @@
 //! built in. Others have a name that the user gives them in the *definition*, which describes the system
 //! under test. A *crash point* is a trigger that fires just before a node makes a system call.
 
-use crate::PlaceTrigger;
-use crate::{AwaitedEvent, MessageKind};
+use crate::{ANY_PLACE, MessageKind, PlaceTrigger};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -25,6 +24,45 @@ pub enum Trigger {
     Call(CallTrigger),
     /// A thread of a node has reached a point in its program, such as a function.
     Place(PlaceTrigger),
+}
+
+/// What begins the name of [`Trigger::Message`], before the kind of message.
+const RECEIVED: &str = "received:";
+
+impl Trigger {
+    /// The triggers that show in the state of any cluster, in display order.
+    pub const OF_STATE: [Trigger; 2] = [Trigger::NewLeader, Trigger::Started];
+
+    /// Returns the name under which a cluster reports this trigger and a history records it; `None` if it
+    /// shows in the state of the cluster.
+    pub fn reported_as(self) -> Option<MessageKind> {
+        match self {
+            Trigger::NewLeader | Trigger::Started => None,
+            Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => Some(name),
+            Trigger::Call(call) => Some(call.to_string().parse().expect("each such name is short enough")),
+            // The name of a place in code is too long for that. In a history, the hold before the event has it.
+            Trigger::Place(at) => {
+                let message = at.of_role().and_then(|(_, message)| message.parse().ok());
+                message.or_else(|| ANY_PLACE.parse().ok())
+            }
+        }
+    }
+}
+
+/// Parses `new-leader`, `started` or `received:MESSAGE`. The notation of faults adds the other triggers.
+impl FromStr for Trigger {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Trigger, String> {
+        if let Some(kind) = name.strip_prefix(RECEIVED) {
+            return kind.parse().map(Trigger::Message);
+        }
+        let trigger = Trigger::OF_STATE.into_iter().find(|trigger| trigger.to_string() == name);
+        trigger.ok_or_else(|| {
+            let known = Trigger::OF_STATE.map(|trigger| trigger.to_string()).join(", ");
+            format!("unknown event {name:?}; known: {known}, {RECEIVED}MESSAGE")
+        })
+    }
 }
 
 /// A kind of system call at which a fault can strike.
@@ -102,7 +140,7 @@ pub struct CrashPoint {
 
 /// The name of a trigger in a definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogTrigger(pub(crate) MessageKind);
+pub struct LogTrigger(MessageKind);
 
 impl FromStr for LogTrigger {
     type Err = String;
@@ -116,10 +154,12 @@ impl FromStr for LogTrigger {
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Trigger::NewLeader => f.write_str("new-leader"),
+            Trigger::Started => f.write_str("started"),
+            Trigger::Message(kind) => write!(f, "{RECEIVED}{kind}"),
             Trigger::Log(LogTrigger(name)) => name.fmt(f),
             Trigger::Call(call) => call.fmt(f),
             Trigger::Place(at) => f.write_str(at.place),
-            other => AwaitedEvent::from(*other).fmt(f),
         }
     }
 }

@@ -6,3 +6,4 @@
 mod ends;
 mod faults;
 pub(crate) mod outcomes;
+mod triggers;

@@ -105,7 +105,7 @@ impl Reader<'_> {
 
         let at = time(at)?;
         let when = event.cloned().map(awaited_event).transpose()?;
-        let when = when.map(|event| self.registry.trigger(event.into()));
+        let when = when.map(|event| self.registry.trigger(event));
         let object = Object::read(fault.clone())?;
         let Some(nodes) = self.nodes else { return Ok(Step { at, when, action: object.into_action() }) };
 
@@ -235,7 +235,7 @@ impl Serialize for Step {
             Action::Exact(Fault::Repair { kind }) => (at, format!("{REPAIR}:{kind}")).serialize(output),
             Action::Exact(fault) => {
                 let fault = Recorded { fault };
-                match self.when.map(history::AwaitedEvent::from) {
+                match self.when {
                     Some(event) => (at, event, fault).serialize(output),
                     None => (at, fault).serialize(output),
                 }

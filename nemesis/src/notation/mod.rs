@@ -19,9 +19,7 @@ pub use list::{AT_END, FaultList, Selection};
 use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
-use history::{
-    ANY_PLACE, Access, AwaitedEvent, CallTrigger, FaultKind, PLACES_IN_CODE, PlaceTrigger, Trigger, typed,
-};
+use history::{ANY_PLACE, Access, CallTrigger, FaultKind, PLACES_IN_CODE, PlaceTrigger, Trigger, typed};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use words::Words;
@@ -168,8 +166,8 @@ impl Registry {
 
         // The name of a message comes from its protocol, so its spelling is not normalised.
         let event = if name.contains(':') { text.trim() } else { &name };
-        match event.parse::<AwaitedEvent>() {
-            Ok(event) => Ok(self.trigger(event.into())),
+        match event.parse::<Trigger>() {
+            Ok(event) => Ok(self.trigger(event)),
             Err(_) if self.accepts_any_name || is_custom => name.parse().map(Trigger::Log),
             Err(why) => {
                 let calls = Access::ALL.map(|access| CallTrigger { access, nth: None }.to_string());

@@ -1,4 +1,5 @@
 use super::*;
+use crate::Selector;
 use crate::faults::describe;
 use crate::intent::Intent;
 use history::Rng;

@@ -7,7 +7,7 @@ use crate::faults::{clock, damage, partition, processes, resources};
 use crate::intent::Intent;
 use crate::parameters::Setting;
 use crate::plan::Action;
-use history::{AwaitedEvent, DiskFault, Fault, FaultKind, FileCorruption, LinkFault, Pressure, Unsynced};
+use history::{DiskFault, Fault, FaultKind, FileCorruption, LinkFault, Pressure, Trigger, Unsynced};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -98,9 +98,9 @@ pub enum Turnover {
 }
 
 /// Reads the event for which a step waits.
-pub fn awaited_event(value: Value) -> Result<AwaitedEvent, String> {
+pub fn awaited_event(value: Value) -> Result<Trigger, String> {
     let value = normalized(value);
-    AwaitedEvent::deserialize(&value).map_err(|_| {
+    Trigger::deserialize(&value).map_err(|_| {
         format!("unknown event {value}; known: \"new_leader\", \"started\", {{\"received\": \"MESSAGE\"}}")
     })
 }

@@ -7,7 +7,7 @@ use crate::parameters::Setting;
 use crate::request::Request;
 use crate::toml_values::{Notation, ReadNotation, low_and_high, text};
 use crate::{DurationRange, NumberRange, Selector};
-use history::{AwaitedEvent, End, FaultKind, LinkFault, MessageKind, typed};
+use history::{End, FaultKind, LinkFault, MessageKind, Trigger, typed};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use std::collections::BTreeMap;
 use toml::Value;
@@ -23,7 +23,7 @@ struct FaultTable {
     #[serde(rename = "how")]
     variant: Option<String>,
     of: Option<Notation<Selector>>,
-    when: Option<Notation<AwaitedEvent>>,
+    when: Option<Notation<Trigger>>,
     weight: Option<Notation<u32>>,
     lasting: Option<Notation<DurationRange>>,
     #[serde(alias = "packets")]
@@ -81,7 +81,7 @@ impl FaultTable {
 
         let request = Request {
             intent: Intent { of: self.of.map(|Notation(of)| of), ..intent },
-            when: self.when.map(|Notation(when)| when.into()),
+            when: self.when.map(|Notation(when)| when),
             weight: self.weight.map_or(1, |Notation(weight)| weight),
             lasting: self.lasting.map(|Notation(span)| span),
         };
@@ -200,8 +200,8 @@ impl ReadNotation for End {
     }
 }
 
-impl ReadNotation for AwaitedEvent {
-    fn read(value: &Value) -> Result<AwaitedEvent, String> {
+impl ReadNotation for Trigger {
+    fn read(value: &Value) -> Result<Trigger, String> {
         name(value, "an event such as \"new-leader\"")?.parse()
     }
 }

@@ -13,7 +13,7 @@ use crate::drivers::excerpt;
 use crate::repair_log::{self, Entry, Repair};
 use crate::variables::Variables;
 use cluster::OwnStep;
-use history::{Access, AwaitedEvent, CallTrigger, CrashPoint, FaultKind, MessageKind};
+use history::{Access, CallTrigger, CrashPoint, FaultKind, MessageKind};
 use linux::lineage::{Lineage, Role};
 use parking_lot::Mutex;
 use regex::bytes::{Regex, RegexBuilder};
@@ -82,7 +82,8 @@ pub(crate) struct Trigger {
 impl Trigger {
     /// Checks its name and its fields, and returns the name with the pattern if it waits for a line of a log.
     fn named_pattern(&self, name: &str) -> Result<Option<(MessageKind, Regex)>, String> {
-        let name = check_name(name, &AwaitedEvent::ALL.map(AwaitedEvent::name))?;
+        let taken = history::Trigger::OF_STATE.map(|trigger| trigger.to_string());
+        let name = check_name(name, &taken.each_ref().map(String::as_str))?;
         Ok(self.pattern()?.map(|regex| (name, regex)))
     }
 

@@ -9,9 +9,8 @@
 //! lets a process act as the holder whenever the two may be the same client.
 
 use super::{Action, client_of};
-use crate::checker::LEFT_OUT;
 use crate::{Budget, Interpretation, Linearizable, Model, NEVER, Object};
-use history::{Call, History, IdInfo, Key, NodeId, Op, Outcome, ProcessId};
+use history::{Call, Event, History, IdInfo, Key, NodeId, Op, Outcome, ProcessId};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 
@@ -57,7 +56,7 @@ impl<'h> Clients<'h> {
     pub fn of(history: &'h History) -> Clients<'h> {
         let entries = history.entries().iter().enumerate();
         let left_out: Vec<usize> =
-            entries.filter(|(_, entry)| entry.event == LEFT_OUT).map(|(at, _)| at).collect();
+            entries.filter(|(_, entry)| entry.event == Event::LeftOut).map(|(at, _)| at).collect();
         let mut all = FxHashMap::default();
         let ids = history.id_info();
         for op in history.ops() {
@@ -208,7 +207,7 @@ mod tests {
     use crate::objects::lock::{Lock, reentrant::ReentrantLock};
     use crate::testing::{cases::cases, script::script};
     use crate::{Checker, Verdict};
-    use history::{ClientProcesses, Event, FailReason, Reply, Rng, Time, UnknownReason, text};
+    use history::{ClientProcesses, FailReason, Reply, Rng, Time, UnknownReason, text};
 
     fn verdict(history: &History, reentrant: bool) -> Verdict {
         let budget = Budget::default();

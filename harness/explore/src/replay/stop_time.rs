@@ -1,7 +1,6 @@
 //! The time at which `tribunal replay --until` stops a run: a given one, or shortly before an event of the
 //! recorded run.
 
-use history::AwaitedEvent;
 use history::suggest;
 use std::str::FromStr;
 use std::time::Duration;
@@ -43,7 +42,7 @@ impl StopEvent {
     pub fn name(self) -> &'static str {
         match self {
             StopEvent::Anomaly => "anomaly",
-            StopEvent::NewLeader => AwaitedEvent::NewLeader.name(),
+            StopEvent::NewLeader => "new-leader",
             StopEvent::Fault => "fault",
         }
     }

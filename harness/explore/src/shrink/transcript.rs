@@ -4,8 +4,7 @@
 //! `scenario.rs` runs them before it offers them.
 
 use history::{
-    AwaitedEvent, Call, Event, Fault, FaultKind, Key, Link, LinkFault, Mop, NodeId, Phase, Time, Unsynced,
-    Value,
+    Call, Event, Fault, FaultKind, Key, Link, LinkFault, Mop, NodeId, Phase, Time, Unsynced, Value,
 };
 use runner::run::RunResult;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,8 +64,9 @@ pub fn steps(run: &RunResult, naming: Naming) -> Result<Vec<String>, String> {
             Event::Inject(fault) => {
                 let fault = (**fault).clone();
                 // A time is not exact enough to hit the same system call again.
-                if let Some(Event::Noticed { moment: AwaitedEvent::Received(name), .. }) =
+                if let Some(Event::Noticed { moment, .. }) =
                     index.checked_sub(1).map(|before| &entries[before].event)
+                    && let Some(name) = moment.reported_as()
                 {
                     writer.add_fault(&fault, &format!("@{name}"))?;
                     writer.now = time;

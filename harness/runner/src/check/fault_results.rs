@@ -146,7 +146,7 @@ impl FaultAttempt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{AwaitedEvent, Evidence, Fault};
+    use history::{Evidence, Fault, Trigger};
 
     fn nodes(nodes: &[u16]) -> Vec<NodeId> {
         nodes.iter().copied().map(NodeId).collect()
@@ -179,7 +179,7 @@ mod tests {
         let start = Fault::Start { nodes: nodes(&[1, 2]) };
         let no_nodes = Fault::Kill { nodes: vec![] };
         let listed = fault_attempts(&history(vec![
-            Event::Noticed { moment: AwaitedEvent::NewLeader, node: NodeId(2) },
+            Event::noticed(Trigger::NewLeader, NodeId(2)),
             inject(&kill),
             inject(&pause),
             injected(&kill, seen()),

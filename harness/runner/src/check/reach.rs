@@ -4,7 +4,7 @@
 //! names the situations that are missing.
 
 use cluster::Roles;
-use history::{AwaitedEvent, CallTrigger, End, Event, Fault, History, Injection, Link, NodeId, Time};
+use history::{CallTrigger, End, Event, Fault, History, Injection, Link, NodeId, Time, Trigger};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,11 +39,12 @@ pub struct Setting<'s> {
 }
 
 /// Returns the trigger that waits for an event, such as `@new-leader` or `@before-sync-2`.
-fn trigger_of(event: &AwaitedEvent) -> String {
-    match event {
-        AwaitedEvent::Received(name) if CallTrigger::named(&name.to_string()).is_some() => format!("@{name}"),
-        AwaitedEvent::Received(name) if name.to_string() == history::ANY_PLACE => "at a place".to_owned(),
-        _ => format!("@{}", event.name()),
+fn trigger_of(event: Trigger) -> String {
+    match event.reported_as().map(|name| name.to_string()) {
+        Some(name) if CallTrigger::named(&name).is_some() => format!("@{name}"),
+        Some(name) if name == history::ANY_PLACE => "at a place".to_owned(),
+        Some(_) => "@received".to_owned(),
+        None => format!("@{event}"),
     }
 }
 
@@ -152,7 +153,7 @@ impl Reach {
         let mut pending = Vec::new();
         for entry in history.entries() {
             match &entry.event {
-                Event::Noticed { moment, .. } => trigger = Some(trigger_of(moment)),
+                Event::Noticed { moment, .. } => trigger = Some(trigger_of(**moment)),
                 Event::Inject(fault) if !fault.is_repair() => {
                     pending.push(Requested { fault, time: entry.time, trigger: trigger.take() });
                 }
@@ -307,7 +308,7 @@ fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{AwaitedEvent, Evidence};
+    use history::Evidence;
 
     #[test]
     fn faults_count_for_the_nodes_that_they_met_and_the_rest_is_named() {
@@ -319,14 +320,14 @@ mod tests {
             (Fault::Kill { nodes: vec![n1] }, None, installed.clone()),
             (
                 Fault::Cut { shape: "mute".to_owned(), links: isolated },
-                Some(AwaitedEvent::NewLeader),
+                Some(Trigger::NewLeader),
                 installed.clone(),
             ),
             (Fault::Kill { nodes: vec![n1] }, None, installed),
             (Fault::Pause { nodes: vec![n2] }, None, Injection::Skipped(String::new())),
         ];
         for (second, (fault, moment, result)) in (1..).zip(steps) {
-            let noticed = moment.map(|moment| Event::Noticed { moment, node: n2 });
+            let noticed = moment.map(|moment| Event::noticed(moment, n2));
             let fault = Box::new(fault);
             let result = Box::new(result);
             let events =

@@ -41,7 +41,8 @@ impl Tally {
             | Event::Noticed { .. }
             | Event::Inject(_)
             | Event::Died { .. }
-            | Event::Violated(_) => {}
+            | Event::Violated(_)
+            | Event::LeftOut => {}
         }
     }
 

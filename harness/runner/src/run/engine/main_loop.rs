@@ -115,9 +115,7 @@ impl Engine<'_> {
     pub(super) fn record_steps(&mut self, steps: Vec<Due>) -> Result<(), HarnessError> {
         for step in steps {
             match step {
-                Due::Noticed(trigger, node) => {
-                    self.record(Event::Noticed { moment: trigger.into(), node })?
-                }
+                Due::Noticed(trigger, node) => self.record(Event::noticed(trigger, node))?,
                 Due::Inject(fault) => self.record_fault(fault)?,
                 Due::Skip(fault, why) => self.record_result(fault, Injection::Skipped(why))?,
             }

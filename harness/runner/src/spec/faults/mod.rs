@@ -19,7 +19,7 @@ pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications}
 
 use super::TestSpec;
 use cluster::HarnessError;
-use history::{ANY_PLACE, AwaitedEvent, CallTrigger, Event, Fault, History, Phase, Rng, Time, Trigger};
+use history::{ANY_PLACE, CallTrigger, Event, Fault, History, Phase, Rng, Time, Trigger};
 use nemesis::{Registry, Request, Step};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -90,7 +90,8 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
     let mut unrepaired = BTreeSet::new();
     for entry in history.entries() {
         match &entry.event {
-            Event::Noticed { moment: AwaitedEvent::Received(name), .. } => {
+            Event::Noticed { moment, .. } => {
+                let Some(name) = moment.reported_as() else { continue };
                 call = CallTrigger::named(&name.to_string());
                 is_struck = has_strikes && name.to_string() == ANY_PLACE;
             }

@@ -1,3 +1,0 @@
-//! How triggers appear as the events that a history records.
-
-mod triggers;
