@@ -49,7 +49,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     for step in live::clean_images() {
         report.add(step);
     }
-    for step in systems::repair_faults(Process::is_gone) {
+    for step in systems::repair_faults(Process::is_gone, systems::RepairOutput::Withheld) {
         report.add(step);
     }
     for step in live::kubernetes::clean_recorded() {

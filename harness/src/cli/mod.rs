@@ -159,7 +159,7 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
 
 /// Repairs the custom faults that a controller has left in force. Returns the errors.
 fn repair_faults_of(controller: Process) -> Vec<String> {
-    let results = systems::repair_faults(|owner| owner == controller);
+    let results = systems::repair_faults(|owner| owner == controller, systems::RepairOutput::Quoted);
     results.into_iter().filter_map(Result::err).collect()
 }
 

@@ -250,6 +250,7 @@ fn a_check_that_fails_or_hangs_is_never_a_violation() {
         ("model = ['python3', 'votes.py', 'model']\noperations = ['count']", "did not get \"vote\""),
         ("model = ['python3', '-c', 'input(); 1/0']", "ZeroDivisionError"),
         ("model = ['sleep', '600']\ntimeout = 1", "flushed no line"),
+        ("model = ['sh', '-c', 'exec cat /dev/zero 3>&1 >&2']", "printed more than 64 MiB to standard error"),
         ("model = ['cat']", "instead of a JSON list"),
         ("model = ['cat']\npartition_by = 'voter'", "has no argument voter"),
         ("model = ['cat']\noperations = ['voet']", "no operation \"voet\""),

@@ -49,6 +49,14 @@ pub fn shorten(log: &Path) -> io::Result<()> {
     keep_ends(log, HEAD, TAIL)
 }
 
+/// Shortens a log if it is too large.
+///
+/// # Errors
+/// If it cannot be changed.
+pub fn limit(log: &Path) -> io::Result<()> {
+    if is_too_large(log) { shorten(log) } else { Ok(()) }
+}
+
 fn keep_ends(log: &Path, head: u64, end: u64) -> io::Result<()> {
     let end = tail(log, end)?;
     let mut file = File::options().append(true).open(log)?;

@@ -99,8 +99,8 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
     let begin = Instant::now();
     loop {
         let status = child.try_wait().map_err(failed)?;
-        let why = if is_too_long(&output) || is_too_long(&errors) {
-            format!("printed more than {} MiB", MAX_OUTPUT >> 20)
+        let why = if let Some(excess) = excess(&output).or_else(|| excess(&errors)) {
+            excess
         } else if let Some(status) = status {
             return Ok(Finished {
                 status,
@@ -128,8 +128,10 @@ fn file_in_memory() -> io::Result<File> {
     Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into())
 }
 
-fn is_too_long(file: &File) -> bool {
-    file.metadata().is_ok_and(|metadata| metadata.len() > MAX_OUTPUT)
+/// Returns what a command has done wrong if this file with its output is too long.
+pub fn excess(output: &File) -> Option<String> {
+    let is_too_long = output.metadata().is_ok_and(|metadata| metadata.len() > MAX_OUTPUT);
+    is_too_long.then(|| format!("printed more than {} MiB", MAX_OUTPUT >> 20))
 }
 
 impl Finished {

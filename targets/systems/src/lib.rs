@@ -36,7 +36,7 @@ pub use node_state::read_node_state;
 pub use own_faults::OwnFaults;
 pub use ranges::SettingRange;
 pub use reference::ReferenceSystem;
-pub use repair_log::repair_faults;
+pub use repair_log::{RepairOutput, repair_faults};
 pub use shipped::SHIPPED_DEFINITIONS;
 pub use system_spec::{SystemSpec, find, names, names_file, shipped_definitions};
 pub use variables::{NodeVariables, Variables};

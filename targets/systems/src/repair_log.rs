@@ -42,6 +42,15 @@ pub(crate) struct Repair {
     pub network: Option<PathBuf>,
 }
 
+/// What the error of a repair says about the output of its command, which may have a secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RepairOutput {
+    /// The error quotes it. This is for callers that know the secrets of the run, and mask them.
+    Quoted,
+    /// The error has only the exit status.
+    Withheld,
+}
+
 /// The file of a [`Repair`]. It is removed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Entry(PathBuf);
@@ -77,19 +86,23 @@ impl Repair {
         Ok(entry)
     }
 
-    fn run_here(&self) -> Result<(), String> {
+    fn run_here(&self, output: RepairOutput) -> Result<(), String> {
         let command = command::prepare(&self.words, &self.directory)?;
-        command::run(command, self.limit, Some(&AtomicBool::new(false)))?.success()?;
+        let finished = command::run(command, self.limit, Some(&AtomicBool::new(false)))?;
+        if output == RepairOutput::Withheld && !finished.status.success() {
+            return Err(format!("{}; its output may have a secret, so run it yourself", finished.status));
+        }
+        finished.success()?;
         Ok(())
     }
 
-    fn run(&self) -> Result<(), String> {
+    fn run(&self, output: RepairOutput) -> Result<(), String> {
         if self.network == network() {
-            return self.run_here();
+            return self.run_here(output);
         }
 
         // The network of the nodes is gone. Outside of it, their addresses may be those of other machines.
-        let isolated = Namespace::create().and_then(|empty| empty.inside(|| self.run_here()));
+        let isolated = Namespace::create().and_then(|empty| empty.inside(|| self.run_here(output)));
         isolated.map_err(|why| format!("cannot create a network namespace for it: {why}"))?
     }
 }
@@ -104,7 +117,7 @@ struct Recorded {
 
 /// Runs the recorded repairs of the processes that `of` selects, the last one first, and each only once.
 /// Returns what was repaired, or why not.
-pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>> {
+pub fn repair_faults(of: impl Fn(Process) -> bool, output: RepairOutput) -> Vec<Result<String, String>> {
     let files =
         DIRECTORIES.iter().flat_map(|directory| fs::read_dir(directory).into_iter().flatten().flatten());
     let mut files: Vec<Recorded> = files
@@ -128,7 +141,7 @@ pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>
             awaited = Some(owner);
             Lineage { owner, role: Role::Injection }.wait(INJECTION_EXIT_TIME);
         }
-        results.push(match repair.run() {
+        results.push(match repair.run(output) {
             Ok(()) => Ok(format!("repaired the fault {}", repair.what)),
             Err(why) => Err(format!(
                 "the fault {} may still be in force, because `repair` failed: {why}",
@@ -189,5 +202,23 @@ mod tests {
         assert!(claim(&file).is_none());
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
         assert!(claim(&link).is_none() && claim(&file).is_some());
+    }
+
+    #[test]
+    fn a_failed_repair_withholds_its_output_and_leaves_no_file() {
+        let repair = Repair {
+            what: "lockout of n1".to_owned(),
+            words: ["sh", "-c", "echo wrong password $0 >&2; exit 3", "sesame"].map(str::to_owned).to_vec(),
+            directory: PathBuf::from("/"),
+            limit: Duration::from_secs(600),
+            network: network(),
+        };
+        assert!(repair.run(RepairOutput::Quoted).unwrap_err().ends_with("wrong password sesame"));
+
+        let entry = repair.record().unwrap();
+        let results = repair_faults(|owner| owner.pid == std::process::id(), RepairOutput::Withheld);
+        let [Err(why)] = &results[..] else { panic!("{results:?}") };
+        assert!(why.contains("lockout of n1") && why.contains("exit status: 3"), "{why}");
+        assert!(!why.contains("sesame") && !entry.0.exists(), "{why}");
     }
 }

@@ -115,7 +115,7 @@ impl VirtualMachine {
         let contents = contents::collect(spec, &kernel)?;
         size_limit::check(&contents.image.sizes())?;
 
-        let folder = TempDir::new().map_err(write_error)?;
+        let folder = qemu::cache::temporary_directory().map_err(write_error)?;
         let task_digest = contents.task.write(&folder.path().join("task")).map_err(write_error)?;
         let image_digest = contents.image.digest();
         let image_digest = image_digest

@@ -1,11 +1,12 @@
 //! Compares a repeated run with the recorded one.
 
 use checkers::Report;
-use history::History;
+use history::{History, TimedEvent};
 use linux::virtual_time::REVISION;
 use runner::check::{analyze, rules, signs};
 use runner::recorded::run::RecordedRun;
 use runner::run::RunResult;
+use runner::spec::secrets::are_equal_but_for_masks;
 use runner::store::run_directory::RunDirectory;
 use std::collections::BTreeSet;
 
@@ -66,13 +67,20 @@ impl<'r> Original<'r> {
         }
 
         let directory = self.directory.as_ref();
-        if *digest == repeated.analysis.digest {
-            let other = directory.and_then(|directory| other_result(directory, self.run, repeated));
-            return Some(other.map_or(HistoryMatch::Same, HistoryMatch::OtherResult));
+        if *digest != repeated.analysis.digest {
+            let recorded = directory.and_then(|directory| analyze::read_recorded(directory).ok());
+            let recorded = recorded.map(|(history, _)| history);
+            let first_event =
+                recorded.as_ref().and_then(|history| first_difference(history, &repeated.history));
+            // The digest also differs if the same events are masked in another way.
+            let has_other_bytes =
+                recorded.is_some_and(|history| history.entries() != repeated.history.entries());
+            if first_event.is_some() || !has_other_bytes {
+                return Some(HistoryMatch::Different { reason: reason(self.run), first_event });
+            }
         }
-        let recorded = directory.and_then(|directory| analyze::read_recorded(directory).ok());
-        let first_event = recorded.and_then(|(history, ..)| first_difference(&history, &repeated.history));
-        Some(HistoryMatch::Different { reason: reason(self.run), first_event })
+        let other = directory.and_then(|directory| other_result(directory, self.run, repeated));
+        Some(other.map_or(HistoryMatch::Same, HistoryMatch::OtherResult))
     }
 }
 
@@ -82,7 +90,7 @@ fn other_result(directory: &RunDirectory, run: &RecordedRun, repeated: &RunResul
         let before = result_of(&stored);
         let now = repeated.analysis.reports.iter().find(|report| report.checker == stored.checker);
         let now = now.map_or("missing".to_owned(), result_of);
-        if before != now {
+        if !are_equal_but_for_masks(before.as_bytes(), now.as_bytes()) {
             return Some(format!("the check {:?} was {before}, and is now {now}", stored.checker));
         }
     }
@@ -97,15 +105,23 @@ fn result_of(report: &Report) -> String {
     if symptoms.is_empty() { report.verdict.to_string() } else { format!("{} ({symptoms})", report.verdict) }
 }
 
-/// Describes the first event in which two histories differ.
+/// Describes the first event in which two histories differ in more than the masks of secrets.
 fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
     let index = (0..recorded.len().max(repeated.len()))
-        .find(|index| recorded.entries().get(*index) != repeated.entries().get(*index))?;
+        .find(|index| !is_same(recorded.entries().get(*index), repeated.entries().get(*index)))?;
     let [before, now] = [recorded, repeated].map(|history| {
         let event = history.entries().get(index).map(|entry| format!("{} ns, {}", entry.time.0, entry.event));
         event.map_or_else(|| "nothing".to_owned(), |event| event.chars().take(200).collect())
     });
     Some(format!("  event {index} was: {before}\n  now it is: {now}"))
+}
+
+fn is_same(recorded: Option<&TimedEvent>, repeated: Option<&TimedEvent>) -> bool {
+    if recorded == repeated {
+        return true;
+    }
+    let [before, now] = [recorded, repeated].map(|event| serde_json::to_vec(&event).unwrap_or_default());
+    are_equal_but_for_masks(&before, &now)
 }
 
 /// Returns why a repeated run may differ, as far as it is known.
@@ -127,5 +143,29 @@ fn reason(run: &RecordedRun) -> String {
         "; if neither run was interrupted, please report this bug".to_owned()
     } else {
         format!(": version {recorded} recorded it, this is {current}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Call, Event, NodeId, ProcessId, Time};
+
+    fn sending(header: &str) -> History {
+        let call = Call::own("order", &serde_json::json!({"authorization": header}));
+        let mut history = History::new();
+        history.push(Time(1), Event::Invoke { process: ProcessId(0), node: NodeId(1), call }).unwrap();
+        history
+    }
+
+    #[test]
+    fn the_masks_of_secrets_are_no_difference() {
+        let repeated = sending("Bearer *****k3x");
+        for recorded in ["Bearer a1b2c3d4", "Bearer ********", "Bearer *****9Zq"] {
+            assert_eq!(first_difference(&sending(recorded), &repeated), None, "{recorded}");
+        }
+        for recorded in ["Digest a1b2c3d4", "Bearer a1b2c3d4e"] {
+            assert!(first_difference(&sending(recorded), &repeated).is_some(), "{recorded}");
+        }
     }
 }

@@ -19,6 +19,7 @@ use repeated_runs::{RepeatedRuns, RunListener};
 use runner::recorded::run::RecordedRun;
 use runner::run::{Deployed, Executor, Reporter, Test, extension};
 use runner::spec::faults::PLAN_FILE;
+use runner::spec::secrets::are_equal_but_for_masks;
 use runner::spec::{Branch, Faults, Operations, TestSpec};
 use runner::store::files;
 use runner::store::run_directory::HISTORY_FILE;
@@ -120,7 +121,9 @@ impl<'r> Replay<'r> {
             files::optional(files::read(&self.run.run_directory.path, HISTORY_FILE)).unwrap_or_default();
         self.prepare()?.open_shell(until, reporter, stop, |history| {
             let events = history.iter().filter(|byte| **byte == b'\n').count();
-            stopped(if recorded.starts_with(history) { Some(events) } else { None });
+            // The recorded history is masked, and the new one is not.
+            let before = recorded.get(..history.len()).unwrap_or_default();
+            stopped(are_equal_but_for_masks(before, history).then_some(events));
         })
     }
 }

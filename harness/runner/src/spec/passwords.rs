@@ -12,6 +12,7 @@ use crate::backends::interface::secret::{self, HIDDEN};
 use crate::backends::ssh::SSH_PASSWORD_VARIABLE;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize, Serializer};
+use std::env;
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Range;
 
@@ -67,7 +68,10 @@ impl TestSpec {
             json[field] = texts.collect();
         }
         for secret in self.on.backend().secrets() {
-            json["on"][self.on.name()][secret.field] = secret.text.into();
+            // All users can read the arguments of a process, but not the environment that it inherits.
+            if env::var(secret.variable).as_deref() != Ok(secret.text) {
+                json["on"][self.on.name()][secret.field] = secret.text.into();
+            }
         }
         Ok(json.to_string())
     }

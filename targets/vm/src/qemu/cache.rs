@@ -6,14 +6,17 @@
 //! unlocked entry without it was left by a process that failed, and is created again. The entries that were
 //! used least recently are removed.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File, Permissions, TryLockError};
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, SystemTime};
+use tempfile::TempDir;
 
+/// The mode of directories with the files of a machine, which have the secrets of its test.
+const PRIVATE: u32 = 0o700;
 /// How many entries are kept: those that were used last.
 const KEPT: usize = 4;
 /// The file in each entry that its users lock. Its time is that of the last use.
@@ -45,11 +48,22 @@ pub fn directory() -> Option<PathBuf> {
     cluster::cache_folder("machines")
 }
 
+/// Creates a temporary directory for the files of a machine, which only this user can read.
+///
+/// # Errors
+/// If it cannot be created.
+pub fn temporary_directory() -> io::Result<TempDir> {
+    tempfile::Builder::new().permissions(Permissions::from_mode(PRIVATE)).tempdir()
+}
+
 /// Returns the entry with this name in the directory `cache`. Waits while another process creates it.
 ///
 /// # Errors
 /// If the directory cannot be used, or `stop` becomes true.
 pub fn find(cache: &Path, name: &str, stop: &AtomicBool) -> io::Result<Found> {
+    fs::create_dir_all(cache)?;
+    fs::set_permissions(cache, Permissions::from_mode(PRIVATE))?;
+
     let path = cache.join(name);
     loop {
         fs::create_dir_all(&path)?;
@@ -162,12 +176,21 @@ pub fn remove(cache: &Path, kept: usize) -> io::Result<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tempfile::TempDir;
 
     fn new(cache: &Path, name: &str) -> Entry {
         match find(cache, name, &AtomicBool::new(false)).unwrap() {
             Found::New(entry) => entry,
             Found::Complete(_) => panic!("{name} exists"),
+        }
+    }
+
+    #[test]
+    fn other_users_cannot_read_the_files_of_machines() {
+        let temporary = temporary_directory().unwrap();
+        let cache = temporary.path().join("machines");
+        new(&cache, "a");
+        for directory in [temporary.path(), cache.as_path()] {
+            assert_eq!(directory.metadata().unwrap().mode() & 0o077, 0);
         }
     }
 

@@ -104,7 +104,7 @@ impl Snapshot {
                 Storage::Cache(entry)
             }
             Some(Err(_)) | None => {
-                let directory = TempDir::new().map_err(save_error)?;
+                let directory = cache::temporary_directory().map_err(save_error)?;
                 create(directory.path())?;
                 Storage::Temporary(directory)
             }

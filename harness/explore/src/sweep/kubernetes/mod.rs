@@ -25,6 +25,7 @@ use cluster::HarnessError;
 use formats::read_text;
 use inputs::Inputs;
 use live::kubernetes::kubectl::{Kubectl, may_not};
+use runner::spec::secrets::manifest_has_secret;
 use runner::store::seal::seal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -195,6 +196,11 @@ impl Job {
             ),
             None => None,
         };
+        // The directory of the sweep keeps the patch, and a resumed sweep needs all of it.
+        if patch.as_deref().is_some_and(manifest_has_secret) {
+            let error = HarnessError::new("use --pod", "the value of a variable in it is a secret");
+            return Err(error.advise("Put the value into a Secret of yours, and name that in `valueFrom`."));
+        }
 
         Ok(Job {
             name: format!("tribunal-{:016x}", RandomState::new().hash_one(image)),

@@ -17,17 +17,20 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Debug, Formatter};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use systems::{Variables, command};
 
 /// The length of the longest line of a model, in bytes.
 const MAX_LINE: u64 = 16 << 20;
 /// The size in bytes at which the cache of answers is cleared.
 const MAX_REMEMBERED: usize = 256 << 20;
+/// How often the size of the standard error is checked while the model does not answer.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The operations that a model gets.
 pub struct Selection<'s> {
@@ -68,6 +71,8 @@ impl Debug for Input {
 struct Model {
     requests: mpsc::Sender<String>,
     responses: mpsc::Receiver<String>,
+    /// The standard error of the model.
+    errors: File,
     timeout: Duration,
     /// The next states for each request that the model has answered.
     remembered: HashMap<String, Vec<Text>>,
@@ -112,12 +117,7 @@ impl Model {
 
     fn ask(&self, request: &str) -> Result<Vec<Text>, String> {
         let _ended = self.requests.send(request.to_owned());
-        let line = self.responses.recv_timeout(self.timeout).map_err(|error| match error {
-            mpsc::RecvTimeoutError::Timeout => {
-                format!("the model wrote and flushed no line within {:?}", self.timeout)
-            }
-            mpsc::RecvTimeoutError::Disconnected => "the model exited".to_owned(),
-        })?;
+        let line = self.await_line()?;
         let states: Vec<Value> = serde_json::from_str(&line).map_err(|_| {
             format!(
                 "the model wrote {:?} instead of a JSON list of states",
@@ -125,6 +125,23 @@ impl Model {
             )
         })?;
         Ok(states.iter().map(|state| Text(state.to_string())).collect())
+    }
+
+    fn await_line(&self) -> Result<String, String> {
+        let begin = Instant::now();
+        loop {
+            if let Some(excess) = command::excess(&self.errors) {
+                return Err(format!("the model {excess} to standard error"));
+            }
+            match self.responses.recv_timeout(POLL_INTERVAL) {
+                Ok(line) => return Ok(line),
+                Err(mpsc::RecvTimeoutError::Timeout) if begin.elapsed() < self.timeout => {}
+                Err(mpsc::RecvTimeoutError::Timeout) => {
+                    return Err(format!("the model wrote and flushed no line within {:?}", self.timeout));
+                }
+                Err(mpsc::RecvTimeoutError::Disconnected) => return Err("the model exited".to_owned()),
+            }
+        }
     }
 }
 
@@ -157,6 +174,7 @@ pub fn check(
     let model = Model {
         requests,
         responses,
+        errors: errors.try_clone().map_err(failed)?,
         timeout: check.timeout,
         remembered: HashMap::new(),
         size: 0,

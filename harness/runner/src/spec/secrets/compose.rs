@@ -4,7 +4,7 @@
 //! it leaves out the services of other profiles.
 
 use super::placeholders::OF_DEFINITION;
-use super::sources::{Sources, assignments, read};
+use super::sources::{Sources, read};
 use crate::spec::passwords::variable;
 use crate::spec::secret_forms::ascii_regex;
 use regex::{Captures, Regex};
@@ -114,13 +114,7 @@ impl Reader<'_> {
             self.sources.add_secret(&variable("", &from), &text);
         }
         if let Some(text) = self.text(&secret["file"]).and_then(|file| read(&directory.join(file))) {
-            let variable = variable(OF_DEFINITION, name);
-            self.sources.add_secret(&variable, text.trim());
-            // The file may be a configuration or a connection string, of which a program prints a part.
-            self.sources.add_value(&variable, "", &text);
-            for (key, value) in assignments(&text) {
-                self.sources.add_value(&variable, key.trim_matches('"'), &value);
-            }
+            self.sources.add_content(&variable(OF_DEFINITION, name), &text);
         }
     }
 

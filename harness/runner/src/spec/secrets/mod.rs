@@ -12,6 +12,7 @@
 mod compose;
 mod gate;
 mod lookalikes;
+mod manifests;
 mod named_file;
 mod placeholders;
 mod sources;
@@ -21,6 +22,7 @@ mod tests;
 mod tokens;
 
 pub use gate::{known, remember};
+pub use manifests::manifest_has_secret;
 pub use placeholders::{has_placeholder, revealed, with_placeholders_as};
 
 use super::TestSpec;
@@ -29,12 +31,13 @@ use cluster::HarnessError;
 use history::History;
 use lookalikes::{CONTEXT, SHORTEST};
 use memchr::memmem;
+use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
 use sources::Sources;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 use systems::SystemSpec;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -122,6 +125,22 @@ fn pseudonym(length: usize, mut tag: usize) -> Option<Vec<u8>> {
         tag /= TAG_LETTERS.len();
     }
     Some(bytes)
+}
+
+/// Returns whether two texts are equal except where one of them has stars or a pseudonym. Which secrets are
+/// masked, and how, depends on the version of Tribunal and on the environment.
+pub fn are_equal_but_for_masks(one: &[u8], other: &[u8]) -> bool {
+    static MASKED: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\*+[0-9a-zA-Z]{3}|\*{4,}").expect("the pattern is a constant"));
+
+    if one.len() != other.len() {
+        return false;
+    }
+    let mut aligned = one.to_vec();
+    for masked in MASKED.find_iter(one).chain(MASKED.find_iter(other)) {
+        aligned[masked.range()].copy_from_slice(&other[masked.range()]);
+    }
+    aligned == other
 }
 
 impl Secrets {

@@ -1,13 +1,13 @@
-//! Collects the secrets of a test: from its options, its definition, files such as `.env`, its Compose files
-//! and the environment.
+//! Collects the secrets of a test: from its options, its definition, files such as `.env`, its Compose files,
+//! its Kubernetes manifests and the environment.
 
 use super::lookalikes::{is_common, is_public};
 use super::placeholders::{OF_DEFINITION, has_placeholder};
-use super::{Kind, Secret, compose, named_file};
+use super::{Kind, Secret, compose, manifests, named_file};
 use crate::backends::interface::secret::{self, HIDDEN};
 use crate::spec::passwords::{self, CLIENT_PREFIX, SETTING_PREFIX, variable};
 use crate::spec::secret_forms::{last_word, length_of_quoted, secrets_in};
-use crate::spec::{TestSpec, named_files};
+use crate::spec::{Target, TestSpec, named_files};
 use linux::virtual_time::is_inside;
 use std::collections::BTreeSet;
 use std::env;
@@ -65,6 +65,9 @@ impl Sources {
             if !is_inside() {
                 sources.add_files(definition);
             }
+            if let Target::Kubernetes(options) = &spec.on {
+                manifests::add(&options.manifests, &mut sources);
+            }
             sources.add_environment();
         }
         sources
@@ -100,7 +103,7 @@ impl Sources {
     /// Adds the secrets in a value with this key, for which `variable` will stand.
     pub fn add_value(&mut self, variable: &str, key: &str, value: &str) {
         let places = secrets_in(key, value);
-        if places.is_empty() && NAMING_WORDS.contains(&last_word(key).as_str()) {
+        if places.is_empty() && is_naming(key) {
             self.add_name(value);
         }
         for (index, place) in places.into_iter().enumerate() {
@@ -116,6 +119,16 @@ impl Sources {
             if line != text && line.len() >= SHORTEST_LINE && !line.starts_with("-----") {
                 self.found.push((variable.to_owned(), line.to_owned()));
             }
+        }
+    }
+
+    /// Adds a text that is secret as a whole, such as a file of the section `secrets` of Compose.
+    pub fn add_content(&mut self, variable: &str, text: &str) {
+        self.add_secret(variable, text.trim());
+        // It may be a configuration or a connection string, of which a program prints a part.
+        self.add_value(variable, "", text);
+        for (key, value) in assignments(text) {
+            self.add_value(variable, key.trim_matches('"'), &value);
         }
     }
 
@@ -146,6 +159,7 @@ impl Sources {
         let Some(home) = &definition.home else { return };
         self.add_name(&home.to_string_lossy());
         compose::add(definition.application(), self);
+        manifests::add(definition.application().manifests.as_deref().unwrap_or_default(), self);
 
         let words =
             definition.source.split(|letter: char| !letter.is_alphanumeric() && !"._-/".contains(letter));
@@ -223,6 +237,11 @@ impl Sources {
     }
 }
 
+/// Returns whether the value of this key is the name of a thing.
+pub fn is_naming(key: &str) -> bool {
+    NAMING_WORDS.contains(&last_word(key).as_str())
+}
+
 /// Returns the variable for a secret in the value of the variable `name`. If the secret is only a part of
 /// that value, programs must not get it in place of the whole.
 fn variable_of_part(name: &str, is_part: bool) -> String {
@@ -246,7 +265,7 @@ pub fn read(file: &Path) -> Option<String> {
 }
 
 /// Returns the names and values in the text of a file such as `.env`.
-pub fn assignments(text: &str) -> Vec<(String, String)> {
+fn assignments(text: &str) -> Vec<(String, String)> {
     let mut variables = Vec::new();
     let mut start = 0;
     for line in text.split_inclusive('\n') {

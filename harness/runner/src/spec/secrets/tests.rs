@@ -1,5 +1,6 @@
 use super::*;
-use crate::spec::setup;
+use crate::backends::ssh;
+use crate::spec::{Target, setup};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::fs;
@@ -182,4 +183,36 @@ fn compose_files_give_their_secrets() {
     assert_eq!(masked.replace(['*', ' '], ""), "", "{masked}");
     assert_eq!(secrets.masked("stockist warehouse production-5"), "stockist warehouse production-5");
     assert_eq!(secrets.hidden("psql -W of-map-2"), "psql -W …POSTGRES_PASSWORD…");
+}
+
+#[test]
+fn kubernetes_manifests_give_their_secrets() {
+    let encoded = BASE64_STANDARD.encode("of-data-1\n");
+    let manifests = format!(
+        "kind: Secret\ndata: {{pepper: {encoded}}}\n\
+         stringData: {{username: stockist, dsn: 'pg://app:of-url-2@db'}}\n---\n\
+         kind: ConfigMap\ndata: {{API_TOKEN: of-map-3, MODE: production-5}}\n---\n\
+         kind: Pod\nspec:\n  containers:\n  - env: [{{name: DB_PASSWORD, value: of-variable-4}}]\n"
+    );
+    let definition = "name = 'shop'\nmanifests = 'deploy'\nroles = { web = 1 }";
+    let home = project(&[("a.toml", definition), ("deploy/all.yaml", &manifests)]);
+    let secrets = secrets_of(&home.path().join("a.toml"));
+
+    let masked = secrets.masked("of-data-1 of-url-2 of-map-3 of-variable-4");
+    assert_eq!(masked.replace(['*', ' '], ""), "", "{masked}");
+    assert_eq!(secrets.masked("stockist production-5"), "stockist production-5");
+    assert_eq!(secrets.hidden(&encoded), "…TRIBUNAL_SECRET_PEPPER…");
+
+    assert!(manifest_has_secret("env: [{name: DB_PASSWORD, value: of-patch-6}]"));
+    assert!(!manifest_has_secret("env: [{name: DB_PASSWORD, valueFrom: {secretKeyRef: {name: a, key: b}}}]"));
+}
+
+#[test]
+fn the_password_of_hosts_is_a_secret() {
+    let mut spec = TestSpec::new("raft");
+    let password = Some(ssh::Secret::new("of-host-1"));
+    spec.on = Target::Ssh(ssh::HostOptions { password, ..ssh::HostOptions::default() });
+    let secrets = Secrets::of(&spec, &systems::find("raft").unwrap());
+    assert_eq!(secrets.hidden("of-host-1"), "…TRIBUNAL_SSH_PASSWORD…");
+    assert!(!format!("{spec:?} {}", serde_json::json!(spec)).contains("of-host-1"));
 }

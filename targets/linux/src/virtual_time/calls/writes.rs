@@ -9,13 +9,13 @@ use super::files::paths::path_of;
 use super::transfer::{Transfer, without_blocking};
 use super::{Call, Outcome, Step, number_of, require, signal_files, sockets, terminals};
 use crate::log_file;
-use crate::virtual_time::requests::CONTROLLER;
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::schedule::timers::TimerId;
 use crate::virtual_time::trace::{channel, streams};
 use libc::POLLOUT;
-use std::io::{IsTerminal, Write};
+use std::io::{IsTerminal, Seek, SeekFrom, Write};
+use std::path::Path;
 
 pub fn write(call: &mut Call<'_>, number: i32, buffer: u64, length: u64) -> Outcome {
     let transfer = Transfer::new(call, number, vec![[buffer, length]])?;
@@ -113,8 +113,8 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
     }
 }
 
-/// Charges a thread of a world for a write to its standard streams or to a pipe. The log of client programs
-/// is a file that they write themselves, so it is shortened here.
+/// Charges a thread of a world for a write to its standard streams or to a pipe. Client programs and the
+/// commands in containers write their logs themselves, so these are shortened here.
 fn limit_printing(call: &mut Call<'_>, transfer: &Transfer) -> Result<(), i32> {
     /// What a write that may not wait is taken to move, at most.
     const PIPE_CAPACITY: usize = 64 << 10;
@@ -131,13 +131,20 @@ fn limit_printing(call: &mut Call<'_>, transfer: &Transfer) -> Result<(), i32> {
     let moved = if length <= PIPE_CAPACITY || transfer.may_wait() { length } else { PIPE_CAPACITY };
     call.thread.printing.charge(call.scheduler.clocks.monotonic, moved);
 
-    if call.machine.host == CONTROLLER && file.kind == Kind::File {
+    if file.kind == Kind::File {
         let path = path_of(&file.file);
-        if log_file::is_too_large(&path) && path.read_link().is_ok_and(|name| name.ends_with("client.log")) {
-            log_file::shorten(&path).map_err(|error| call.give_up("shorten client.log", &error))?;
+        if log_file::is_too_large(&path) && path.read_link().is_ok_and(|name| is_log(&name)) {
+            // A command does not append. It shares its offset with this copy of its descriptor.
+            let shortened = log_file::shorten(&path).and_then(|()| (&file.file).seek(SeekFrom::End(0)));
+            shortened.map_err(|error| call.give_up("shorten a log", &error))?;
         }
     }
     Ok(())
+}
+
+/// Returns whether a file is the log of client programs, or of a command in a container.
+fn is_log(file: &Path) -> bool {
+    file.ends_with("client.log") || file.with_file_name("").ends_with("commands")
 }
 
 /// Writes to a pipe, a socket or the like. The kernel takes what fits, with the control messages, and the

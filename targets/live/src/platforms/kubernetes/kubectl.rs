@@ -7,6 +7,7 @@
 use super::objects::{list, text};
 use cluster::HarnessError;
 use http::Uri;
+use linux::log_file;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,6 +15,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -91,7 +93,7 @@ impl Kubectl {
 
     /// Returns one that runs this script in a directory, in the namespace `a`.
     #[cfg(test)]
-    pub(super) fn scripted(directory: &std::path::Path, script: &str) -> Kubectl {
+    pub(super) fn scripted(directory: &Path, script: &str) -> Kubectl {
         let file = directory.join("kubectl");
         std::fs::write(&file, format!("cd {}\n{script}", directory.display())).unwrap();
         Kubectl { context: None, namespace: Some("a".to_owned()), script: Some(file) }
@@ -200,6 +202,18 @@ impl Kubectl {
     pub(super) fn printed(&self, doing: &str, arguments: &[&str]) -> Result<String, HarnessError> {
         let Output { data, errors, .. } = self.call(arguments, "")?;
         if data.is_empty() { Err(HarnessError::new(doing, cause(&errors))) } else { Ok(data) }
+    }
+
+    /// Runs kubectl, and appends its output to a log, which it keeps within the limit.
+    pub(super) fn append_to(&self, log: &Path, arguments: &[&str]) -> io::Result<()> {
+        let file = File::options().create(true).append(true).open(log)?;
+        let mut command = self.command(arguments);
+        command.stdin(Stdio::null()).stdout(file).stderr(Stdio::null());
+        linux::process::kill_on_parent_exit(&mut command);
+        let _partial_log_stays = wait(&mut command.spawn()?, TIME_LIMIT, || {
+            let _reported_below = log_file::limit(log);
+        });
+        log_file::limit(log)
     }
 
     /// Like [`Kubectl::text`], for output as JSON.
@@ -405,6 +419,16 @@ mod tests {
         errors.write_all(b"E0101 10:00:00 retrying\nEnter the code AB-12.\nError from server: no\n").unwrap();
         assert_eq!(new_notices(&errors, &mut shown), ["Enter the code AB-12."]);
         assert!(new_notices(&errors, &mut shown).is_empty());
+    }
+
+    #[test]
+    fn a_flooded_log_of_a_pod_is_shortened() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("pod.log");
+        File::create(&log).unwrap().set_len(log_file::LIMIT).unwrap();
+        Kubectl::scripted(directory.path(), "echo last").append_to(&log, &["logs"]).unwrap();
+        assert!(log_file::was_shortened(&File::open(&log).unwrap()));
+        assert_eq!(log_file::tail(&log, 5).unwrap(), b"last\n");
     }
 
     #[test]

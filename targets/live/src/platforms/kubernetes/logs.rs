@@ -125,13 +125,9 @@ pub fn keep_the_rest(footprint: &Footprint, directory: &Path, watch: &Watch) -> 
 
     if footprint.owns_namespace() {
         for pod in &others {
-            let log = footprint.kubectl.text(
-                "read a log",
-                &["logs", pod, "--all-containers", "--ignore-errors"],
-                "",
-            );
-            append(&directory.join(format!("services/{pod}.log")))?
-                .write_all(log.unwrap_or_default().as_bytes())?;
+            fs::create_dir_all(directory.join("services"))?;
+            let log = directory.join(format!("services/{pod}.log"));
+            footprint.kubectl.append_to(&log, &["logs", pod, "--all-containers", "--ignore-errors"])?;
         }
     }
 

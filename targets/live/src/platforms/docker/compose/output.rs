@@ -3,10 +3,16 @@
 use crate::platforms::docker::container_info::ContainerInfo;
 use crate::platforms::docker::engine::Engine;
 use crate::run_id::{LABEL, RunId};
+use linux::log_file;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
+
+/// How often the size of a log is checked while it is copied.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A container of a project, and its service.
 pub(super) struct ServiceContainer(ContainerInfo);
@@ -39,17 +45,20 @@ impl ServiceContainer {
         Some(format!("{} {how}", self.service()))
     }
 
-    /// Writes all its output into a file in `directory` that is named after its service.
+    /// Writes its output into a file in `directory` that is named after its service.
     pub fn keep(&self, engine: &Engine, directory: &Path) -> io::Result<()> {
         fs::create_dir_all(directory)?;
         // The replicas of a service share the file.
-        let file = File::options()
-            .append(true)
-            .create(true)
-            .open(directory.join(format!("{}.log", self.service())))?;
+        let log = directory.join(format!("{}.log", self.service()));
+        let file = File::options().append(true).create(true).open(&log)?;
 
         let mut logs = Command::new(engine.command());
         logs.args(["logs", self.name()]).stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
-        logs.status().map(drop)
+        let mut copying = logs.spawn()?;
+        while copying.try_wait()?.is_none() {
+            log_file::limit(&log)?;
+            sleep(POLL_INTERVAL);
+        }
+        log_file::limit(&log)
     }
 }
