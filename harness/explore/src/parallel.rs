@@ -5,7 +5,6 @@
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::thread;
 
 /// The threads that run tasks.
@@ -106,12 +105,6 @@ pub fn try_map<T: Sync, R: Send, E: Send>(
     }
 }
 
-/// Returns the result of `run` for each task.
-pub fn map<T: Sync, R: Send>(workers: Workers, tasks: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let Ok(results) = try_map(workers, tasks, |task| Ok::<R, Infallible>(run(task)), |_| {});
-    results
-}
-
 /// Returns the index and the result of the first task for which `run` returns one. No further task begins
 /// after a result, but earlier tasks are completed.
 pub fn find_first<T: Sync, R: Send>(
@@ -157,7 +150,6 @@ mod tests {
         );
         assert_eq!(results, Ok(vec![0, 10, 20, 30]));
         assert_eq!(*reported.lock(), [0, 10, 20, 30]);
-        assert_eq!(map(Workers::Pool, &[1, 2, 3], |task| 2 * task), [2, 4, 6]);
     }
 
     #[test]

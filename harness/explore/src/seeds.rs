@@ -1,8 +1,8 @@
 //! Searches for a seed with which a test fails.
 
-use super::parallel::{self, Workers};
 use checkers::Verdict;
 use cluster::HarnessError;
+use rayon::prelude::*;
 use runner::run::{Executor, RunResult, Test};
 use runner::store::runs::remove_if_empty;
 use std::fs;
@@ -26,9 +26,10 @@ pub fn first_failure(
 
     while seeds.peek().is_some() {
         let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
-        let passed_in_preview = parallel::map(Workers::Pool, &batch, |seed| {
-            executor.preview(&test.clone().seed(*seed)).is_some_and(|run| run.has_passed())
-        });
+        let passed_in_preview: Vec<bool> = batch
+            .par_iter()
+            .map(|seed| executor.preview(&test.clone().seed(*seed)).is_some_and(|run| run.has_passed()))
+            .collect();
 
         for (seed, has_passed) in batch.into_iter().zip(passed_in_preview) {
             if has_passed {

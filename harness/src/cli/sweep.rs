@@ -8,11 +8,11 @@
 //! a file.
 
 use super::args::of_runs::AUTO_SEEDS;
-use super::args::{CorpusArgs, KnownArgs, MergeArgs, SweepArgs, typed};
+use super::args::{CorpusArgs, MergeArgs, SweepArgs};
 use super::exit::Exit;
 use super::recorded;
 use super::search::{self, Corpus};
-use super::sweep_plan::{self, PlanOptions};
+use super::sweep_plan;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
 use cluster::HarnessError;
@@ -34,23 +34,6 @@ use runner::store::files;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-/// The arguments of `tribunal sweep` as the library takes them.
-struct Options {
-    plan: PlanOptions,
-    job: JobOptions,
-    limits: Limits,
-    shrinks: bool,
-    /// The corpus, if the sweep is a search.
-    corpus: Option<Corpus>,
-}
-
-impl Options {
-    /// Reads the records of the corpus, if the sweep is a search.
-    fn records(&self) -> Result<Option<Vec<Record>>, HarnessError> {
-        self.corpus.as_ref().map(Corpus::read).transpose()
-    }
-}
-
 /// What is read and checked before a sweep gets its directory.
 struct Prepared {
     plan: SweepPlan,
@@ -61,35 +44,8 @@ struct Prepared {
     known: Known,
 }
 
-fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
-    let expect = args.expect.iter().map(|level| format!("--expect={level}"));
-    let services = args.services.iter().map(|name| format!("--services={name}"));
-    let mut given: Vec<_> = expect.chain(services).collect();
-    // Without a Job, only the tests can use a cluster.
-    if let (Some(context), None) = (&args.kube_context, &args.kubernetes) {
-        given.push(format!("--kube-context={context}"));
-    }
-    given.extend(args.options.clone());
-    if args.crash_points {
-        // The normal form joins the user's --nemesis with the crash points.
-        given = typed::of_test(&sweep_plan::with_crash_points(&given));
-    }
-
-    let plan = PlanOptions {
-        suite: args.suite.clone(),
-        seeds: args.seeds.clone(),
-        systems: args.systems.clone(),
-        workloads: args.workload.clone(),
-        bugs: args.bug.clone(),
-        test_options: given,
-        no_swarm: args.no_swarm,
-        shard: args.shard.clone(),
-        max_anomalies: args.max_anomalies,
-        search: None,
-        // Pods run only the tests of seeds.
-        allows_scenarios: args.kubernetes.is_none(),
-    };
-    let job = JobOptions {
+fn job_options(args: &SweepArgs) -> JobOptions {
+    JobOptions {
         image: args.kubernetes.clone(),
         context: args.kube_context.clone(),
         parts: args.parts,
@@ -98,31 +54,30 @@ fn options(args: &SweepArgs, search: Option<&CorpusArgs>) -> Options {
         dry_run: args.dry_run,
         resume: args.resume.clone(),
         store: args.store.clone(),
-    };
-    // A search of given seeds must not depend on the speed of the machine.
-    let is_endless = search.is_some() && args.seeds == AUTO_SEEDS;
-    let time_budget = args.time_budget.or(is_endless.then_some(search::TIME_BUDGET));
-    let limits = Limits { jobs: args.jobs, time_budget, fail_fast: args.fail_fast };
-    Options {
-        plan,
-        job,
-        limits,
-        shrinks: !args.no_shrink,
-        corpus: search.map(|search| Corpus::at(search.corpus.as_deref(), &args.store)),
     }
 }
 
+fn limits(args: &SweepArgs, is_search: bool) -> Limits {
+    // A search of given seeds must not depend on the speed of the machine.
+    let is_endless = is_search && args.seeds == AUTO_SEEDS;
+    let time_budget = args.time_budget.or(is_endless.then_some(search::TIME_BUDGET));
+    Limits { jobs: args.jobs, time_budget, fail_fast: args.fail_fast }
+}
+
 /// Returns the plan of a new sweep or of one that is continued, and for a search the records of its corpus.
-fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
-    let Some(sweep) = &options.job.resume else {
-        let records = options.records()?;
-        let time = options.limits.time_budget.unwrap_or(search::TIME_BUDGET);
+fn plan_of(
+    args: &SweepArgs,
+    corpus: Option<&Corpus>,
+) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
+    let Some(sweep) = &args.resume else {
+        let records = corpus.map(Corpus::read).transpose()?;
+        let time = args.time_budget.unwrap_or(search::TIME_BUDGET);
         let search = records.as_ref().map(|records| (time, Ledger::of(records).last_seed));
-        return Ok((sweep_plan::new_plan(&PlanOptions { search, ..options.plan.clone() })?, records));
+        return Ok((sweep_plan::new_plan(args, search)?, records));
     };
 
-    let plan = sweep_plan::resumed_plan(sweep, trusted)?;
-    if plan.search.is_some() != options.corpus.is_some() {
+    let plan = sweep_plan::resumed_plan(sweep, args.trust)?;
+    if plan.search.is_some() != corpus.is_some() {
         let command = if plan.search.is_some() { "search" } else { "sweep" };
         return Err(HarnessError::new(
             format!("continue {}", sweep.display()),
@@ -130,44 +85,44 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
         ));
     }
     // The search may have been killed before it wrote its records.
-    if let Some(corpus) = &options.corpus {
+    if let Some(corpus) = corpus {
         corpus.add(sweep)?;
     }
-    Ok((plan, options.records()?))
+    Ok((plan, corpus.map(Corpus::read).transpose()?))
 }
 
 /// Refuses the options that the tests would ignore, as they do if a file or an earlier sweep describes them.
-fn refuse_ignored_test_options(options: &Options) -> Result<(), HarnessError> {
-    let uses_cluster = options.job.image.is_some()
-        || command::value_of(&options.plan.test_options, "--on") == Some("kubernetes");
-    if options.job.context.is_some() && !uses_cluster {
+fn refuse_ignored_test_options(args: &SweepArgs) -> Result<(), HarnessError> {
+    let uses_cluster =
+        args.kubernetes.is_some() || command::value_of(&args.options, "--on") == Some("kubernetes");
+    if args.kube_context.is_some() && !uses_cluster {
         return Err(HarnessError::new(
             "use --kube-context",
             "it requires --on kubernetes or --kubernetes IMAGE",
         ));
     }
 
-    let given = match options.plan.test_options.first().and_then(|word| word.split('=').next()) {
+    let given = match args.options.first().and_then(|word| word.split('=').next()) {
         None => return Ok(()),
         Some("--") => "a command after --",
         Some(flag) => flag,
     };
-    if options.job.resume.is_some() {
+    if args.resume.is_some() {
         let why = "the tests keep the options with which they began; leave it out, or start anew";
         return Err(HarnessError::new(format!("use {given} with --resume"), why));
     }
-    if let Some(file) = &options.plan.suite {
+    if let Some(file) = &args.suite {
         let why = "that file describes the tests; add it to their `options` there";
         return Err(HarnessError::new(format!("use {given} with {}", file.display()), why));
     }
     Ok(())
 }
 
-fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepared, HarnessError> {
-    refuse_ignored_test_options(options)?;
-    let (plan, records) = plan_of(options, trusted)?;
-    let submission = Submission::of(&options.job, &sweep_plan::specs(plan.combinations()))?;
-    let known = Known::read(known.file.as_deref())?;
+fn prepare(args: &SweepArgs, corpus: Option<&Corpus>) -> Result<Prepared, HarnessError> {
+    refuse_ignored_test_options(args)?;
+    let (plan, records) = plan_of(args, corpus)?;
+    let submission = Submission::of(&job_options(args), &sweep_plan::specs(plan.combinations()))?;
+    let known = Known::read(args.known.file.as_deref())?;
     Ok(Prepared { plan, records, submission, known })
 }
 
@@ -175,10 +130,10 @@ fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepar
 /// one, at best `Exit::Unknown`.
 pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
     terminal::start_logging();
-    let options = options(args, search);
-    let JobOptions { resume, store, dry_run, .. } = &options.job;
+    let args = &SweepArgs { options: sweep_plan::given_options(args), ..args.clone() };
+    let corpus = search.map(|search| Corpus::at(search.corpus.as_deref(), &args.store));
 
-    let Prepared { plan, records, submission, known } = match prepare(&options, &args.known, args.trust) {
+    let Prepared { plan, records, submission, known } = match prepare(args, corpus.as_ref()) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -187,7 +142,7 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
         for remark in submission.remarks() {
             terminal::warn(remark);
         }
-        if *dry_run {
+        if args.dry_run {
             return terminal::print_result(&submission.describe());
         }
         if let Err(error) = submission.check_rights() {
@@ -195,9 +150,9 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
         }
     }
 
-    let directory = match resume {
+    let directory = match &args.resume {
         Some(directory) => Ok(directory.clone()),
-        None => directory::create(store, &plan),
+        None => directory::create(&args.store, &plan),
     };
     let sweep = match directory.and_then(|directory| sweep_plan::open(directory, &plan)) {
         Ok(sweep) => sweep,
@@ -206,49 +161,54 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
 
     let tuning = search.and_then(|search| search.tuning.clone()).unwrap_or_default();
     let sweep = sweep.guided(records, tuning).knowing(known);
-    run(&sweep, submission.as_ref(), &options).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
+    run(&sweep, submission.as_ref(), args, corpus.as_ref())
+        .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
 }
 
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
 /// results.
-fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
+fn run(
+    sweep: &Sweep,
+    submission: Option<&Submission>,
+    args: &SweepArgs,
+    corpus: Option<&Corpus>,
+) -> Result<Exit, HarnessError> {
+    let limits = limits(args, corpus.is_some());
     let stop = signals::stop_flag()?;
     let directory = sweep.directory().display();
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
-    let size = match options.limits.time_budget {
-        Some(time) if options.corpus.is_some() => format!("a search of {} s", time.as_secs()),
+    let size = match limits.time_budget {
+        Some(time) if corpus.is_some() => format!("a search of {} s", time.as_secs()),
         _ => counted(sweep.tests_left(), "test", "tests"),
     };
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
     let Outcome { results, left, failure, best } = match submission {
-        Some(submission) => submission.run(sweep, options.limits, &stop, &progress)?,
-        None => sweep.run(options.limits, &stop, &progress)?,
+        Some(submission) => submission.run(sweep, limits, &stop, &progress)?,
+        None => sweep.run(limits, &stop, &progress)?,
     };
 
     // Triage the results: retry the stored runs of known findings, and shrink the anomalies.
     let mut triage = Triage { known: sweep.known.clone(), ..Triage::default() };
     let mut unfinished = 0;
-    triage.has_stopped = sweep.stops_at_anomalies(options.limits);
-    triage.is_biased = triage.has_stopped || options.corpus.is_some();
+    triage.has_stopped = sweep.stops_at_anomalies(limits);
+    triage.is_biased = triage.has_stopped || corpus.is_some();
     sweep.retry(&results, &mut triage, recorded::read_run, &stop, &progress);
     triage.compare_frequencies(&results);
-    if options.shrinks && failure.is_none() {
+    if !args.no_shrink && failure.is_none() {
         unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
     }
     triage.recognise(&results);
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
     // Print and store the results, and warn of the work that is left for `--resume`.
-    let unsaved =
-        publish(&results, conclusion, &mut triage, options.corpus.as_ref(), &[sweep.directory().to_owned()])
-            .err();
+    let unsaved = publish(&results, conclusion, &mut triage, corpus, &[sweep.directory().to_owned()]).err();
     if let Err(why) = triage.write(sweep.directory()) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
     let failure = failure.or(unsaved);
-    let left = if options.corpus.is_some() { 0 } else { left };
+    let left = if corpus.is_some() { 0 } else { left };
     let missing = match (left, unfinished) {
         (0, 0) => None,
         (0, anomalies) => {
@@ -276,9 +236,9 @@ fn open_untrusted(run: &Path) -> Result<RecordedRun, HarnessError> {
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different
 /// machines (`--shard`). Returns the exit code of the worst test; a test without a result counts as
 /// `Exit::Unknown`.
-pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
+pub fn merge(args: &MergeArgs) -> Exit {
     terminal::start_logging();
-    let known = match Known::read(known.file.as_deref()) {
+    let known = match Known::read(args.known.file.as_deref()) {
         Ok(known) => known,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -299,14 +259,14 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     triage.recognise(&merged.results);
     let conclusion = merged.conclusion(&triage.known);
     let corpus = if merged.is_search {
-        Some(Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store))
+        Some(Corpus::at(args.search.corpus.as_deref(), &TestSpec::new("").store))
     } else {
         None
     };
     if let Err(error) = publish(&merged.results, conclusion, &mut triage, corpus.as_ref(), &args.sweeps) {
         return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));
     }
-    if !merged.is_search && search.corpus.is_some() {
+    if !merged.is_search && args.search.corpus.is_some() {
         terminal::warn("--corpus has no effect: these are parts of a sweep, not of a search");
     }
 
@@ -419,13 +379,13 @@ fn write_files(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::{Command, commands};
+    use crate::cli::args::{Command, commands, typed};
 
     fn test_options(line: &str) -> String {
         let words =
             typed::normalized(["tribunal", "sweep"].into_iter().chain(line.split(' ')).map(Into::into));
         let Command::Sweep(args) = commands::parse(words).unwrap() else { unreachable!() };
-        options(&args, None).plan.test_options.join(" ")
+        sweep_plan::given_options(&args).join(" ")
     }
 
     #[test]
@@ -439,7 +399,7 @@ mod tests {
         let seconds = |line: &str| {
             let words = typed::normalized(line.split(' ').map(Into::into));
             let Command::Search { args, .. } = commands::parse(words).unwrap() else { unreachable!() };
-            options(&args, Some(&CorpusArgs::default())).limits.time_budget.map(|time| time.as_secs())
+            limits(&args, true).time_budget.map(|time| time.as_secs())
         };
         assert_eq!(seconds("tribunal search a"), Some(600));
         assert_eq!(seconds("tribunal search a --seeds 5"), None);

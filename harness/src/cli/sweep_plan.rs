@@ -1,7 +1,7 @@
 //! Turns the options of a sweep into its plan, and the combinations of a plan into tests.
 
 use super::args::of_runs::AUTO_SEEDS;
-use super::args::{TestArgs, typed};
+use super::args::{SweepArgs, TestArgs, typed};
 use super::consent::User;
 use cluster::HarnessError;
 use explore::sweep::classics::SystemScenarios;
@@ -25,43 +25,17 @@ const SWARM: &str = "--swarm";
 /// The value of `--bug` that stands for every planted bug.
 const ALL_BUGS: &str = "all";
 
-/// The choices from which the plan of a new sweep follows.
-#[derive(Debug, Clone, Default)]
-pub struct PlanOptions {
-    /// The file with the seeds and combinations. It takes the place of all fields down to `no_swarm`.
-    pub suite: Option<PathBuf>,
-    /// As [`Suite::seeds`].
-    pub seeds: String,
-    /// The systems; if there are none, each bug is tested in a protocol that can have it.
-    pub systems: Vec<String>,
-    pub workloads: Vec<String>,
-    /// The names of planted bugs, or `all`.
-    pub bugs: Vec<String>,
-    /// Further options of `tribunal test` for each test.
-    pub test_options: Vec<String>,
-    /// Whether tests that name no faults or operations get the default ones, instead of those that their seed
-    /// draws.
-    pub no_swarm: bool,
-    /// The part to run, such as `2/5` or `auto`.
-    pub shard: Option<String>,
-    /// As [`SweepPlan::max_anomalies`].
-    pub max_anomalies: Option<u32>,
-    /// For a search, its time and the last seed in its corpus. These choose the seeds if they are
-    /// [`AUTO_SEEDS`].
-    pub search: Option<(Duration, u64)>,
-    /// Whether the sweep may add the classic scenarios to the tests of its seeds.
-    pub allows_scenarios: bool,
-}
-
-/// Creates the plan of a new sweep.
+/// Creates the plan of a new sweep. A search has its time and the last seed in its corpus in `search`, which
+/// choose the seeds if they are [`AUTO_SEEDS`].
 ///
 /// # Errors
 /// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an
 /// option.
-pub fn new_plan(args: &PlanOptions) -> Result<SweepPlan, HarnessError> {
+pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<SweepPlan, HarnessError> {
+    let is_search = search.is_some();
     let suite = match &args.suite {
         Some(path) => read_suite(path)?,
-        None => Suite { seeds: args.seeds.clone(), tests: combinations(args, &options(args)?)? },
+        None => Suite { seeds: args.seeds.clone(), tests: combinations(args, is_search)? },
     };
     let shard = match &args.shard {
         Some(text) => shard::parse(text, |name| env::var(name).ok())
@@ -70,7 +44,7 @@ pub fn new_plan(args: &PlanOptions) -> Result<SweepPlan, HarnessError> {
     };
     let mut plan =
         SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None, scenarios: Vec::new() };
-    if let Some((time, last_seed)) = args.search {
+    if let Some((time, last_seed)) = search {
         make_search(&mut plan, time, last_seed)?;
     }
 
@@ -89,7 +63,7 @@ pub fn new_plan(args: &PlanOptions) -> Result<SweepPlan, HarnessError> {
             compose::announce(spec)?;
         }
     }
-    plan.scenarios = scenarios(args)?;
+    plan.scenarios = scenarios(args, is_search)?;
     Ok(plan)
 }
 
@@ -205,9 +179,23 @@ fn check_options(combination: &Combination) -> Result<(), HarnessError> {
     Ok(())
 }
 
+/// Returns the options of the tests: those after `--`, and those that the sweep passes on.
+pub fn given_options(args: &SweepArgs) -> Vec<String> {
+    let expect = args.expect.iter().map(|level| format!("--expect={level}"));
+    let services = args.services.iter().map(|name| format!("--services={name}"));
+    let mut given: Vec<_> = expect.chain(services).collect();
+    // Without a Job, only the tests can use a cluster.
+    if let (Some(context), None) = (&args.kube_context, &args.kubernetes) {
+        given.push(format!("--kube-context={context}"));
+    }
+    given.extend(args.options.clone());
+    // The normal form joins the user's --nemesis with the crash points.
+    if args.crash_points { typed::of_test(&with_crash_points(&given)) } else { given }
+}
+
 /// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their
 /// faults are added.
-pub fn with_crash_points(given: &[String]) -> Vec<String> {
+fn with_crash_points(given: &[String]) -> Vec<String> {
     let faults = Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",")
         + ",sparse";
     let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
@@ -219,8 +207,8 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
 
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations
 /// to run.
-fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
-    let given = &args.test_options;
+fn options(args: &SweepArgs, is_search: bool) -> Result<Vec<String>, HarnessError> {
+    let given = &args.options;
     if args.no_swarm && has_option(given, SWARM) {
         return Err(HarnessError::new(
             "use --no-swarm",
@@ -229,7 +217,7 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     }
 
     let mut options = Vec::new();
-    if args.search.is_some() && !has_option(given, "--on") {
+    if is_search && !has_option(given, "--on") {
         options.extend(["--on".to_owned(), "sim".to_owned()]);
     }
     let choices =
@@ -242,16 +230,17 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
 }
 
 /// Returns the classic scenarios of the systems, if the options leave open what the runs do.
-fn scenarios(args: &PlanOptions) -> Result<Vec<SystemScenarios>, HarnessError> {
+fn scenarios(args: &SweepArgs, is_search: bool) -> Result<Vec<SystemScenarios>, HarnessError> {
     let has_choice = args.suite.is_some()
         || args.no_swarm
-        || has_option(&args.test_options, SWARM)
-        || !args.workloads.is_empty()
-        || !args.bugs.is_empty();
-    if has_choice || !args.allows_scenarios {
+        || has_option(&args.options, SWARM)
+        || !args.workload.is_empty()
+        || !args.bug.is_empty();
+    // Pods run only the tests of seeds.
+    if has_choice || args.kubernetes.is_some() {
         return Ok(Vec::new());
     }
-    let mut options = options(args)?;
+    let mut options = options(args, is_search)?;
     options.retain(|option| option != SWARM);
     let plain =
         Combination { systems: args.systems.clone(), workloads: Vec::new(), bugs: Vec::new(), options };
@@ -266,23 +255,23 @@ fn scenarios(args: &PlanOptions) -> Result<Vec<SystemScenarios>, HarnessError> {
 
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first
 /// protocol that can have it.
-fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
+fn combinations(args: &SweepArgs, is_search: bool) -> Result<Vec<Combination>, HarnessError> {
     let given = Combination {
         systems: args.systems.clone(),
-        workloads: args.workloads.clone(),
-        bugs: args.bugs.clone(),
-        options: options.to_vec(),
+        workloads: args.workload.clone(),
+        bugs: args.bug.clone(),
+        options: options(args, is_search)?,
     };
     let has_systems = !args.systems.is_empty();
-    let has_all_bugs = args.bugs.iter().any(|name| name == ALL_BUGS);
+    let has_all_bugs = args.bug.iter().any(|name| name == ALL_BUGS);
     if has_systems && !has_all_bugs {
-        return Ok(by_scenario(given, args.search.is_some()));
+        return Ok(by_scenario(given, is_search));
     }
 
     let bugs: Vec<Bug> = if has_all_bugs {
         Bug::ALL.to_vec()
     } else {
-        let parsed = args.bugs.iter().map(|name| name.parse()).collect::<Result<_, _>>();
+        let parsed = args.bug.iter().map(|name| name.parse()).collect::<Result<_, _>>();
         parsed.map_err(|why: String| HarnessError::new("use --bug", why))?
     };
     let systems: Vec<&str> = if has_systems {
