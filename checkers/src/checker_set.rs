@@ -94,7 +94,7 @@ impl<'c> CheckerSet<'c> {
         let whole = self.whole;
         // The checkers cannot use the memory that the history takes.
         let kept = whole.as_ref().map_or(0, |whole| whole.bytes);
-        let budget = Budget { bytes: budget.bytes.saturating_sub(kept), ..*budget };
+        let budget = budget.with_bytes(budget.bytes.saturating_sub(kept));
         let mut reports = Vec::with_capacity(self.members.len());
         for member in self.members {
             let checker = member.checker;
@@ -177,7 +177,7 @@ mod tests {
         for (index, entry) in history.entries().iter().enumerate() {
             checkers.observe(index, entry.clone());
         }
-        checkers.finish(&Budget { bytes, ..Budget::default() }).0
+        checkers.finish(&Budget::default().with_bytes(bytes)).0
     }
 
     #[test]

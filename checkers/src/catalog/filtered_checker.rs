@@ -86,7 +86,7 @@ impl Checker for FilteredChecker {
         }
         filtered.set_id_info(history.id_info().clone());
         // The checker cannot use the memory that the copy takes.
-        let budget = Budget { bytes: budget.bytes.saturating_sub(bytes), ..*budget };
+        let budget = budget.with_bytes(budget.bytes.saturating_sub(bytes));
         filter.qualify(self.checker.check(&filtered, &budget))
     }
 

@@ -401,7 +401,7 @@ impl Search<'_> {
                 self.states.reserve()?;
             }
             rounds = rounds.wrapping_add(1);
-            crate::budget::spend(1);
+            shared.budget.spend(1);
             // An operation that only observes is applied as soon as it can be, because waiting gains nothing.
             while let Some(thread) = self.observer() {
                 self.apply(thread, self.state, None);

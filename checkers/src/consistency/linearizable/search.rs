@@ -117,7 +117,7 @@ impl<'a> PreparedSearch<'a> {
         if let Some(order) = plain::order(input, shared, PLAIN, &ended) {
             return SearchResult::Order(order);
         }
-        if crate::budget::counts_steps() {
+        if shared.budget.counts_steps() {
             return self.exact_search(&ended);
         }
         std::thread::scope(|scope| {
@@ -375,7 +375,7 @@ impl<'a> Search<'a> {
                 return Err(StopReason::Memory);
             }
             rounds = rounds.wrapping_add(1);
-            crate::budget::spend(1);
+            self.shared.budget.spend(1);
             // Try the next alternative of the last step, or backtrack if none is left.
             let Some(step) = self.steps.last_mut() else { return Ok(false) };
             let Some(choice) = self.choices.get(step.next).copied() else {

@@ -33,7 +33,8 @@ impl StopReason {
 /// The budget of time and memory that the parallel searches of one check share.
 #[derive(Debug)]
 pub(crate) struct SharedBudget {
-    budget: Budget,
+    /// The limits of all searches together.
+    pub budget: Budget,
     reserved: AtomicUsize,
     is_violated: AtomicBool,
 }
@@ -41,7 +42,11 @@ pub(crate) struct SharedBudget {
 impl SharedBudget {
     /// Creates a shared budget of which nothing is reserved yet.
     pub fn new(budget: &Budget) -> SharedBudget {
-        SharedBudget { budget: *budget, reserved: AtomicUsize::new(0), is_violated: AtomicBool::new(false) }
+        SharedBudget {
+            budget: budget.clone(),
+            reserved: AtomicUsize::new(0),
+            is_violated: AtomicBool::new(false),
+        }
     }
 
     /// Returns the memory limit in bytes, which all searches share.

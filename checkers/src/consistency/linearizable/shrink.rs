@@ -35,7 +35,7 @@ pub(crate) fn shrink<O: Object>(
     stuck: u32,
     budget: &Budget,
 ) -> Vec<Item<O::Action>> {
-    let shared = SharedBudget::new(&Budget { bytes: ATTEMPT_BYTES.min(budget.bytes), ..*budget });
+    let shared = SharedBudget::new(&budget.with_bytes(ATTEMPT_BYTES.min(budget.bytes)));
     // Cut the history off at the event `stuck`.
     let mut core = items.to_vec();
     core.retain_mut(|item| {
@@ -52,7 +52,7 @@ pub(crate) fn shrink<O: Object>(
     // on.
     let mut last = 8;
     while last < core.len() && shared.check_time().is_ok() {
-        let smaller = relaxed(object, &core, 0..core.len() - last);
+        let smaller = relaxed(object, &core, 0..core.len() - last, budget);
         if is_refuted(object, &smaller, &shared) {
             core = smaller;
             break;
@@ -66,7 +66,7 @@ pub(crate) fn shrink<O: Object>(
         let mut end = core.len();
         while end > 0 && shared.check_time().is_ok() {
             let begin = end.saturating_sub(chunk);
-            let smaller = relaxed(object, &core, begin..end);
+            let smaller = relaxed(object, &core, begin..end, budget);
             if smaller != core && is_refuted(object, &smaller, &shared) {
                 core = smaller;
             }
@@ -93,8 +93,9 @@ fn relaxed<O: Object>(
     object: &O,
     items: &[Item<O::Action>],
     range: std::ops::Range<usize>,
+    budget: &Budget,
 ) -> Vec<Item<O::Action>> {
-    crate::budget::spend(items.len());
+    budget.spend(items.len());
     let mut relaxed = items.to_vec();
     let mut at = 0;
     relaxed.retain_mut(|item| {

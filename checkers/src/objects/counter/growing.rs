@@ -196,7 +196,7 @@ impl Limits<'_> {
     fn reached(&mut self) -> bool {
         self.choices += 1;
         if self.choices.is_multiple_of(CLOCK_INTERVAL) {
-            crate::budget::spend(CLOCK_INTERVAL);
+            self.budget.spend(CLOCK_INTERVAL);
             self.reached |= self.budget.is_over();
         }
         self.reached

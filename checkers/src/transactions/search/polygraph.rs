@@ -24,6 +24,7 @@ use crate::transactions::graph::cycles::{CycleFinding, mask};
 use crate::transactions::graph::{Components, CyclicPart, Edge, Graph, kind};
 use crate::transactions::phenomenon::{Class, Order};
 use rustc_hash::FxHashMap;
+use std::time::{Duration, Instant};
 
 /// The most cycles that are looked for in each component before the solver runs again.
 const MAX_CYCLES: usize = 64;
@@ -110,7 +111,7 @@ impl<'p> Polygraph<'p> {
         let mut chooser = OrderChooser::new(self.groups);
         // First try the order that the times suggest.
         let Some(orders) = chooser.first_guess() else { return PolygraphResult::CheckerBug };
-        match self.evaluate(&orders) {
+        match self.evaluate(&orders, budget) {
             Ok(answer) => return answer,
             Err(cycles) if cycles.is_empty() => return PolygraphResult::LimitReached { choices: 0 },
             Err(_) => {}
@@ -132,7 +133,7 @@ impl<'p> Polygraph<'p> {
         // Try other orders. Each forbidden cycle rules out the combination of choices on which it depends.
         let mut refuted = Vec::new();
         let searched = chooser.search(budget, |orders| {
-            let cycles = match self.evaluate(orders) {
+            let cycles = match self.evaluate(orders, budget) {
                 Ok(answer) => return Ok(answer),
                 Err(cycles) => cycles,
             };
@@ -167,7 +168,8 @@ impl<'p> Polygraph<'p> {
             let wanted: Vec<Choice> = wanted.filter(|choice| chooser.is_derived(*choice)).collect();
             // The contradiction may have been found at the end of the budget, so its evidence gets at least
             // two seconds.
-            let limit = Budget::new(budget.left().max(std::time::Duration::from_secs(2)), budget.bytes);
+            let mut limit = budget.clone();
+            limit.deadline = limit.deadline.max(Instant::now() + Duration::from_secs(2));
             let Some(mut reasons) = saturated.reasons(wanted, &|| limit.is_over()) else {
                 return PolygraphResult::LimitReached { choices: chooser.choices() };
             };
@@ -206,9 +208,9 @@ impl<'p> Polygraph<'p> {
     ///
     /// # Errors
     /// Some forbidden cycles.
-    fn evaluate(&self, orders: &[Vec<u32>]) -> Result<PolygraphResult, Vec<Cycle>> {
+    fn evaluate(&self, orders: &[Vec<u32>], budget: &Budget) -> Result<PolygraphResult, Vec<Cycle>> {
         let edges = self.edges_under(orders);
-        crate::budget::spend(edges.len());
+        budget.spend(edges.len());
         let graph = Graph::new(self.vertices, &edges);
         let all = graph.components(mask(Class::G2Item, self.order));
         if all.is_acyclic() {

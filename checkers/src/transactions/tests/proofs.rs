@@ -148,7 +148,7 @@ fn an_order_is_found_if_and_only_if_one_exists() {
         let polygraph = Polygraph::new(*txns as usize, edges, groups, *execution, Order::Realtime);
         // With little memory, consequences are derived in windows of a few transactions.
         let bytes = [Budget::default().bytes, 4 * 64, 4 * 32][case as usize % 3];
-        let answer = polygraph.solve(&Budget { bytes, ..Budget::default() });
+        let answer = polygraph.solve(&Budget::default().with_bytes(bytes));
         let context = || format!("case {case}: {answer:?} {problem:?}");
         let yes = match &answer {
             PolygraphResult::Serial(order) => {

@@ -217,7 +217,7 @@ pub(super) fn agrees(txn: &Txn) -> bool {
 fn soak_histories_of_many_clients_are_decided_with_little_memory() {
     let shape =
         Shape { txns: 4_000, objects: Objects::Registers, database: Database::Strict, planted: false };
-    let budget = Budget { bytes: 128 << 20, ..Budget::default() };
+    let budget = Budget::default().with_bytes(128 << 20);
     for seed in 0..2 {
         let history = simulate_clients(400, shape, seed);
         assert!(!runs(&history, Order::Realtime), "seed {seed}: an execution is enough");
