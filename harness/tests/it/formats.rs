@@ -1,5 +1,6 @@
 //! The examples in `docs/reference` are valid and complete.
 
+use crate::test_program::json_file;
 use history::{
     Call, Event, Evidence, FailReason, Fault, Injection, Mop, NodeId, Outcome, Phase, TimedEvent, Trigger,
     UnknownReason,
@@ -9,7 +10,6 @@ use nemesis::{Plan, Registry, Selector};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 const PAGES: &str = concat!(
@@ -281,11 +281,6 @@ fn documented(name: &str) -> Value {
     serde_json::from_str(text).expect("the example is JSON")
 }
 
-fn read(path: &Path) -> Value {
-    let bytes = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    serde_json::from_slice(&bytes).expect("the program writes JSON")
-}
-
 fn tribunal(args: &[&str]) -> std::process::Output {
     Command::new(env!("CARGO_BIN_EXE_tribunal")).args(args).output().expect("the program was built")
 }
@@ -306,7 +301,7 @@ fn a_run_writes_its_test_file_as_documented() {
     let output =
         tribunal(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1", "--store", place]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut test = read(&store.path().join("latest/test.json"));
+    let mut test = json_file(&store.path().join("latest/test.json"));
     let file: runner::store::run_directory::TestFile = serde_json::from_value(test.clone()).unwrap();
     assert_eq!(file.spec().map(|spec| spec.seed), Some(Some(1)));
     test.as_object_mut().unwrap().remove("spec");
@@ -336,7 +331,7 @@ fn a_verdict_is_written_as_documented() {
     fs::write(run.path().join("history.jsonl"), writer.finish().unwrap()).unwrap();
     let output = tribunal(&["check", run.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
-    let verdict = read(&run.path().join("verdict.json"));
+    let verdict = json_file(&run.path().join("verdict.json"));
     assert_eq!(field_paths(&verdict), field_paths(&documented("verdict")));
     assert_eq!(verdict["verdict"], "invalid");
     assert_eq!(verdict["faults"][0]["evidence"], "it is gone");

@@ -11,12 +11,6 @@ fn two_phase_commit() -> Project {
     project
 }
 
-fn replace(project: &Project, file: &str, old: &str, new: &str) {
-    let text = project.read(file);
-    assert!(text.contains(old), "{file} lacks {old}");
-    project.write(file, &text.replace(old, new));
-}
-
 /// Returns the explanation of the first anomaly with this name in the latest run.
 fn explanation(project: &Project, checker: &str, name: &str) -> String {
     let report = &project.reports()[checker];
@@ -28,7 +22,7 @@ fn explanation(project: &Project, checker: &str, name: &str) -> String {
 #[test]
 fn a_definition_without_records_is_pointed_to_all_or_nothing() {
     let project = two_phase_commit();
-    replace(&project, "twopc.toml", "ledger = ", "# ");
+    project.replace("twopc.toml", "ledger = ", "# ");
     assert!(project.expect(254, COMMIT).err.contains("all-or-nothing"));
 }
 
@@ -40,8 +34,8 @@ fn a_sound_two_phase_commit_passes_with_records_and_without() {
         project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed {seed}"));
         assert_eq!(project.reports()["atomicity"]["verdict"], "valid");
     }
-    replace(&project, "twopc.toml", "ledger = ", "# ");
-    replace(&project, "twopc.toml", "\"atomic\"", "\"all-or-nothing\"");
+    project.replace("twopc.toml", "ledger = ", "# ");
+    project.replace("twopc.toml", "\"atomic\"", "\"all-or-nothing\"");
     project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed 1"));
 }
 
@@ -75,7 +69,7 @@ fn wrong_records_of_a_sound_system_give_no_verdict() {
         ("[{**r, 'step': 'done'} for r in records]", "no valid `step`"),
     ] {
         let project = two_phase_commit();
-        replace(&project, "twopc.py", "list(records)", ledger);
+        project.replace("twopc.py", "list(records)", ledger);
         project.expect(
             2,
             "test twopc.toml --on sim -w commit --rate 20 --time-limit 2s --nemesis none --seed 1",
@@ -97,8 +91,7 @@ fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
 
     // Each node that has voted now claims to lead.
     project.shell(&format!("cp -r {raft} {raft}/../runtime ."));
-    replace(
-        &project,
+    project.replace(
         "raft/http.c",
         "raft.role == LEADER ? \"true\" : \"false\", raft.term",
         "raft.voted_for ? \"true\" : \"false\", raft.term",

@@ -2,6 +2,7 @@
 
 mod imports;
 
+use crate::manual::root;
 use crate::test_program::ProgramResult;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -252,10 +253,6 @@ fn unsafe_code_is_found() {
     assert!(only("a.rs", "unsafe impl Send for S {}").starts_with("a.rs:1: unsafe"));
     assert!(only("a.rs", "unsafe extern \"C\" {}").starts_with("a.rs:1: unsafe"));
     assert_eq!(violations(Path::new("targets/linux/src/a.rs"), "unsafe fn f() {}"), Vec::<String>::new());
-}
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness is in the workspace").to_owned()
 }
 
 /// The parts of the output of `cargo metadata` that are used here.

@@ -174,15 +174,18 @@ pub trait Hosts: Send + Sync {
     }
 
     /// Sets the address on which a node listens for its peers, so that proxies forward connections there;
-    /// `None` if the node is down.
-    fn set_peer_address(&self, node: NodeId, peers: Option<SocketAddr>);
+    /// `None` if the node is down. Hosts without proxies have nothing to do.
+    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
 
     /// Opens the endpoint through which clients reach the node that listens at `clients`. Must be called
-    /// within the asynchronous runtime.
+    /// within the asynchronous runtime. By default clients connect to the node directly, which is right if its
+    /// address is not reused, and its kernel refuses connections while it is down.
     ///
     /// # Errors
     /// If the operating system refuses.
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint>;
+    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
+        Ok(Endpoint { address: clients, proxy: None })
+    }
 
     /// Returns the network between the nodes.
     fn network(&self) -> &dyn Network;

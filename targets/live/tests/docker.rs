@@ -14,7 +14,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start, wait_until};
+use tiers::wait_until;
+use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start};
 use tribunal_live::{DOCKER_LABEL, DockerCluster, DockerOptions, DockerPlatform};
 
 /// The tests count what is in the engine, so only one may run at a time.

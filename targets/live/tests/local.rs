@@ -19,9 +19,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
+use tiers::wait_until;
 use toy::{
     Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
-    wait_until,
 };
 use tribunal_live::LocalCluster;
 

@@ -18,9 +18,8 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use toy::{
-    CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until,
-};
+use tiers::wait_until;
+use toy::{CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy};
 use tribunal_live::ssh::{HostLine, SshOptions, clean, probe};
 use tribunal_live::{LiveCluster, SshCluster, SshPlatform};
 
@@ -125,12 +124,7 @@ fn options(machines: &Path) -> SshOptions {
     }
 }
 
-/// A running cluster and a client.
-struct Bench {
-    cluster: SshCluster,
-    directory: TempDir,
-    process: u32,
-}
+type Bench = toy::Bench<SshCluster>;
 
 fn prepare(machines: &Path) -> Bench {
     prepare_on(hosts(machines), machines)
@@ -142,7 +136,7 @@ fn prepare_on(hosts: Vec<HostLine>, machines: &Path) -> Bench {
     let run = directory.path().join("run");
     let platform = SshPlatform::new(hosts, options(machines));
     let cluster = LiveCluster::with_platform(platform, toy, 5, run, 7);
-    Bench { cluster, directory, process: 0 }
+    Bench::of(cluster, directory)
 }
 
 fn start_cluster(machines: &Path) -> Bench {
@@ -152,38 +146,9 @@ fn start_cluster(machines: &Path) -> Bench {
 }
 
 impl Bench {
-    fn next_event(&mut self) -> ClusterEvent {
-        let limit = self.cluster.now() + Duration::from_secs(20);
-        self.cluster.next(limit).unwrap().expect("an event should arrive")
-    }
-
-    fn call(&mut self, node: u16, call: Call, timeout: Duration) -> Outcome {
-        let process = ProcessId(self.process);
-        self.cluster.invoke(process, NodeId(node), call, timeout).unwrap();
-        match self.next_event() {
-            ClusterEvent::Completed { process: done, outcome } if done == process => {
-                self.process += u32::from(outcome.is_unknown());
-                outcome
-            }
-            other => panic!("{other:?}"),
-        }
-    }
-
-    fn write(&mut self, node: u16, value: i64) -> Outcome {
-        self.call(node, Call::Write { key: Key(0), value: Value(value) }, CALL_TIMEOUT)
-    }
-
     /// Returns whether a write to a node gets no answer. The client must be connected to that node already.
     fn write_times_out(&mut self, node: u16) -> bool {
         self.call(node, Call::Write { key: Key(0), value: Value(8) }, SHORT_TIMEOUT).is_unknown()
-    }
-
-    fn inject(&mut self, fault: Fault) -> Injection {
-        self.cluster.inject(fault.clone()).unwrap();
-        match self.next_event() {
-            ClusterEvent::Injected { fault: made, result } if made == fault => result,
-            other => panic!("{other:?}"),
-        }
     }
 
     fn stop(&mut self) {

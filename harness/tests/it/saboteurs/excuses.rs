@@ -8,18 +8,10 @@ const REPLAY: &str = "replay bug.tribunal --trust";
 const ANSWER: &str = r#"json.dumps({"number": self.numbers[key]})"#;
 const SYNC: &str = "os.fsync(self.log.fileno())";
 
-#[track_caller]
-fn change(project: &Project, file: &str, old: &str, new: &str) {
-    let text = project.read(file);
-    assert!(text.contains(old), "{file} lacks {old}");
-    project.write(file, &text.replace(old, new));
-}
-
 /// Lets two requests lose an update.
 fn plant_race(project: &Project) {
     let write = "        self.put(key, earlier";
-    change(
-        project,
+    project.replace(
         "service.py",
         write,
         &format!("        self.lock.release(); time.sleep(0.005); self.lock.acquire()\n{write}"),
@@ -30,7 +22,7 @@ fn plant_race(project: &Project) {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn a_generated_id_does_not_hide_the_numbers_in_a_text() {
     let project = project();
-    change(&project, "service.py", ANSWER, r#"f"<a id='x{key[::-1]}' number='{self.numbers[key]}'/>""#);
+    project.replace("service.py", ANSWER, r#"f"<a id='x{key[::-1]}' number='{self.numbers[key]}'/>""#);
     project.expect(0, &simulated(API));
 
     plant_race(&project);
@@ -41,13 +33,12 @@ fn a_generated_id_does_not_hide_the_numbers_in_a_text() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn a_write_whose_effect_is_masked_is_not_tested() {
     let project = project();
-    change(
-        &project,
+    project.replace(
         "service.toml",
         "[workloads.api]",
         "[workloads.api]\nsetup = ['PUT /numbers/{{ space }}/1']",
     );
-    change(&project, "service.py", ANSWER, r#"json.dumps({"tag": f"{self.numbers[key]}-{key[::-1]}"})"#);
+    project.replace("service.py", ANSWER, r#"json.dumps({"tag": f"{self.numbers[key]}-{key[::-1]}"})"#);
     plant_race(&project);
     assert!(project.expect(2, &simulated(API)).out.contains("has changed only fields that are masked"));
 }
@@ -57,13 +48,13 @@ fn a_write_whose_effect_is_masked_is_not_tested() {
 fn a_space_logs_in_again_if_its_session_ends_with_the_restart() {
     let project = project();
     let login = "setup = ['PUT /login/{{ space }}']\nheaders = { Token = '{{ token }}' }";
-    change(&project, "service.toml", "[workloads.api]", &format!("[workloads.api]\n{login}"));
+    project.replace("service.toml", "[workloads.api]", &format!("[workloads.api]\n{login}"));
     let sessions = r#"status, body = STORE.answer(self.command, self.path) if self.headers["Token"] == TOKEN else (302, "")
             if "login" in self.path:
                 status, body = 200, json.dumps({"token": TOKEN})"#;
-    change(&project, "service.py", "status, body = STORE.answer(self.command, self.path)", sessions);
-    change(&project, "service.py", "STORE = Store()", "STORE = Store()\nTOKEN = f'of-{time.time()}'");
-    change(&project, "service.py", r#"kind == "ledger""#, r#"kind == "login""#);
+    project.replace("service.py", "status, body = STORE.answer(self.command, self.path)", sessions);
+    project.replace("service.py", "STORE = Store()", "STORE = Store()\nTOKEN = f'of-{time.time()}'");
+    project.replace("service.py", r#"kind == "ledger""#, r#"kind == "login""#);
     assert!(project.expect(0, &simulated(API)).out.contains("survives kill"));
 
     project.write("sabotage", "forgets");
@@ -75,7 +66,7 @@ fn a_space_logs_in_again_if_its_session_ends_with_the_restart() {
 fn frequent_kills_leave_an_api_without_evidence() {
     let project = project();
     project.write("sabotage", "forgets");
-    change(&project, "service.toml", "300ms", "3s");
+    project.replace("service.toml", "300ms", "3s");
     let said = project
         .expect(2, &simulated("--workload api --time-limit 9s --nemesis kill --nemesis-interval 1s"))
         .out;
@@ -104,15 +95,14 @@ fn soak_a_race_is_fixed_only_while_its_field_is_compared() {
 fn soak_a_longer_timeout_is_no_fix() {
     let project = project();
     project.write("sabotage", "forgets");
-    change(
-        &project,
+    project.replace(
         "service.py",
         "if was_restarted or",
         "if was_restarted and time.time() - path.stat().st_mtime > 0.1 or",
     );
     shrink(&project, &format!("{RESTART} {REGISTER}"));
 
-    change(&project, "service.py", "st_mtime > 0.1", "st_mtime > 60");
+    project.replace("service.py", "st_mtime > 0.1", "st_mtime > 60");
     assert!(project.expect(1, REPLAY).out.contains("still there"));
     project.write("sabotage", "none");
     assert!(project.expect(0, REPLAY).out.contains("faults that last 70 s longer"));
@@ -143,8 +133,7 @@ fn soak_a_bug_is_fixed_only_if_its_test_passes() {
 #[ignore = "soak: shrinks a run"]
 fn soak_a_write_that_is_refused_or_does_nothing_is_no_fix() {
     let project = project();
-    change(
-        &project,
+    project.replace(
         "service.toml",
         "[workloads.api]",
         "[workloads.api]\nsetup = ['PUT /numbers/{{ space }}/1']",
@@ -168,15 +157,13 @@ fn soak_a_write_that_is_refused_or_does_nothing_is_no_fix() {
 fn old_data_of_an_api_is_read_after_the_new_writes() {
     let project = project();
     let overwrites = "if self.sabotage:\n            self.numbers[min(self.numbers)] = number\n        self.numbers[key] = number";
-    change(&project, "service.py", "self.numbers[key] = number", overwrites);
-    change(
-        &project,
+    project.replace("service.py", "self.numbers[key] = number", overwrites);
+    project.replace(
         "service.py",
         "min(self.numbers)",
         "min(name for name in self.numbers if name != 'first' and self.numbers[name] > number)",
     );
-    change(
-        &project,
+    project.replace(
         "service.py",
         "if self.sabotage:\n            self.numbers[",
         "if self.sabotage and number == 20000:\n            self.numbers[",
@@ -188,7 +175,7 @@ fn old_data_of_an_api_is_read_after_the_new_writes() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn a_key_that_can_never_be_written_is_noticed() {
     let project = project();
-    change(&project, "service.py", r#"== "read-only":"#, r#"== "read-only" and key not in self.numbers:"#);
+    project.replace("service.py", r#"== "read-only":"#, r#"== "read-only" and key not in self.numbers:"#);
     project.write("sabotage", "read-only");
     let said =
         project.expect(2, &simulated(&format!("{RESTART} {REGISTER} --ops-per-key 6 --late-answers 0s"))).out;
@@ -200,9 +187,9 @@ fn a_key_that_can_never_be_written_is_noticed() {
 fn each_node_must_serve_custom_operations_again() {
     let project = project();
     // Final reads would go through each node anyway.
-    change(&project, "service.toml", r#"final = ["show"]"#, "");
-    change(&project, "service.toml", r#", show = { weight = 0, account = "key" }"#, "");
-    change(&project, "service.toml", "show = { request", "# show = { request");
+    project.replace("service.toml", r#"final = ["show"]"#, "");
+    project.replace("service.toml", r#", show = { weight = 0, account = "key" }"#, "");
+    project.replace("service.toml", "show = { request", "# show = { request");
     let test = simulated(&format!("{RESTART} --nodes 2 --workload deposits --rate 30"));
     project.write("restart.json", r#"[["1500ms", "kill:n2"], ["2s", "repair:kill"]]"#);
     project.expect(0, &test);
@@ -226,7 +213,7 @@ fn soak_a_finding_excuses_only_under_its_fault_and_while_its_run_fails() {
             )
             .out
     };
-    change(&project, "service.py", SYNC, "pass  # unsynced");
+    project.replace("service.py", SYNC, "pass  # unsynced");
     sweep(1, "crash:lost");
     project.shell("cp $(ls store/sweep-*/smallest/*/2*/bug.tribunal | head -1) .");
     let accept = r#"sed -e 's/^reason.*/reason = "no sync"/' -e 's/^#* *run *=.*/run = "bug.tribunal"/'"#;
@@ -235,11 +222,11 @@ fn soak_a_finding_excuses_only_under_its_fault_and_while_its_run_fails() {
     sweep(0, "crash:lost");
 
     // The second bug shows only with more data than the stored run has.
-    change(&project, "service.py", "if was_restarted or", "if len(path.read_text().splitlines()) > 9 or");
+    project.replace("service.py", "if was_restarted or", "if len(path.read_text().splitlines()) > 9 or");
     project.write("sabotage", "forgets");
     sweep(1, "kill");
 
-    change(&project, "service.py", "pass  # unsynced", SYNC);
+    project.replace("service.py", "pass  # unsynced", SYNC);
     assert!(sweep(1, "crash:lost").contains("no sync: gone"));
     project.write("sabotage", "none");
     sweep(0, "crash:lost");

@@ -3,7 +3,6 @@
 use crate::CONTROLLER;
 use crate::toy::{
     Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
-    wait_until,
 };
 use cluster::{Cluster, ClusterEvent};
 use history::{
@@ -17,6 +16,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
+use tiers::wait_until;
 use tribunal_live::NetnsCluster;
 
 const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);

@@ -1,6 +1,5 @@
 //! Tests logins against a second sshd on the first host, with files that OpenSSH's own programs create.
 
-use crate::toy::wait_until;
 use crate::{AGENT, hosts, on, options, probe_error};
 use std::fs;
 use std::io::{Read, Write};
@@ -149,7 +148,7 @@ impl Keyring {
         let socket = directory.join("agent");
         let mut agent = Command::new("ssh-agent");
         let agent = agent.arg("-D").arg("-a").arg(&socket).stdout(Stdio::null()).spawn().unwrap();
-        wait_until(|| socket.exists());
+        tiers::wait_until(|| socket.exists());
         Keyring(agent, socket)
     }
 

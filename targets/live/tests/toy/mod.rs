@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -123,12 +123,6 @@ pub fn toy() -> PathBuf {
     toy
 }
 
-impl<C> Bench<C> {
-    pub fn of(cluster: C, directory: TempDir) -> Bench<C> {
-        Bench { cluster, directory, process: 0 }
-    }
-}
-
 impl<G: Platform + Default> Bench<LiveCluster<G>> {
     /// Starts a cluster of this many nodes in a temporary directory.
     pub fn start(nodes: u16) -> Bench<LiveCluster<G>> {
@@ -149,6 +143,12 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
         std::fs::write(directory.join("up"), "").unwrap();
         std::thread::sleep(Duration::from_secs(60));
         std::process::exit(1)
+    }
+}
+
+impl<C: Cluster> Bench<C> {
+    pub fn of(cluster: C, directory: TempDir) -> Bench<C> {
+        Bench { cluster, directory, process: 0 }
     }
 
     /// Waits for the next event of the cluster.
@@ -248,13 +248,4 @@ pub fn start(node: u16) -> Fault {
 
 pub fn cut(links: Vec<Link>) -> Fault {
     Fault::Cut { shape: "test".to_owned(), links }
-}
-
-/// Waits until `done` returns true, or fails after [`PATIENCE`].
-pub fn wait_until(mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !done() {
-        assert!(Instant::now() < deadline, "timed out");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }

@@ -8,7 +8,7 @@ use super::container::output_command;
 use super::published_ports;
 use crate::control::node_control::NodeControl;
 use crate::network::{Network, local_addresses};
-use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::platform::{ChildProcess, Hosts, PORTS, Placement};
 use crate::platforms::containers::control::ContainerControl;
 use crate::platforms::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
@@ -371,13 +371,6 @@ impl Hosts for ExternalContainers {
             *changes = ContainerChanges { limits, restart, ..ContainerChanges::default() };
         })?;
         Ok(Box::new(started))
-    }
-
-    /// The addresses of containers do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-        Ok(Endpoint { address: clients, proxy: None })
     }
 
     fn network(&self) -> &dyn Network {

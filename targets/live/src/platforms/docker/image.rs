@@ -22,34 +22,21 @@ const PROGRAM: &str = "/tribunal";
 /// # Errors
 /// If it is no program.
 pub fn program(named: Option<&Path>) -> Result<PathBuf, HarnessError> {
-    examined(named).map(|(path, _)| path)
-}
-
-/// Like [`program`], but refuses one that is linked dynamically.
-///
-/// # Errors
-/// If it needs shared libraries: how to build a static one.
-pub fn static_program(named: Option<&Path>) -> Result<PathBuf, HarnessError> {
-    match examined(named)? {
-        (path, true) => Ok(path),
-        (path, false) => Err(HarnessError::new(format!("use {} alone", path.display()), "it needs shared libraries")
-            .advise("RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile dist --target $(uname -m)-unknown-linux-gnu")),
-    }
-}
-
-/// Returns the path of the program, and whether it is static.
-fn examined(named: Option<&Path>) -> Result<(PathBuf, bool), HarnessError> {
     let path = match named {
-        Some(named) => Ok(named.to_owned()),
-        None => std::env::current_exe(),
+        Some(named) => named.to_owned(),
+        None => std::env::current_exe().map_err(|why| {
+            HarnessError::new("find this program's own file", why)
+                .advise("Name it with --static-binary FILE.")
+        })?,
     };
-    let path = path.map_err(|why| {
-        HarnessError::new("find this program's own file", why).advise("Name it with --static-binary FILE.")
-    })?;
-    let is_static = File::open(&path).and_then(is_static);
-    let is_static =
-        is_static.map_err(|why| HarnessError::new(format!("put {} into an image", path.display()), why))?;
-    Ok((path, is_static))
+    let examined = File::open(&path).and_then(is_static);
+    examined.map_err(|why| HarnessError::new(format!("put {} into an image", path.display()), why))?;
+    Ok(path)
+}
+
+/// Returns whether a file is a program that needs no shared libraries.
+pub fn is_static_program(path: &Path) -> bool {
+    File::open(path).and_then(is_static).unwrap_or(false)
 }
 
 /// Makes a container image available: pulls it if the engine does not have it. The engine shows its progress.
@@ -137,10 +124,8 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn any_program_is_accepted_unless_a_static_one_is_requested() {
-        assert!(program(None).is_ok());
-        let why = static_program(None).unwrap_err().to_string();
-        assert!(why.contains("shared libraries") && why.contains("crt-static"), "{why}");
+    fn any_program_is_accepted_but_no_other_file() {
+        assert!(!is_static_program(&program(None).unwrap()));
         let why = program(Some(Path::new("/etc/passwd"))).unwrap_err().to_string();
         assert!(why.contains("not a 64-bit Linux program"), "{why}");
         assert!(program(Some(Path::new("/no/such/file"))).is_err());

@@ -12,7 +12,7 @@
 use super::external::{self, ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
-use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform};
+use crate::platform::{ChildProcess, Hosts, PORTS, Placement, Platform};
 use crate::platforms::containers::control::ContainerControl;
 use crate::platforms::docker::{
     self, Attachment, Container, ContainerNetwork, ContainerProcess, DockerResources, Engine,
@@ -245,8 +245,8 @@ impl ContainerHosts {
     /// linked program is copied into the directory of the first node, because the engine may have a `/tmp` of
     /// its own.
     fn program_mounts(&self, node_directory: &Path) -> io::Result<Vec<(PathBuf, &'static str)>> {
-        if let Ok(program) = docker::image::static_program(Some(&self.program)) {
-            return Ok(vec![(std::path::absolute(program)?, PROGRAM)]);
+        if docker::image::is_static_program(&self.program) {
+            return Ok(vec![(std::path::absolute(&self.program)?, PROGRAM)]);
         }
 
         let mut kept = self.program_copy.lock();
@@ -331,14 +331,6 @@ impl Hosts for ContainerHosts {
             })
         });
         Ok(Box::new(started?))
-    }
-
-    /// The addresses of containers do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
-    /// Clients connect to the container directly, because its address is not reused.
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-        Ok(Endpoint { address: clients, proxy: None })
     }
 
     fn network(&self) -> &dyn Network {

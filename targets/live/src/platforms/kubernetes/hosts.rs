@@ -336,9 +336,6 @@ impl Hosts for PodHosts {
         Some(Addresses { peers: clients, clients, control })
     }
 
-    /// Kubernetes tells the nodes where their peers are.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
         let shown = self.shown.iter().find(|(_, address)| **address == at.ip()).map(|(node, _)| *node);
         let node = shown.or_else(|| self.node_at(at.ip())).ok_or(io::ErrorKind::NotFound)?;

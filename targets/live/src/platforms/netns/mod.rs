@@ -5,7 +5,7 @@
 
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform};
+use crate::platform::{ChildProcess, Hosts, PORTS, Placement, Platform};
 use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{Link, LinkFault, NodeId, Rng};
@@ -133,15 +133,6 @@ impl Hosts for NamespaceHosts {
 
     fn starts_children(&self) -> bool {
         true
-    }
-
-    /// The addresses of nodes do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
-    /// Clients connect to the node directly. Its address is not reused, and its kernel refuses connections
-    /// while it is down.
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-        Ok(Endpoint { address: clients, proxy: None })
     }
 
     fn network(&self) -> &dyn Network {

@@ -10,7 +10,7 @@ mod network;
 
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
-use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, Simulation};
+use crate::platform::{ChildProcess, Hosts, PORTS, Placement, Platform, Simulation};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
 use control::SimulatedControl;
 use history::{CrashPoint, End, FaultKind, NodeId, Rng, ServiceTraffic, Time};
@@ -130,13 +130,6 @@ impl Hosts for Machines {
 
     fn silence(&self, node: NodeId) -> Result<(), String> {
         Request::SetPower(node.0, false).send().map(drop)
-    }
-
-    /// The addresses of nodes do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-        Ok(Endpoint { address: clients, proxy: None })
     }
 
     fn network(&self) -> &dyn Network {

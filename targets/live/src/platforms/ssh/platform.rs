@@ -9,7 +9,7 @@ use super::{AgentProgram, HostLine, RemoteHost, SshOptions};
 use crate::control::node_control::NodeControl;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
+use crate::platform::{ChildProcess, Hosts, Placement, Platform};
 use crate::platforms::runtime;
 use agent::protocol::{self, Answer, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
@@ -305,14 +305,6 @@ impl Hosts for SshHosts {
             return Ok(());
         }
         block_in_place(|| self.host(node).request(Request::EndSilence)).map(drop)
-    }
-
-    /// The addresses of hosts do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
-    /// Clients connect to the node directly.
-    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-        Ok(Endpoint { address: clients, proxy: None })
     }
 
     fn network(&self) -> &dyn Network {

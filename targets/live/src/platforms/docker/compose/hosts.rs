@@ -223,9 +223,6 @@ impl Hosts for ComposeHosts {
         Ok(Box::new(started))
     }
 
-    /// The addresses of containers do not change.
-    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
-
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
         let service = self.services.iter().find(|(_, service)| service.has_address(at.ip()));
         let address = match (&self.mirror, service) {
