@@ -20,8 +20,8 @@ fn selection(args: &BenchArgs) -> Selection {
 
 /// Runs the benchmarks that `args` selects, and prints their table. Returns `Exit::Invalid` if a verdict was
 /// wrong, and `Exit::Unknown` if a checker reached none.
-pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
-    warn_without_effect(args, peer);
+pub fn bench(args: &BenchArgs) -> Exit {
+    warn_without_effect(args);
     let ended = match (args.what, &args.measure) {
         (BenchTarget::Protocols, _) => of_protocols(&selection(args), args.json),
         (BenchTarget::Clients, _) => match args.answer {
@@ -29,7 +29,7 @@ pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
             None => of_clients(&selection(args), args.json),
         },
         (BenchTarget::Checkers, Some(row)) => measure_here(row, args),
-        (BenchTarget::Checkers, None) => of_checkers(&selection(args), args, peer),
+        (BenchTarget::Checkers, None) => of_checkers(&selection(args), args, args.peer.as_deref()),
     };
     ended.unwrap_or_else(|Failure { error, exit }| terminal::fail(&error, exit))
 }
@@ -43,7 +43,7 @@ fn answer_clients(address: SocketAddr) -> BenchResult {
 }
 
 /// Warns of options that these benchmarks ignore.
-fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
+fn warn_without_effect(args: &BenchArgs) {
     let checkers = args.what == BenchTarget::Checkers;
     let protocols = args.what == BenchTarget::Protocols;
     // A value from the environment does not count, because the variable may be set for all benchmarks.
@@ -51,7 +51,7 @@ fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
     for (ignored, flag) in [
         (args.quick && protocols, "--quick"),
         (args.large && !checkers, "--large"),
-        (peer.is_some() && !checkers, "--peer"),
+        (args.peer.is_some() && !checkers, "--peer"),
         (corpus != std::env::var_os(CORPUS_VARIABLE) && !checkers, "--histories"),
     ] {
         if ignored {

@@ -10,7 +10,6 @@
 //! The result is printed as text or JSON. `--explain` also writes an explanation, a page and plots.
 
 use crate::cli::args::CheckArgs;
-use crate::cli::args::mapping::MappingArgs;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal::escape;
 use crate::cli::terminal::progress::ReadProgress;
@@ -43,10 +42,10 @@ use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit
 /// codes.
-pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
+pub fn check(args: &CheckArgs) -> Exit {
     terminal::start_logging();
-    let args = &match mapping.read() {
-        Ok(mapping) => Arguments { args, mapping, trusted },
+    let args = &match args.mapping.read() {
+        Ok(mapping) => Arguments { args, mapping },
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
     if let Err(error) = refuse_without_effect(args) {
@@ -103,8 +102,6 @@ fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<Progress>>) 
 struct Arguments<'a> {
     args: &'a CheckArgs,
     mapping: Mapping,
-    /// Whether `--trust` was given.
-    trusted: bool,
 }
 
 impl Arguments<'_> {
@@ -227,8 +224,7 @@ fn check_run(
         let analysis = match (&source.run, test) {
             (Some(run), Some(test)) => {
                 let budget = Budget::new(time, bytes);
-                let custom =
-                    checks_again::reports(run, test, &history, &budget, args.trusted, terminal::warn);
+                let custom = checks_again::reports(run, test, &history, &budget, args.trust, terminal::warn);
                 // The checkers of the workload get the whole time again.
                 rules::analyze_with(custom, run, test, spec, &history, &Budget::new(time, bytes))
             }
@@ -301,7 +297,7 @@ fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Optio
             words.extend([flag.to_owned(), value.clone()]);
         }
     }
-    if args.trusted {
+    if args.trust {
         words.push("--trust".to_owned());
     }
     Some(words)

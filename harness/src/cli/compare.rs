@@ -16,11 +16,11 @@ use serde_json::json;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-fn options(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>) -> CompareOptions {
+fn options(args: &CompareArgs) -> CompareOptions {
     CompareOptions {
         systems: args.systems.clone(),
-        scenarios,
-        axis,
+        scenarios: args.scenarios.clone(),
+        axis: args.axis.clone(),
         runs: args.runs,
         test_options: args.options.clone(),
         store: args.store.clone(),
@@ -28,10 +28,10 @@ fn options(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>) -> 
 }
 
 /// Tests each system several times, and prints and stores the measurements. The comparison fails only if a
-/// value or a verdict is worse than in the earlier comparison that `--baseline` names. `jobs` is `--jobs`.
-pub fn compare(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>, jobs: Option<u16>) -> Exit {
+/// value or a verdict is worse than in the earlier comparison that `--baseline` names.
+pub fn compare(args: &CompareArgs) -> Exit {
     terminal::start_logging();
-    let (plan, baseline) = match prepare(args, options(args, scenarios, axis)) {
+    let (plan, baseline) = match prepare(args, options(args)) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -40,7 +40,7 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>, axis: Option<String>,
         Ok(folder) => folder,
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    let exit = run(plan, baseline.as_ref(), &folder, jobs);
+    let exit = run(plan, baseline.as_ref(), &folder, args.jobs);
     folder.remove_if_empty();
     exit
 }

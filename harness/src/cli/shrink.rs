@@ -249,6 +249,7 @@ mod tests {
             store: store.to_owned(),
             trust: false,
             target: Default::default(),
+            output: Default::default(),
         };
         let recorded = open_run(&args.run, false).unwrap();
         (search(&args, &recorded).unwrap(), recorded)

@@ -571,9 +571,9 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::sweep_plan::{self, PlanOptions};
     use merge::Merged;
-    use runner::run::Silent;
+    use runner::run::{Silent, Test};
+    use runner::spec::Target;
     use serde_json::json;
 
     /// Returns the plan of one part of a sweep over four seeds.
@@ -594,7 +594,7 @@ mod tests {
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
         };
         let left = || {
-            let sweep = sweep_plan::open(directory.clone(), &plan(0, 1)).unwrap();
+            let sweep = Sweep::open(directory.clone(), &plan(0, 1), Specs::new(), Specs::new()).unwrap();
             sweep.left.into_iter().map(|test| test.number).collect::<Vec<_>>()
         };
         add(0, "valid");
@@ -613,16 +613,12 @@ mod tests {
     #[test]
     fn an_anomaly_that_a_test_had_shown_before_a_signal_is_kept() {
         let store = tempfile::tempdir().unwrap();
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
-        let options = PlanOptions {
-            seeds: "8-8".to_owned(),
-            systems: words("raft"),
-            bugs: words("reads-without-quorum"),
-            test_options: words("--time-limit 60s --nemesis-interval 1s"),
-            ..PlanOptions::default()
-        };
-        let plan = sweep_plan::new_plan(&options).unwrap();
-        let sweep = sweep_plan::open(directory::create(store.path(), &plan).unwrap(), &plan).unwrap();
+        let stale = Test::new("raft").on(Target::sim()).nemesis("none").time_limit(Duration::from_secs(3));
+        let stale = TestSpec { bug: Some("stale-local-reads".to_owned()), ..stale.spec };
+        let plan = plan(0, 1);
+        let specs = plan.combinations().zip([Ok(stale)]).collect();
+        let directory = directory::create(store.path(), &plan).unwrap();
+        let sweep = Sweep::open(directory, &plan, specs, Specs::new()).unwrap();
 
         // The signal arrives when the simulation has ended.
         let NumberedTest { number, words: test } = sweep.left[0].clone();

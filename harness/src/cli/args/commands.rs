@@ -1,7 +1,6 @@
 //! The commands of the program, each with all its options. Only [`parse`] reads a command line.
 
 use super::maelstrom::MaelstromArgs;
-use super::mapping::MappingArgs;
 use super::targets::InfrastructureArgs;
 use super::{
     BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, MergeArgs, ReplayArgs,
@@ -31,27 +30,9 @@ pub enum Command {
     #[command(alias = "run")]
     Test(Box<TestArgs>),
     /// Check recorded runs and histories
-    Check {
-        #[command(flatten)]
-        args: CheckArgs,
-        #[command(flatten)]
-        mapping: MappingArgs,
-        /// Run the checks that the definition of a downloaded or copied run names
-        #[arg(long)]
-        trust: bool,
-    },
+    Check(CheckArgs),
     /// Measure the speed of checkers or protocols
-    Bench {
-        #[command(flatten)]
-        args: BenchArgs,
-        /// Also measure this program, another checker, on the generated histories of registers.
-        ///
-        /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict"
-        /// (valid, invalid or unknown), the "seconds" that it took to check the parsed history, and its peak
-        /// "memory" in bytes.
-        #[arg(long, value_name = "PROGRAM")]
-        peer: Option<PathBuf>,
-    },
+    Bench(BenchArgs),
     /// List systems, workloads, faults, targets, planted bugs, models and classic scenarios
     List {
         /// What to list [default: everything]
@@ -62,31 +43,16 @@ pub enum Command {
     },
     /// Show which faults each target can inject here, and how to enable the others. With a definition: start
     /// its cluster and execute the operations of each workload
-    Doctor {
-        #[command(flatten)]
-        args: DoctorArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Doctor(DoctorArgs),
     /// Write an example of a system with its definition and its client, to replace by your own
     #[command(mut_arg("directory", optional_with_source))]
     Init(InitArgs),
     /// Print the definition of a system, or a classic scenario
     Show(ShowArgs),
     /// Repeat a recorded run: exactly on sim and vm, with the same operations and faults elsewhere
-    Replay {
-        #[command(flatten)]
-        args: ReplayArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Replay(ReplayArgs),
     /// Find the smallest run that still shows the anomaly of a recorded one
-    Shrink {
-        #[command(flatten)]
-        args: ShrinkArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Shrink(ShrinkArgs),
     /// Run many tests: seeds, systems, workloads and planted bugs in all combinations. The options of
     /// `tribunal test`, such as --on and --nemesis, apply to every run
     Sweep(SweepArgs),
@@ -104,42 +70,11 @@ pub enum Command {
     },
     /// Compare systems under the same operations and faults. The options of `tribunal test`, such as --on and
     /// --nemesis, apply to every run
-    Compare {
-        #[command(flatten)]
-        args: CompareArgs,
-        /// Failure scenarios to run: names such as leader-crash, .scenario files, plans, random for a mix of
-        /// faults, or all [default: all for the built-in protocols, unless options choose faults; otherwise
-        /// random]
-        #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
-        scenarios: Vec<String>,
-        /// Plot the results against the values of an option or a setting, such as nodes=3,5,7 or
-        /// rate=100..800 (then the default scenario is no-fault)
-        #[arg(long, value_name = "NAME=VALUES")]
-        axis: Option<String>,
-        /// Number of runs at the same time [default: one per CPU for simulated built-in protocols, else 1]
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
-        jobs: Option<u16>,
-        #[command(flatten)]
-        output: Output,
-    },
+    Compare(CompareArgs),
     /// Combine the results of the shards of a sweep or a search
-    Merge {
-        #[command(flatten)]
-        args: MergeArgs,
-        #[command(flatten)]
-        known: super::KnownArgs,
-        #[command(flatten)]
-        corpus: CorpusArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Merge(MergeArgs),
     /// List recorded runs with their verdicts and sizes, and delete old ones
-    Runs {
-        #[command(flatten)]
-        args: RunsArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Runs(RunsArgs),
     /// Show all runs as web pages, also those in progress
     Serve(ServeArgs),
     /// Remove what killed runs left behind: mounts, containers, networks, images and files on hosts.
@@ -188,12 +123,7 @@ pub enum Command {
         pairs: bool,
     },
     /// Inject faults into the cluster of `tribunal up`, or repair them
-    Fault {
-        #[command(flatten)]
-        args: FaultArgs,
-        #[command(flatten)]
-        output: Output,
-    },
+    Fault(FaultArgs),
     /// Run the command line of Maelstrom, as does a link of that name
     Maelstrom {
         #[command(subcommand)]
@@ -228,14 +158,14 @@ impl Command {
             Command::Test(args) | Command::Up(args) | Command::Steps { args, .. } => args.output.json,
             Command::Sweep(args) | Command::Search { args, .. } => args.output.json,
             Command::List { output, .. }
-            | Command::Doctor { output, .. }
-            | Command::Replay { output, .. }
-            | Command::Shrink { output, .. }
-            | Command::Compare { output, .. }
-            | Command::Merge { output, .. }
-            | Command::Runs { output, .. }
             | Command::Clean { output, .. }
-            | Command::Fault { output, .. }
+            | Command::Doctor(DoctorArgs { output, .. })
+            | Command::Replay(ReplayArgs { output, .. })
+            | Command::Shrink(ShrinkArgs { output, .. })
+            | Command::Compare(CompareArgs { output, .. })
+            | Command::Merge(MergeArgs { output, .. })
+            | Command::Runs(RunsArgs { output, .. })
+            | Command::Fault(FaultArgs { output, .. })
             | Command::Maelstrom { command: MaelstromCommand::Test { output, .. } } => output.json,
             _ => false,
         }
@@ -385,9 +315,9 @@ mod tests {
     #[test]
     fn trust_is_given_only_by_its_option() {
         let is_trusted = |line: &str| match parsed(line) {
-            Command::Check { trust, .. } => trust,
-            Command::Replay { args, .. } => args.trust,
-            Command::Shrink { args, .. } => args.trust,
+            Command::Check(args) => args.trust,
+            Command::Replay(args) => args.trust,
+            Command::Shrink(args) => args.trust,
             Command::Sweep(args) => args.trust,
             other => panic!("{other:?}"),
         };

@@ -5,7 +5,7 @@ use formats::{Mapping, read_text};
 use std::path::PathBuf;
 
 // A doc comment here would replace the description of `check` in its help.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub struct MappingArgs {
     /// Say which field and which function means what, such as process=ClientId,function.Fetch=read (see
     /// docs/reference/mapping.md) [default: guessed from the whole file]

@@ -17,13 +17,15 @@ pub mod without_effect;
 
 pub use commands::{Command, command};
 pub use of_runs::{
-    CompareArgs, CorpusArgs, KnownArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs,
+    CompareArgs, CorpusArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs,
 };
 pub use targets::{EngineArgs, TargetName};
 pub use test::TestArgs;
 
 use clap::ValueEnum;
 use clap::builder::{OsStringValueParser, TypedValueParser};
+use commands::Output;
+use mapping::MappingArgs;
 use runner::run::by_hand;
 use runner::spec::STORE;
 use std::net::SocketAddr;
@@ -91,6 +93,11 @@ pub struct CheckArgs {
     /// Print the result of each file as one line of JSON
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub mapping: MappingArgs,
+    /// Run the checks that the definition of a downloaded or copied run names
+    #[arg(long)]
+    pub trust: bool,
 }
 
 /// The value of `--format`: the format of a history file, or `None` to detect it from the file.
@@ -158,6 +165,13 @@ pub struct BenchArgs {
     /// Answer clients at this address (started by `bench clients`)
     #[arg(long, hide = true)]
     pub answer: Option<SocketAddr>,
+    /// Also measure this program, another checker, on the generated histories of registers.
+    ///
+    /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict"
+    /// (valid, invalid or unknown), the "seconds" that it took to check the parsed history, and its peak
+    /// "memory" in bytes.
+    #[arg(long, value_name = "PROGRAM")]
+    pub peer: Option<PathBuf>,
 }
 
 /// What `tribunal bench` can measure.
@@ -200,6 +214,8 @@ pub struct DoctorArgs {
     /// Number of hosts to use as nodes; the others are spares [default: all]
     #[arg(long)]
     pub nodes: Option<u16>,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 /// Arguments of `tribunal fault`.
@@ -217,6 +233,8 @@ pub struct FaultArgs {
     /// Directory for run directories
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 /// Arguments of `tribunal init`.

@@ -34,6 +34,20 @@ pub struct CompareArgs {
     /// Options of `tribunal test` for every run. Users can also write them before the `--`.
     #[arg(last = true, value_name = "OPTIONS", hide = true)]
     pub options: Vec<String>,
+    /// Failure scenarios to run: names such as leader-crash, .scenario files, plans, random for a mix of
+    /// faults, or all [default: all for the built-in protocols, unless options choose faults; otherwise
+    /// random]
+    #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
+    pub scenarios: Vec<String>,
+    /// Plot the results against the values of an option or a setting, such as nodes=3,5,7 or
+    /// rate=100..800 (then the default scenario is no-fault)
+    #[arg(long, value_name = "NAME=VALUES")]
+    pub axis: Option<String>,
+    /// Number of runs at the same time [default: one per CPU for simulated built-in protocols, else 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub jobs: Option<u16>,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 /// Arguments of `tribunal replay`.
@@ -95,6 +109,8 @@ pub struct ReplayArgs {
     pub no_bug: bool,
     #[command(flatten)]
     pub target: OtherTarget,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 // The option `--on` of the commands that repeat a run.
@@ -140,6 +156,8 @@ pub struct ShrinkArgs {
     pub trust: bool,
     #[command(flatten)]
     pub target: OtherTarget,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 /// Arguments of `tribunal sweep`.
@@ -285,6 +303,12 @@ pub struct MergeArgs {
     /// Directories that `tribunal sweep --shard` created, one for each part
     #[arg(required = true, value_name = "DIR")]
     pub sweeps: Vec<PathBuf>,
+    #[command(flatten)]
+    pub known: KnownArgs,
+    #[command(flatten)]
+    pub search: CorpusArgs,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 /// Arguments of `tribunal serve`.
@@ -328,6 +352,8 @@ pub struct RunsArgs {
     /// Directory of all runs
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 fn verdict(text: &str) -> Result<Verdict, String> {
