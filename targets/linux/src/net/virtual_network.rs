@@ -36,11 +36,6 @@ const IPV4_PREFIX: u8 = 16;
 const IPV6_PREFIX: u8 = 64;
 /// With more machines, a machine would get the hub's address.
 const MAX_MACHINES: usize = 1000;
-/// The port to which probes are sent; no program listens to it (RFC 863).
-const DISCARD: u16 = 9;
-/// How many datagrams show a fault that affects only some frames, even if the system is idle: a loss of 10 %
-/// remains invisible in one case of a thousand.
-const PROBES: usize = 64;
 
 /// A network of machines, which are network namespaces, on one bridge. Each link between them can be cut and
 /// impaired. When this is dropped, or the process ends, the kernel removes everything.
@@ -52,7 +47,7 @@ pub struct VirtualNetwork {
     impairer: Option<FrameImpairer>,
     seed: u64,
     cut: BTreeSet<MachinePair>,
-    impaired: BTreeMap<MachinePair, Impairment>,
+    impaired: BTreeSet<MachinePair>,
     /// Counts of earlier cuts: the kernel deletes the counters when a cut is repaired.
     repaired: BTreeMap<MachinePair, FrameCounts>,
 }
@@ -69,7 +64,7 @@ pub struct Machine {
     /// The interface index of the machine's port on the bridge.
     port: u32,
     mac: Mac,
-    /// A socket inside the machine, from which probes are sent.
+    /// A socket inside the machine, whose datagrams show that its link is up.
     probe: UdpSocket,
 }
 
@@ -110,7 +105,7 @@ impl VirtualNetwork {
             impairer: None,
             seed,
             cut: BTreeSet::new(),
-            impaired: BTreeMap::new(),
+            impaired: BTreeSet::new(),
             repaired: BTreeMap::new(),
         };
         let pairs = network.port_pairs(&network.pairs());
@@ -214,19 +209,6 @@ impl VirtualNetwork {
         }
     }
 
-    /// Sends a datagram that no program receives over each of these links, so that even an idle link shows
-    /// the effect of a fault; more than one if the fault affects only some frames.
-    pub fn probe(&self, pairs: &[MachinePair]) {
-        for (from, to) in pairs {
-            let affects_only_some = self.impaired.get(&(*from, *to)).is_some_and(spares_some);
-            for _ in 0..if affects_only_some { PROBES.div_ceil(pairs.len()) } else { 1 } {
-                // The counters show whether it was sent and what happened to it.
-                let _unsent =
-                    self.machines[*from].probe.send_to(b"probe", (self.machines[*to].ipv4, DISCARD));
-            }
-        }
-    }
-
     fn mark_cut(&mut self, pairs: &[MachinePair], cut: bool) {
         for pair in pairs {
             if cut {
@@ -253,7 +235,7 @@ impl VirtualNetwork {
             self.impairer = Some(within(&self.hub, || start_impairer(&ports))?);
         }
         self.filter.insert(PortPairSet::Detour, &self.port_pairs(pairs))?;
-        self.impaired.extend(pairs.iter().map(|pair| (*pair, impairment)));
+        self.impaired.extend(pairs);
         let cut = &self.cut;
         let seed = self.seed;
         if let Some(impairer) = &self.impairer {
@@ -269,7 +251,7 @@ impl VirtualNetwork {
 
     fn stop_impairing(&mut self, pairs: &[MachinePair]) -> Result<(), NetError> {
         let old: Vec<MachinePair> =
-            pairs.iter().copied().filter(|pair| self.impaired.contains_key(pair)).collect();
+            pairs.iter().copied().filter(|pair| self.impaired.contains(pair)).collect();
         let Some(impairer) = &self.impairer else { return Ok(()) };
         let did: Vec<FrameCounts> = impairer.change(|traffic, sockets| {
             let mut all = Vec::new();
@@ -287,7 +269,7 @@ impl VirtualNetwork {
         }
         // If this fails, the kernel still drops the frames. So the links stay listed, for the next attempt.
         self.filter.remove(PortPairSet::Detour, &pairs)?;
-        self.impaired.retain(|pair, _| !old.contains(pair));
+        self.impaired.retain(|pair| !old.contains(pair));
         if self.impaired.is_empty() {
             self.impairer = None;
         }
@@ -399,12 +381,6 @@ fn await_links(machines: &[Machine]) -> std::io::Result<()> {
 fn effective(did: FrameCounts, withheld: Option<Traffic>) -> FrameCounts {
     // Counters never decrease, so neither does this.
     if withheld.unwrap_or_default().packets > 0 { did } else { FrameCounts::default() }
-}
-
-/// Returns whether this impairment may leave a frame unchanged.
-fn spares_some(impairment: &Impairment) -> bool {
-    let always = impairment.hold || impairment.bytes_per_second > 0 || !impairment.delay.is_zero();
-    !always && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0.0
 }
 
 /// Runs an action in another network namespace; an error there and a failure to enter become the same kind of

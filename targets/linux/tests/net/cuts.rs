@@ -40,7 +40,7 @@ pub fn a_cut_counts() {
     let before = wires.network.counts(&pairs).unwrap();
     wires.network.cut(&pairs).unwrap();
     assert!(wires.send_many((0, 1), 50).is_empty());
-    wires.network.probe(&[(2, 0)]);
+    assert!(wires.send_many((2, 0), 1).is_empty());
     let during = wires.network.counts(&pairs).unwrap();
     // The kernel may send ARP requests or neighbour solicitations now and then.
     assert!((50..60).contains(&during[0].dropped), "{during:?}");
