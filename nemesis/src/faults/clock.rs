@@ -52,11 +52,23 @@ pub const TIMES: Parameter = super::TIMES.of(&["strobe"]);
 /// The rate of a correct clock, in parts per million.
 pub const CORRECT_RATE: i64 = 1_000_000;
 
+/// Returns the given variant, or else the one that has exactly the given parameters. The name is empty if
+/// there are none either.
+fn meant_variant(intent: &Intent) -> &'static str {
+    match (intent.variant, intent.parameters.get(&BY), intent.parameters.get(&RATE)) {
+        (Some(given), _, _) => given.name,
+        (None, Some(_), Some(_)) => "skew",
+        (None, Some(_), None) => "jump",
+        (None, None, Some(_)) => "drift",
+        (None, None, None) => "",
+    }
+}
+
 fn check(intent: &Intent) -> Result<(), String> {
     let has_no_jump = intent.parameters.range(&BY) == Some(NumberRange::new(0, 0));
     let has_correct_rate =
         intent.parameters.range(&RATE) == Some(NumberRange::new(CORRECT_RATE, CORRECT_RATE));
-    match intent.variant_name() {
+    match meant_variant(intent) {
         "jump" | "strobe" if has_no_jump => Err("a jump of 0ms changes no clock".to_owned()),
         "drift" if has_correct_rate => {
             Err("1 is no rate of a wrong clock: use another, such as 0.2 or 5".to_owned())
@@ -79,8 +91,7 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let usual = if rng.coin(0.5) { rng.between(800_000, 950_000) } else { rng.between(1_050_000, 1_250_000) };
     let rate_ppm = draw.given(&RATE, rng).unwrap_or(usual.cast_signed());
 
-    // An empty name means that the user has left the variant open.
-    let variant = match draw.given.variant_name() {
+    let variant = match meant_variant(draw.given) {
         "" => ["jump", "drift", "skew", "strobe"][rng.below(if draw.may_repeat { 4 } else { 3 }) as usize],
         given => given,
     };

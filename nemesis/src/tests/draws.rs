@@ -108,9 +108,58 @@ fn fixed_parameters_are_kept() {
     for _ in 0..100 {
         let fault = clock.draw(true, LONG, &mut rng).record(Vec::new());
         let Fault::Skew { jump_ms, rate_ppm, .. } = fault else { panic!("{fault}") };
-        assert!((-7..=-5).contains(&jump_ms) || jump_ms == 0, "{jump_ms}");
-        assert!(rate_ppm == 999 || rate_ppm == 1_000_000, "{rate_ppm}");
+        assert!((-7..=-5).contains(&jump_ms), "{jump_ms}");
+        assert_eq!(rate_ppm, 999);
         assert_eq!(kill.draw(true, LONG, &mut rng), kill.intent);
+    }
+}
+
+#[test]
+fn the_parameters_of_a_clock_imply_its_variant() {
+    for (text, drawn) in [
+        ("clock:rate=0.5:primaries", "clock:drift=0.5:primaries"),
+        ("clock:by=-2s:primaries", "clock:jump=-2000ms:primaries"),
+        ("clock:by=2s:rate=0.5:primaries", "clock:skew:primaries:by=2000ms:rate=0.5"),
+    ] {
+        assert_eq!(varieties(text, 50, LONG), BTreeSet::from([drawn.to_owned()]));
+    }
+}
+
+#[test]
+fn a_saved_plan_keeps_each_parameter_of_a_typed_step() {
+    for kind in FaultKind::built_in() {
+        for parameter in describe(kind).parameters {
+            let value = match parameter.unit {
+                Unit::Count => "300",
+                Unit::Milliseconds => "7ms",
+                Unit::Permille => "3%",
+                Unit::Rate => "0.5",
+                Unit::Kibibytes => "3KiB",
+                Unit::Flag => "true",
+                Unit::Message => "append",
+                Unit::File => "data/wal",
+                Unit::Text if parameter.name == "grpc" => "aborted",
+                Unit::Text if parameter.name == "headers" => "Retry-After=2",
+                Unit::Text => "/a",
+                Unit::Links => "clients/leader",
+            };
+            for variant in parameter.variants {
+                // A kind of messages alone is no fault.
+                if parameter.unit == Unit::Message && variant.is_empty() {
+                    continue;
+                }
+                let text = format!("{kind}:{variant}:{}={value}", parameter.name).replace("::", ":");
+                let typed = intent(&text);
+                for seed in 0..10 {
+                    let step = format!("[[1, {text:?}]]");
+                    let plan = Plan::read(&step, &Registry::default(), 5, Rng::new(seed)).unwrap();
+                    let saved = Plan::read_stored(&plan.to_json()).unwrap();
+                    assert_eq!(saved, plan, "{text}");
+                    let kept = saved.0[0].action.intent().unwrap().parameters.get(parameter);
+                    assert!(kept.is_some() && kept == typed.parameters.get(parameter), "{text}: {kept:?}");
+                }
+            }
+        }
     }
 }
 
