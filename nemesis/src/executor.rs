@@ -5,8 +5,8 @@
 //!
 //! - Without a trigger, its nodes are chosen and its fault is returned at once.
 //! - With a trigger such as a new leader or a message, it waits until a later view shows that event.
-//! - With a *place*, a point in the code of a node, it becomes a *strike* (`strike.rs`). The harness calls
-//!   `Executor::strike` when a thread has reached the place.
+//! - With a *place*, a point in the code of a node, it becomes a *strike* (`strike.rs`). It hits when
+//!   a view shows its message, or when the harness reports with `Executor::hit` that a thread has reached it.
 //!
 //! A step can expand to a *series* of timed faults, such as a crash loop. A repair cancels the waiting steps
 //! and the rest of the series of its kind.
@@ -16,9 +16,10 @@ use crate::description::{Effect, Series};
 use crate::faults::describe;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
-use crate::strike::Strike;
+use crate::strike::{Strike, WaitingStrike, take_hit};
 use crate::{ResolveContext, Selector};
-use history::{Fault, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Time, Trigger};
+use cluster::ClusterView;
+use history::{Fault, FaultKind, MessageKind, NodeId, PLACES_OF_ROLES, PlaceTrigger, Rng, Time, Trigger};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -37,7 +38,16 @@ pub struct Executor {
     /// strikes, ascending by time.
     series: Vec<(Time, Fault)>,
     /// The steps that are due and wait for a place.
-    at_places: Vec<Strike>,
+    at_places: Vec<WaitingStrike>,
+    /// The strikes of `--strike` that have not hit. Unlike steps, they are neither postponed nor cancelled by
+    /// a repair.
+    given: Vec<WaitingStrike>,
+    /// Whether one of `at_places` waited for a message after the last view.
+    awaits_role: bool,
+    /// The strikes that have hit since the last view, each with its node.
+    hits: Vec<(Strike, NodeId)>,
+    /// The texts of all strikes that have hit at a message.
+    hit_at_messages: Vec<String>,
     /// The strikes that have hit, ascending by the time of their faults.
     struck: Vec<Struck>,
     /// The kinds of faults that were injected, and not repaired since.
@@ -56,22 +66,13 @@ struct Struck {
     node: NodeId,
 }
 
-/// The state of a cluster as the harness currently observes it, from which the nodes to affect are chosen.
+/// What the harness currently observes of a cluster, from which the nodes to affect are chosen.
 #[derive(Debug, Clone)]
-pub struct ClusterView {
+pub struct Snapshot {
     /// The time of the observation.
     pub now: Time,
-    /// The current members of the cluster.
-    pub nodes: Vec<NodeId>,
-    /// Nodes outside the cluster that can join it, in order of preference.
-    pub spares: Vec<NodeId>,
-    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a
-    /// new one.
-    pub primaries: Vec<NodeId>,
-    /// Nodes that run and accept requests.
-    pub serving: Vec<NodeId>,
-    /// Nodes that have lost their state in a restart and do not have it back yet.
-    pub recovering: Vec<NodeId>,
+    /// The state of the nodes.
+    pub cluster: ClusterView,
     /// The awaited messages that have just arrived, each with its receiver.
     pub received: Vec<(MessageKind, NodeId)>,
 }
@@ -87,12 +88,19 @@ pub enum Due {
     Skip(Fault, String),
 }
 
-impl ClusterView {
+impl Snapshot {
+    /// Returns the place that a node reaches by receiving a message, such as `leader:append`.
+    pub fn place_of(&self, message: MessageKind, node: NodeId) -> String {
+        let [of_leader, of_follower] = PLACES_OF_ROLES;
+        let role = if self.cluster.primaries.contains(&node) { of_leader } else { of_follower };
+        format!("{role}:{message}")
+    }
+
     /// Returns the nodes at which this event has happened and still holds: the leaders, or the running nodes.
     fn nodes_for(&self, trigger: Trigger) -> &[NodeId] {
         match trigger {
-            Trigger::NewLeader => &self.primaries,
-            Trigger::Started => &self.serving,
+            Trigger::NewLeader => &self.cluster.primaries,
+            Trigger::Started => &self.cluster.serving,
             // These are no states.
             Trigger::Message(_) | Trigger::Log(_) | Trigger::Call(_) | Trigger::Place(_) => &[],
         }
@@ -106,9 +114,9 @@ impl ClusterView {
             return Ok(());
         };
 
-        let others = self.recovering.iter().filter(|node| !nodes.contains(node));
+        let others = self.cluster.recovering.iter().filter(|node| !nodes.contains(node));
         let others = others.collect::<Vec<_>>();
-        let minority = self.nodes.len().saturating_sub(1) / 2;
+        let minority = self.cluster.nodes.len().saturating_sub(1) / 2;
         match others.first() {
             Some(other) if nodes.len() <= minority && nodes.len() + others.len() > minority => {
                 Err(format!("{other} has not recovered its state yet"))
@@ -140,12 +148,21 @@ impl Executor {
             waiting: Vec::new(),
             series: Vec::new(),
             at_places: Vec::new(),
+            given: Vec::new(),
+            awaits_role: false,
+            hits: Vec::new(),
+            hit_at_messages: Vec::new(),
             struck: Vec::new(),
             in_force: BTreeSet::new(),
             corrupted: CorruptedLogs::default(),
             rng,
             begin,
         }
+    }
+
+    /// Sets the strikes that wait besides the steps of the plan.
+    pub fn set_strikes(&mut self, strikes: Vec<Strike>) {
+        self.given = strikes.into_iter().map(WaitingStrike::new).collect();
     }
 
     /// Returns the time from which the times of the plan count.
@@ -206,20 +223,55 @@ impl Executor {
         !self.waiting.is_empty()
     }
 
+    /// Returns whether [`Executor::due_actions`] must be called although no step is due.
+    pub fn is_watching(&self) -> bool {
+        !self.waiting.is_empty() || self.awaits_role || !self.given.is_empty() || !self.hits.is_empty()
+    }
+
     /// Returns the kinds of messages for which faults wait.
-    pub fn awaited_messages(&self) -> Vec<MessageKind> {
-        self.waiting.iter().filter_map(|(step, _)| step.when?.reported_as()).collect()
+    pub fn awaited_messages(&self, now: Time) -> Vec<MessageKind> {
+        let of_steps = self.waiting.iter().filter_map(|(step, _)| step.when?.reported_as());
+        let strikes = self.given.iter().chain(&self.at_places);
+        let of_strikes = strikes.filter_map(|waiting| waiting.message(now.since(self.begin)));
+        of_steps.chain(of_strikes).collect()
     }
 
     /// Returns the steps that wait for places.
-    pub fn awaited_places(&self) -> &[Strike] {
-        &self.at_places
+    pub fn awaited_places(&self) -> impl Iterator<Item = &Strike> {
+        self.at_places.iter().map(|waiting| &waiting.strike)
     }
 
-    /// Records that a thread of `node` has reached the place of a strike, and schedules the fault. The strike
-    /// need not be one of [`Executor::awaited_places`].
-    pub fn strike(&mut self, strike: &Strike, node: NodeId, now: Time) {
-        self.at_places.retain(|waiting| waiting.to_string() != strike.to_string());
+    /// Returns the texts of all strikes that have hit at a message.
+    pub fn hit_at_messages(&self) -> &[String] {
+        &self.hit_at_messages
+    }
+
+    /// Records that a thread of `node` has reached the place of a strike, which need not be one of
+    /// [`Executor::awaited_places`].
+    pub fn hit(&mut self, strike: Strike, node: NodeId) {
+        self.hits.push((strike, node));
+    }
+
+    /// Matches the received messages against the waiting strikes, and schedules the faults of all hits.
+    fn start_strikes(&mut self, view: &Snapshot) {
+        let elapsed = view.now.since(self.begin);
+        for (message, node) in &view.received {
+            let place = view.place_of(*message, *node);
+            let hit = take_hit(&mut self.given, &place, *node, elapsed)
+                .or_else(|| take_hit(&mut self.at_places, &place, *node, elapsed));
+            if let Some(strike) = hit {
+                self.hit_at_messages.push(strike.to_string());
+                self.hit(strike, *node);
+            }
+        }
+        for (strike, node) in std::mem::take(&mut self.hits) {
+            self.schedule(strike, node, view.now);
+        }
+    }
+
+    /// Schedules the fault of a strike that has hit, and the end of its hold.
+    fn schedule(&mut self, strike: Strike, node: NodeId, now: Time) {
+        self.at_places.retain(|waiting| waiting.strike.to_string() != strike.to_string());
         if strike.at.of_role().is_none() {
             // A hold ends by itself, but the history needs a repair that shows when the last hold has ended.
             // So one repair at the latest end replaces the pending ones.
@@ -230,7 +282,7 @@ impl Executor {
         }
         if !strike.is_hold() {
             let at = now + strike.at.after.unwrap_or_default();
-            self.struck.push(Struck { at, strike: strike.clone(), node });
+            self.struck.push(Struck { at, strike, node });
             self.struck.sort_by_key(|struck| struck.at);
         }
     }
@@ -240,7 +292,7 @@ impl Executor {
         &mut self,
         Strike { from, mut fault, at }: Strike,
         node: NodeId,
-        view: &ClusterView,
+        view: &Snapshot,
         actions: &mut Vec<Due>,
     ) {
         // These selectors mean that the system tolerates the fault only on a few nodes. All other nodes must
@@ -251,7 +303,8 @@ impl Executor {
             self.in_force.iter().copied().map(describe).any(|other| {
                 other.conflicts_with(fault.intent.description) && other.effect != Effect::Unknown
             });
-        let lacks_others = view.nodes.iter().any(|other| *other != node && !view.serving.contains(other));
+        let lacks_others =
+            view.cluster.nodes.iter().any(|other| *other != node && !view.cluster.serving.contains(other));
         let is_refused = is_alone && (lacks_others || has_conflict);
 
         // Aim the fault at the node that has reached the place.
@@ -291,13 +344,15 @@ impl Executor {
             fault.intent
         };
         let fault = intent.into();
-        self.at_places.push(Strike::new(now.since(self.begin), fault, at, &mut self.rng).lasting(end));
+        let strike = Strike::new(now.since(self.begin), fault, at, &mut self.rng).lasting(end);
+        self.at_places.push(WaitingStrike::new(strike));
     }
 
     /// Returns the actions that are due, given the current state of the cluster: faults to inject or to
     /// repair, and events and skipped faults to record.
-    pub fn due_actions(&mut self, view: &ClusterView) -> Vec<Due> {
+    pub fn due_actions(&mut self, view: &Snapshot) -> Vec<Due> {
         let mut actions = Vec::new();
+        self.start_strikes(view);
         self.start_waiting(view, &mut actions);
 
         while self.next_due() <= view.now {
@@ -318,6 +373,7 @@ impl Executor {
                 self.begin(step, view, &mut actions);
             }
         }
+        self.awaits_role = self.at_places.iter().any(|waiting| waiting.strike.at.of_role().is_some());
         actions
     }
 
@@ -345,7 +401,7 @@ impl Executor {
     }
 
     /// Carries out a step that is due, or lets it wait for its event.
-    fn begin(&mut self, step: Step, view: &ClusterView, actions: &mut Vec<Due>) {
+    fn begin(&mut self, step: Step, view: &Snapshot, actions: &mut Vec<Due>) {
         if let Action::Exact(repair @ Fault::Repair { kind }) = &step.action {
             // A repetition or a waiting step would bring the fault back after its repair.
             self.cancel_pending(kind, actions);
@@ -373,7 +429,7 @@ impl Executor {
         self.series.retain(|(_, fault)| fault.kind() != *kind);
         let over = self.waiting.extract_if(.., |(step, _)| step.action.kind() == *kind);
         let at_places =
-            self.at_places.extract_if(.., |strike| strike.fault.intent.kind == *kind).map(step_of);
+            self.at_places.extract_if(.., |waiting| waiting.strike.fault.intent.kind == *kind).map(step_of);
         actions.extend(
             over.map(|(step, _)| step).chain(at_places).map(|step| unmet(&step, "the repair was due")),
         );
@@ -381,7 +437,7 @@ impl Executor {
     }
 
     /// Starts the steps whose event has happened. A node that stops and starts again counts as new.
-    fn start_waiting(&mut self, view: &ClusterView, actions: &mut Vec<Due>) {
+    fn start_waiting(&mut self, view: &Snapshot, actions: &mut Vec<Due>) {
         for (step, before) in std::mem::take(&mut self.waiting) {
             let Some(trigger) = step.when else { continue };
             match view.new_node(trigger, &before) {
@@ -395,13 +451,7 @@ impl Executor {
     }
 
     /// Injects the first fault of a step, and keeps the others of its series for later.
-    fn inject(
-        &mut self,
-        action: &Action,
-        subject: Option<NodeId>,
-        view: &ClusterView,
-        actions: &mut Vec<Due>,
-    ) {
+    fn inject(&mut self, action: &Action, subject: Option<NodeId>, view: &Snapshot, actions: &mut Vec<Due>) {
         match self.choose(action, subject, view) {
             Ok(series) => {
                 self.in_force.insert(action.kind());
@@ -421,23 +471,28 @@ impl Executor {
         &mut self,
         action: &Action,
         subject: Option<NodeId>,
-        view: &ClusterView,
+        view: &Snapshot,
     ) -> Result<Series, String> {
-        let context =
-            ResolveContext { nodes: &view.nodes, spares: &view.spares, primaries: &view.primaries, subject };
+        let context = ResolveContext {
+            nodes: &view.cluster.nodes,
+            spares: &view.cluster.spares,
+            primaries: &view.cluster.primaries,
+            subject,
+        };
         let mut series = action.resolve(&context, &mut self.rng)?;
 
         // The later faults of a series affect the same nodes, so only the first needs to be examined.
         if let Some((_, first)) = series.first_mut() {
             view.spare_last_copies(first)?;
-            *first = self.corrupted.limit(first.clone(), &view.nodes)?;
+            *first = self.corrupted.limit(first.clone(), &view.cluster.nodes)?;
         }
         Ok(series)
     }
 }
 
 /// Converts a waiting strike back to a step, so that it can be recorded as skipped.
-fn step_of(Strike { from, fault, at }: Strike) -> Step {
+fn step_of(waiting: WaitingStrike) -> Step {
+    let Strike { from, fault, at } = waiting.strike;
     Step { when: Some(Trigger::Place(at)), ..Step::inject(Time::ZERO + from, fault.intent) }
 }
 
@@ -465,13 +520,13 @@ mod tests {
 
     #[test]
     fn no_node_is_stopped_while_too_many_others_recover() {
-        let view = |recovering: &[u16]| ClusterView {
+        let view = |recovering: &[u16]| Snapshot {
             now: Time::ZERO,
-            nodes: NodeId::all(5),
-            spares: Vec::new(),
-            primaries: Vec::new(),
-            serving: NodeId::all(5),
-            recovering: nodes(recovering),
+            cluster: ClusterView {
+                nodes: NodeId::all(5),
+                recovering: nodes(recovering),
+                ..ClusterView::default()
+            },
             received: Vec::new(),
         };
         let is_spared = |recovering: &[u16], victims: &[u16]| {

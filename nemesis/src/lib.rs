@@ -34,7 +34,7 @@ mod tests;
 
 pub use description::{Effect, FaultType, Need, Variant};
 pub use durations::{DurationRange, duration};
-pub use executor::{ClusterView, Due, Executor};
+pub use executor::{Due, Executor, Snapshot};
 pub use faults::describe;
 pub use files::nemesis_file::NemesisFile;
 pub use intent::Intent;

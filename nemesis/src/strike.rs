@@ -8,7 +8,7 @@
 use crate::notation::Registry;
 use crate::request::Request;
 use crate::{DurationRange, Selector};
-use history::{ANY_PLACE, FaultKind, NodeId, PlaceTrigger, Rng, Trigger};
+use history::{ANY_PLACE, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Trigger};
 use std::time::Duration;
 
 /// The times for which a thread is held, in milliseconds: from one preemption to several periods of a timer.
@@ -85,6 +85,51 @@ impl Strike {
     pub(crate) fn draw_duration(&self, rng: &mut Rng) -> Duration {
         self.fault.lasting.map_or(USUAL_DURATION, |range| range.draw(rng))
     }
+}
+
+/// A strike that waits for its place.
+#[derive(Debug)]
+pub(crate) struct WaitingStrike {
+    pub strike: Strike,
+    /// How often a node has reached the place so far.
+    arrivals: u16,
+}
+
+impl WaitingStrike {
+    pub fn new(strike: Strike) -> WaitingStrike {
+        WaitingStrike { strike, arrivals: 0 }
+    }
+
+    /// Returns the kind of message that it waits for at this time of the main phase, if any.
+    pub fn message(&self, elapsed: Duration) -> Option<MessageKind> {
+        if elapsed < self.strike.from {
+            return None;
+        }
+        let (_, message) = self.strike.at.of_role()?;
+        message.parse().ok()
+    }
+
+    /// Counts that a node has reached a place, at this time of the main phase. Returns whether the strike
+    /// hits.
+    fn is_hit(&mut self, place: &str, node: NodeId, elapsed: Duration) -> bool {
+        let strike = &self.strike;
+        let is_its_node = strike.nodes().is_empty() || strike.nodes().contains(&node);
+        if strike.from <= elapsed && strike.at.place == place && is_its_node {
+            self.arrivals += 1;
+        }
+        self.arrivals >= strike.at.nth.unwrap_or(1)
+    }
+}
+
+/// Counts that `node` has reached `place`, and removes the first strike that hits as a result.
+pub(crate) fn take_hit(
+    strikes: &mut Vec<WaitingStrike>,
+    place: &str,
+    node: NodeId,
+    elapsed: Duration,
+) -> Option<Strike> {
+    let index = strikes.iter_mut().position(|waiting| waiting.is_hit(place, node, elapsed))?;
+    Some(strikes.remove(index).strike)
 }
 
 fn no_strike(text: &str) -> String {

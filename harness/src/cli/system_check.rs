@@ -339,7 +339,7 @@ fn time_of_next_event(history: &History, now: Time) -> Time {
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
 fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
-    let Some(spare) = cluster.spares().first().copied() else { return Ok(()) };
+    let Some(spare) = cluster.view().spares.first().copied() else { return Ok(()) };
     let join = Fault::Members { join: vec![spare], leave: Vec::new() };
     try_fault(cluster, "members", &format!("add {spare} to the cluster"), join, CHANGE_TIMEOUT)?;
     let restore = Fault::Repair { kind: FaultKind::Members };

@@ -417,7 +417,7 @@ fn a_node_with_a_damaged_log_stays_down_and_the_others_continue() {
     }
     assert_ne!(test_cluster.settled_leader(), leader);
     test_cluster.write_for(Duration::from_millis(300));
-    assert!(!test_cluster.cluster.serving().contains(&leader), "its log is not repaired");
+    assert!(!test_cluster.cluster.view().serving.contains(&leader), "its log is not repaired");
     let found = test_cluster.read();
     let acknowledged = test_cluster.acknowledged;
     assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");

@@ -1,4 +1,5 @@
 use super::*;
+use cluster::ClusterView;
 
 const BEGIN: Time = Time::from_secs(100);
 
@@ -15,15 +16,8 @@ fn actions(executor: &mut Executor, millis: u64, primaries: &[u16], serving: &[u
     let now = BEGIN + Duration::from_millis(millis);
     let primaries = nodes(primaries);
     let serving = nodes(serving);
-    executor.due_actions(&ClusterView {
-        now,
-        nodes: NodeId::all(3),
-        spares: Vec::new(),
-        primaries,
-        serving,
-        recovering: Vec::new(),
-        received: Vec::new(),
-    })
+    let cluster = ClusterView { nodes: NodeId::all(3), primaries, serving, ..ClusterView::default() };
+    executor.due_actions(&Snapshot { now, cluster, received: Vec::new() })
 }
 
 fn kill(node: u16) -> Due {
@@ -110,4 +104,30 @@ fn a_waiting_fault_of_the_user_is_cancelled_only_by_its_own_repair() {
     assert!(waits_after(FaultKind::Damage));
     assert!(waits_after(FaultKind::custom("backup")));
     assert!(!waits_after(FaultKind::custom("compact")));
+}
+
+#[test]
+fn a_strike_hits_once_at_the_nth_message_of_its_role_after_its_time() {
+    let strike = Strike::parse("10ms:kill:nth=2@follower:append", &Registry::default()).unwrap();
+    let mut executor = executor(Vec::new());
+    executor.set_strikes(vec![strike.clone()]);
+
+    let mut receive = |millis, node| {
+        let all = NodeId::all(3);
+        let cluster = ClusterView {
+            nodes: all.clone(),
+            primaries: nodes(&[1]),
+            serving: all,
+            ..ClusterView::default()
+        };
+        let now = BEGIN + Duration::from_millis(millis);
+        let received = vec![("append".parse().unwrap(), NodeId(node))];
+        executor.due_actions(&Snapshot { now, cluster, received })
+    };
+    assert_eq!(receive(9, 2), [], "its time has not come");
+    assert_eq!(receive(10, 1), [], "n1 is no follower");
+    assert_eq!(receive(11, 2), [], "this is the first arrival");
+    assert_eq!(receive(12, 3), [Due::Noticed(Trigger::Place(strike.at), NodeId(3)), kill(3)]);
+    assert_eq!(receive(13, 2), []);
+    assert_eq!(executor.hit_at_messages(), [strike.to_string()]);
 }

@@ -21,8 +21,14 @@ pub trait Cluster {
     /// Returns what does not change while the cluster runs.
     fn facts(&self) -> Facts;
 
-    /// Returns the current members (the nodes that are meant to run), sorted by id.
+    /// Returns the current state of the nodes.
+    fn view(&self) -> ClusterView;
+
+    /// Returns only [`ClusterView::nodes`], for callers that ask after each event.
     fn nodes(&self) -> Vec<NodeId>;
+
+    /// Returns only [`ClusterView::primaries`], for callers that ask after each event.
+    fn primaries(&self) -> Vec<NodeId>;
 
     /// Returns the members to which clients connect: all, unless they have different roles.
     fn client_nodes(&self) -> Vec<NodeId> {
@@ -40,25 +46,8 @@ pub trait Cluster {
         std::thread::spawn(work);
     }
 
-    /// Returns the spare nodes, which are not members and could join the cluster, in order of preference.
-    fn spares(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
     /// Finds out which operations and faults the cluster supports. This may probe the machine.
     fn abilities(&self) -> Abilities;
-
-    /// Returns the nodes that currently report to be leader: none, one or, during an election, several.
-    fn primaries(&self) -> Vec<NodeId>;
-
-    /// Returns the nodes that currently run and serve clients. A paused node is still one of them.
-    fn serving(&self) -> Vec<NodeId>;
-
-    /// Returns the nodes that have lost their state in a restart and do not have it back yet, as far as the
-    /// cluster observes that.
-    fn recovering(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
 
     /// Returns the current time on the clock of the history: time since the start of the run, virtual in the
     /// simulator.
@@ -107,19 +96,19 @@ pub trait Cluster {
         Readings::default()
     }
 
-    /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which
-    /// replace those of the last call. Does nothing if the cluster cannot distinguish messages.
-    fn await_messages(&mut self, _kinds: Vec<MessageKind>) {}
+    /// Makes [`Cluster::next`] return as soon as one of these triggers has happened: a message, a line of a
+    /// log or a crash point, named by `Trigger::reported_as`. They replace those of the last call. Does
+    /// nothing if the cluster cannot observe them.
+    fn watch(&mut self, _triggers: Vec<MessageKind>) {}
+
+    /// Returns the watched triggers that have happened since the last call, each with its node.
+    fn take_watched(&mut self) -> Vec<(MessageKind, NodeId)> {
+        Vec::new()
+    }
 
     /// Derives all further randomness of the cluster from `rng`. Does nothing if the cluster is not
     /// deterministic.
     fn reseed(&mut self, _rng: &Rng) {}
-
-    /// Returns the awaited messages that have arrived since the last call, each with the node that received
-    /// it.
-    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
-        Vec::new()
-    }
 
     /// Returns what all nodes together have used since the start of the cluster.
     fn resource_usage(&self) -> ResourceUsage {
@@ -169,6 +158,23 @@ pub struct Facts {
     /// The timestamp that the logs of the nodes have at the beginning of the run, in nanoseconds since 1970,
     /// unless they have the true time of day.
     pub log_epoch_ns: Option<i64>,
+}
+
+/// The state of the nodes at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct ClusterView {
+    /// The members, which are the nodes that are meant to run, sorted by id.
+    pub nodes: Vec<NodeId>,
+    /// Nodes outside the cluster that can join it, in order of preference.
+    pub spares: Vec<NodeId>,
+    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a
+    /// new one.
+    pub primaries: Vec<NodeId>,
+    /// Nodes that run and serve clients. A paused node is still one of them.
+    pub serving: Vec<NodeId>,
+    /// Nodes that have lost their state in a restart and do not have it back yet, as far as the cluster
+    /// observes that.
+    pub recovering: Vec<NodeId>,
 }
 
 /// What commands of the user need to know about nodes that an orchestrator runs.
@@ -263,7 +269,8 @@ pub enum ClusterEvent {
         /// (doubtful), with the evidence or the reason.
         result: Injection,
     },
-    /// The cluster has injected a fault by itself, because a node has reached a place that was watched.
+    /// The cluster has begun a hold by itself, because a thread has reached a watched place. The thread must
+    /// stop at that very instruction, so the hold cannot wait for a request of the harness.
     Triggered {
         /// The fault.
         fault: Fault,

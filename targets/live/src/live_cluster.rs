@@ -20,8 +20,8 @@ use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
 use crate::{earlier_runs, message_logs};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, Facts, HarnessError, Readings, Records, ResourceUsage, Retry,
-    SentMessage, System, Zones,
+    Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Readings, Records, ResourceUsage,
+    Retry, SentMessage, System, Zones,
 };
 use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
@@ -477,10 +477,20 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn spares(&self) -> Vec<NodeId> {
-        match &self.running {
-            Some(running) => running.cluster.members.roster(|roster| roster.spares()),
-            None => self.spares.clone(),
+    fn view(&self) -> ClusterView {
+        let Some(Running { cluster, .. }) = &self.running else {
+            return ClusterView {
+                nodes: self.nodes(),
+                spares: self.spares.clone(),
+                ..ClusterView::default()
+            };
+        };
+        ClusterView {
+            nodes: self.nodes(),
+            spares: cluster.members.roster(|roster| roster.spares()),
+            primaries: cluster.primaries(),
+            serving: cluster.serving(),
+            recovering: Vec::new(),
         }
     }
 
@@ -491,10 +501,6 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn primaries(&self) -> Vec<NodeId> {
         self.running.as_ref().map_or_else(Vec::new, |running| running.cluster.primaries())
-    }
-
-    fn serving(&self) -> Vec<NodeId> {
-        self.running.as_ref().map_or_else(Vec::new, |running| running.cluster.serving())
     }
 
     fn now(&self) -> Time {
@@ -576,7 +582,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn await_messages(&mut self, mut kinds: Vec<MessageKind>) {
+    fn watch(&mut self, mut kinds: Vec<MessageKind>) {
         let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
             return;
         };
@@ -589,7 +595,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         *awaited = kinds;
     }
 
-    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
+    fn take_watched(&mut self) -> Vec<(MessageKind, NodeId)> {
         let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
             return Vec::new();
         };

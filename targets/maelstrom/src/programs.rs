@@ -14,7 +14,7 @@ use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
 use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
-use cluster::{Abilities, Cluster, ClusterEvent, Facts, HarnessError, Records, ResourceUsage};
+use cluster::{Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Records, ResourceUsage};
 use history::{
     Call, CallKind, Evidence, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time,
 };
@@ -227,13 +227,10 @@ impl Cluster for Programs {
         Vec::new()
     }
 
-    fn serving(&self) -> Vec<NodeId> {
-        self.nodes
-            .iter()
-            .zip(1..)
-            .filter(|(node, _)| node.stage == Stage::Serving)
-            .map(|(_, id)| NodeId(id))
-            .collect()
+    fn view(&self) -> ClusterView {
+        let serving = self.nodes.iter().zip(1..).filter(|(node, _)| node.stage == Stage::Serving);
+        let serving = serving.map(|(_, id)| NodeId(id)).collect();
+        ClusterView { nodes: self.nodes(), serving, ..ClusterView::default() }
     }
 
     fn now(&self) -> Time {
@@ -266,7 +263,7 @@ impl Cluster for Programs {
         for node in self.nodes() {
             self.start_node(node)?;
         }
-        while self.serving().len() < self.nodes.len() {
+        while self.nodes.iter().any(|node| node.stage != Stage::Serving) {
             self.step(Time::NEVER)?;
             let why = match self.reported.pop_front() {
                 Some(ClusterEvent::Violated(violation)) => {
@@ -299,12 +296,12 @@ impl Cluster for Programs {
         self.apply(fault)
     }
 
-    fn await_messages(&mut self, kinds: Vec<MessageKind>) {
+    fn watch(&mut self, kinds: Vec<MessageKind>) {
         self.routes.named.extend(&kinds);
         self.routes.awaited = kinds;
     }
 
-    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
+    fn take_watched(&mut self) -> Vec<(MessageKind, NodeId)> {
         std::mem::take(&mut self.routes.arrived)
     }
 

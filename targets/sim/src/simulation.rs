@@ -18,8 +18,8 @@ use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::trace::Tracer;
 use cluster::{
-    Abilities, Cluster, ClusterEvent, Facts, HarnessError, MembershipController, Readings, Records, Redirect,
-    ResourceUsage, Retry, Roster, Zone,
+    Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, MembershipController, Readings,
+    Records, Redirect, ResourceUsage, Retry, Roster, Zone,
 };
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
@@ -557,8 +557,21 @@ impl<P: Protocol> Cluster for Simulation<P> {
         self.roster.members()
     }
 
-    fn spares(&self) -> Vec<NodeId> {
-        self.roster.spares()
+    fn view(&self) -> ClusterView {
+        let mut recovering = if P::STATE_IN_MEMORY { self.roster.members() } else { Vec::new() };
+        recovering.retain(|node| {
+            let machine = &self.machines[usize::from(node.0 - 1)];
+            // A node that is shutting down is about to lose its state.
+            machine.terminating || machine.core.as_ref().is_none_or(Protocol::is_recovering)
+        });
+        let running = self.machines.iter().filter(|machine| machine.core.is_some());
+        ClusterView {
+            nodes: self.nodes(),
+            spares: self.roster.spares(),
+            primaries: self.primaries(),
+            serving: running.map(|machine| machine.id).collect(),
+            recovering,
+        }
     }
 
     fn abilities(&self) -> Abilities {
@@ -584,32 +597,15 @@ impl<P: Protocol> Cluster for Simulation<P> {
         Readings { terms: running.filter(|(_, term)| *term > 0).collect(), clocks: Vec::new() }
     }
 
-    fn serving(&self) -> Vec<NodeId> {
-        self.machines.iter().filter(|machine| machine.core.is_some()).map(|machine| machine.id).collect()
-    }
-
-    fn recovering(&self) -> Vec<NodeId> {
-        if !P::STATE_IN_MEMORY {
-            return Vec::new();
-        }
-        let mut nodes = self.roster.members();
-        nodes.retain(|node| {
-            let machine = &self.machines[usize::from(node.0 - 1)];
-            // A node that is shutting down is about to lose its state.
-            machine.terminating || machine.core.as_ref().is_none_or(Protocol::is_recovering)
-        });
-        nodes
-    }
-
     fn now(&self) -> Time {
         self.now
     }
 
-    fn await_messages(&mut self, kinds: Vec<MessageKind>) {
+    fn watch(&mut self, kinds: Vec<MessageKind>) {
         self.awaited_messages = kinds;
     }
 
-    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
+    fn take_watched(&mut self) -> Vec<(MessageKind, NodeId)> {
         std::mem::take(&mut self.arrived_messages)
     }
 

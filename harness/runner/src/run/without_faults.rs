@@ -25,7 +25,7 @@ pub fn run_without_faults(
 
     let parts: Vec<Box<dyn Part>> = vec![Box::new(EndWithWorkload::default())];
     let engine = Engine { state, workload, rng, recovery: None, parts };
-    match engine.run(Plan::default()) {
+    match engine.run(Plan::default(), Vec::new()) {
         EndReason::Failed(error) => Err(error),
         _ => Ok(history),
     }

@@ -38,7 +38,7 @@ pub fn check(definition: &Definition, cluster: &dyn Cluster, run: &Path) -> Resu
     let begin = Instant::now();
     let is_restarted = application.compose.is_some() || cluster.facts().orchestration.is_some();
     let node = loop {
-        let serving = cluster.serving();
+        let serving = cluster.view().serving;
         match cluster.nodes().into_iter().find(|node| !serving.contains(node)) {
             None => return Ok(()),
             Some(_) if is_restarted && begin.elapsed() < RESTART => sleep(EXIT_DELAY),

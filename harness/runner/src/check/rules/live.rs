@@ -308,7 +308,7 @@ impl LiveChecks {
         self.abort.fetch_or(files.is_err(), Ordering::Relaxed);
 
         let has_exit = history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. }));
-        let has_lost_node = has_exit && cluster.serving().len() < cluster.nodes().len();
+        let has_lost_node = has_exit && cluster.view().serving.len() < cluster.nodes().len();
         self.has_lost_node.store(has_lost_node, Ordering::Relaxed);
 
         // A thread whose sender is dropped without a message skips its last look.
@@ -334,7 +334,7 @@ impl LiveChecks {
         if let Some(report) = of_commands {
             reports.push(report);
         }
-        reports.extend(std::mem::take(&mut self.progress).finish(history, &cluster.serving()));
+        reports.extend(std::mem::take(&mut self.progress).finish(history, &cluster.view().serving));
         reports
     }
 
@@ -397,7 +397,7 @@ impl Looks {
 
         match (violation, &check.method, error) {
             (Some(_), Method::Output(When::Eventually, _), _)
-                if cluster.serving().len() < cluster.nodes().len() =>
+                if cluster.view().serving.len() < cluster.nodes().len() =>
             {
                 undecided(check, "not all nodes were running after the repairs")
             }

@@ -9,7 +9,7 @@ use super::part::{Notice, Part};
 use super::state::{Action, CallRequest, POLL_INTERVAL, State};
 use cluster::{ClusterEvent, HarnessError};
 use history::{Call, Event, Fault, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
-use nemesis::{Due, Executor, Plan};
+use nemesis::{Due, Executor, Plan, Snapshot};
 use std::time::Duration;
 use workloads::{Context, GeneratorStep, Workload};
 
@@ -85,24 +85,22 @@ impl Engine<'_> {
         // Most iterations end here. The executor is not optimised in the profile `release`, so they call it
         // as little as possible.
         let next_due = executor.next_due();
-        let is_waiting = executor.is_waiting() || self.parts.iter().any(|part| part.is_watching());
-        if !is_waiting && next_due > now {
+        let is_watching = executor.is_watching() || self.parts.iter().any(|part| !part.watched().is_empty());
+        if !is_watching && next_due > now {
             return Ok(next_due);
         }
 
-        let received = self.state.cluster.take_awaited_messages();
-        let mut view = self.state.view(now);
-        view.received = received;
-        for part in &mut self.parts {
-            part.trigger_steps(executor, &view);
-        }
-        let due = executor.due_actions(&view);
+        let received = self.state.cluster.take_watched();
+        let snapshot = Snapshot { now, cluster: self.state.cluster.view(), received };
+        self.notify(&Notice::Observed { snapshot: &snapshot, elapsed: now.since(executor.start_time()) })?;
+        let due = executor.due_actions(&snapshot);
 
-        let mut awaited = executor.awaited_messages();
-        for part in &mut self.parts {
-            awaited.extend(part.watch(executor, now)?);
+        self.notify(&Notice::StepsTaken(executor))?;
+        let mut awaited = executor.awaited_messages(now);
+        for part in &self.parts {
+            awaited.extend(part.watched());
         }
-        self.state.cluster.await_messages(awaited);
+        self.state.cluster.watch(awaited);
         self.record_steps(due)?;
 
         if executor.is_waiting() {
@@ -178,9 +176,10 @@ impl Engine<'_> {
     /// Records the fault that a part wants to have injected just before this call, if there is one.
     fn record_step_before(&mut self, call: &Call) -> Result<(), HarnessError> {
         let Some(step) = self.parts.iter().find_map(|part| part.step_before(call)) else { return Ok(()) };
-        let view = self.state.view(self.state.now());
-        let mut executor = Executor::new(Plan(vec![step]), view.now, self.rng.clone());
-        self.record_steps(executor.due_actions(&view))
+        let now = self.state.now();
+        let snapshot = Snapshot { now, cluster: self.state.cluster.view(), received: Vec::new() };
+        let mut executor = Executor::new(Plan(vec![step]), now, self.rng.clone());
+        self.record_steps(executor.due_actions(&snapshot))
     }
 
     /// Writes the history, then passes everything in the outbox to the cluster, even if a part of that fails.

@@ -10,7 +10,8 @@
 use super::state::State;
 use cluster::HarnessError;
 use history::{Call, CallName, Event, Fact, Fault, Injection, MessageKind, Outcome, Time};
-use nemesis::{ClusterView, Executor, Step};
+use nemesis::{Executor, Snapshot, Step};
+use std::time::Duration;
 
 /// A feature of a run. The engine calls each hook of all parts, in their order. By default a hook does
 /// nothing.
@@ -34,19 +35,9 @@ pub trait Part {
     /// calls.
     fn adjust_plan(&mut self, _executor: &mut Executor, _now: Time, _state: &mut State<'_>) {}
 
-    /// Returns whether it waits for something that can trigger a step, so that [`Part::trigger_steps`] must
-    /// be called although no step is due.
-    fn is_watching(&self) -> bool {
-        false
-    }
-
-    /// May tell the executor that what a step waits for has happened.
-    fn trigger_steps(&mut self, _executor: &mut Executor, _view: &ClusterView) {}
-
-    /// Begins to watch for what the steps of the executor now wait for. Returns the kinds of messages that
-    /// the cluster must report for that.
-    fn watch(&mut self, _executor: &Executor, _now: Time) -> Result<Vec<MessageKind>, HarnessError> {
-        Ok(Vec::new())
+    /// Returns the kinds of messages that it wants to see in [`Notice::Observed`].
+    fn watched(&self) -> &[MessageKind] {
+        &[]
     }
 
     /// Returns a step that must be taken just before this call is sent.
@@ -94,6 +85,10 @@ pub enum Notice<'n> {
     MainPhaseBegins,
     /// The plan begins: the times of its steps count from now.
     PlanBegins,
+    /// The executor is about to get this snapshot, at this time since the beginning of the plan.
+    Observed { snapshot: &'n Snapshot, elapsed: Duration },
+    /// The executor has taken its due steps, or has ended. So other steps may wait than before.
+    StepsTaken(&'n Executor),
     /// The main phase has reached its time limit, or has ended early. Overtime may follow.
     TimeIsUp,
     /// The overtime is over, and no further step of the plan is taken. A quiet time may follow.

@@ -6,7 +6,7 @@ use super::part::{Notice, Overtime};
 use super::state::POLL_INTERVAL;
 use cluster::HarnessError;
 use history::{Event, Fault, Phase, Time};
-use nemesis::{Executor, Plan};
+use nemesis::{Executor, Plan, Strike};
 use std::time::Duration;
 use tracing::debug_span;
 
@@ -21,8 +21,8 @@ const OUTCOME_DELAY: Duration = Duration::from_secs(1);
 impl Engine<'_> {
     /// Runs all phases on a cluster that has been started. The events recorded so far are kept after any
     /// error.
-    pub fn run(mut self, plan: Plan) -> EndReason {
-        let mut reason = match self.run_phases(plan) {
+    pub fn run(mut self, plan: Plan, strikes: Vec<Strike>) -> EndReason {
+        let mut reason = match self.run_phases(plan, strikes) {
             Ok(reason) => reason,
             Err(error) => {
                 // Repair as many faults as possible before returning the first error.
@@ -38,8 +38,8 @@ impl Engine<'_> {
         reason
     }
 
-    fn run_phases(&mut self, plan: Plan) -> Result<EndReason, HarnessError> {
-        debug_span!("main phase").in_scope(|| self.main_phase(plan))?;
+    fn run_phases(&mut self, plan: Plan, strikes: Vec<Strike>) -> Result<EndReason, HarnessError> {
+        debug_span!("main phase").in_scope(|| self.main_phase(plan, strikes))?;
         debug_span!("repairs").in_scope(|| self.heal_phase())?;
         if self.goes_on(Phase::Final) {
             debug_span!("final reads").in_scope(|| self.final_phase())?;
@@ -63,23 +63,24 @@ impl Engine<'_> {
 
     /// Runs the workload under the faults of the plan, for its time limit and for as much longer as parts
     /// need.
-    fn main_phase(&mut self, plan: Plan) -> Result<(), HarnessError> {
+    fn main_phase(&mut self, plan: Plan, strikes: Vec<Strike>) -> Result<(), HarnessError> {
         self.enter(Phase::Main)?;
         self.notify(&Notice::MainPhaseBegins)?;
 
         let begin = self.state.now();
         let mut executor = Executor::new(plan, begin, self.rng.clone());
+        executor.set_strikes(strikes);
         self.notify(&Notice::PlanBegins)?;
         self.run_until(begin + self.state.config.time, Phase::Main, Some(&mut executor))?;
+        // The strikes end, so that the system can recover in overtime.
+        executor.set_strikes(Vec::new());
         self.notify(&Notice::TimeIsUp)?;
         self.overtime(&mut executor)?;
 
         self.notify(&Notice::PlanEnds)?;
         self.record_steps(executor.end())?;
-        for part in &mut self.parts {
-            part.watch(&executor, begin)?;
-        }
-        self.state.cluster.await_messages(Vec::new());
+        self.notify(&Notice::StepsTaken(&executor))?;
+        self.state.cluster.watch(Vec::new());
 
         let needs_quiet_time = self.parts.iter().any(|part| part.needs_quiet_time());
         if needs_quiet_time && self.state.config.healing && self.goes_on(Phase::Main) {

@@ -10,7 +10,7 @@ use super::faults::Faults;
 use super::journal::Journal;
 use cluster::Cluster;
 use history::{Call, Fault, NodeId, ProcessId, Time};
-use nemesis::{ClusterView, Executor};
+use nemesis::Executor;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -96,18 +96,5 @@ impl<'r> State<'r> {
     /// Returns whether the system elects a leader, and currently has none.
     pub fn is_leaderless(&self) -> bool {
         self.has_leader && self.cluster.primaries().is_empty()
-    }
-
-    /// Returns what the plan needs to choose the nodes of a fault.
-    pub fn view(&self, now: Time) -> ClusterView {
-        ClusterView {
-            now,
-            nodes: self.cluster.nodes(),
-            spares: self.cluster.spares(),
-            primaries: self.cluster.primaries(),
-            serving: self.cluster.serving(),
-            recovering: self.cluster.recovering(),
-            received: Vec::new(),
-        }
     }
 }

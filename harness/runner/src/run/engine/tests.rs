@@ -1,7 +1,7 @@
 //! Every operation, fault and repair is recorded before it is executed, and everything recorded is executed.
 
 use super::{Clients, EndReason, Engine, Journal, RunConfig, State};
-use cluster::{Abilities, Cluster, ClusterEvent, Facts, HarnessError};
+use cluster::{Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError};
 use history::{
     Call, Event, Evidence, Fault, FaultKind, FileCorruption, Injection, NodeId, Outcome, Phase, ProcessId,
     Reply, Rng, Time, jsonl,
@@ -78,8 +78,9 @@ impl Cluster for MockCluster {
         vec![NodeId(1)]
     }
 
-    fn serving(&self) -> Vec<NodeId> {
-        self.nodes()
+    fn view(&self) -> ClusterView {
+        let nodes = self.nodes();
+        ClusterView { serving: nodes.clone(), nodes, primaries: self.primaries(), ..ClusterView::default() }
     }
 
     fn now(&self) -> Time {
@@ -204,7 +205,8 @@ fn run_workload_on_mock(
     let clients = Clients::new(config.concurrency, mock.nodes(), &rng);
     let state = State::new(&mut mock, config, clients, Journal::new(&mut writer), &stop);
     let recovery = Some(Duration::ZERO);
-    let end = Engine { state, workload: &mut workload, rng, recovery, parts: Vec::new() }.run(plan);
+    let end =
+        Engine { state, workload: &mut workload, rng, recovery, parts: Vec::new() }.run(plan, Vec::new());
 
     let reading = jsonl::read(&journal.bytes.borrow()[..]).expect("it is our own history");
     let injected = reading.history.entries().iter().filter_map(|entry| match &entry.event {

@@ -124,8 +124,9 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cluster::ClusterView;
     use history::{FaultKind, NodeId, Rng};
-    use nemesis::{ClusterView, Due, Plan, Step};
+    use nemesis::{Due, Plan, Snapshot, Step};
 
     #[test]
     fn a_fault_waits_for_the_recovery_from_a_repair_that_was_due_with_it() {
@@ -136,14 +137,8 @@ mod tests {
 
         let mut injected_at = |now: Time| {
             pace.hold(&mut executor, now, true);
-            let nodes = NodeId::all(1);
-            let none = Vec::new;
-            let spares = none();
-            let primaries = none();
-            let serving = none();
-            let recovering = none();
-            let view =
-                ClusterView { now, nodes, spares, primaries, serving, recovering, received: Vec::new() };
+            let cluster = ClusterView { nodes: NodeId::all(1), ..ClusterView::default() };
+            let view = Snapshot { now, cluster, received: Vec::new() };
 
             let due = executor.due_actions(&view);
             for action in &due {

@@ -1,27 +1,21 @@
-//! Triggers faults when a node reaches a given place during the main phase.
+//! Surveys places, and connects the executor with the simulator of servers.
 //!
 //! A *place* is a point in a node's execution, such as a function, a sync, or the arrival of a kind of
-//! message. A *strike* is a fault that waits for a place, and it *hits* when a node gets there. Strikes come
-//! from `--strike` and from the steps of the plan. A *survey* lists the places that a run has reached, so
-//! that a search can aim the strikes of later runs.
+//! message. A *strike* is a fault that waits for a place, and it *hits* when a node gets there. A *survey*
+//! lists the places that a run has reached, so that a search can aim the strikes of later runs.
 //!
-//! There are two sources of hits:
-//!
-//! * The simulator of servers watches their code itself, and gets the strikes of `--strike` directly. This
-//!   module sends it the places that the plan waits for, and each hit arrives as the result of a hold.
-//! * A simulated protocol reports the messages that its nodes receive, and this module matches them
-//!   against the waiting strikes.
+//! The executor injects and repairs the faults of all strikes, and sees for itself when a message arrives.
+//! But a thread must be stopped at the very instruction of its place, which only the simulator of servers can
+//! do. So this part sends it the places that the plan waits for, and passes its hits to the executor. The
+//! strikes of `--strike` reach that simulator from outside (`enclosed.rs`).
 
 use crate::run::engine::{Notice, Part, State};
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
-use history::{
-    Event, FaultKind, History, Injection, MessageKind, NodeId, PLACES_OF_ROLES, Phase, SYNC_BEGINS, Time,
-};
+use history::{Event, FaultKind, History, Injection, MessageKind, NodeId, Phase, SYNC_BEGINS, Time};
 use linux::virtual_time::{Request, Survey, Visit, is_inside};
-use nemesis::{ClusterView, Executor, Registry, Strike};
+use nemesis::{Executor, Registry, Strike};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 /// What a run reports to the search that has started it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -57,40 +51,12 @@ impl Explored {
     }
 }
 
-/// A strike that waits for its place.
-struct Waiting {
-    strike: Strike,
-    /// How often a node has reached the place so far.
-    arrivals: u16,
-}
-
-impl Waiting {
-    /// Counts that a node has reached a place, at this time of the main phase. Returns whether the strike
-    /// hits.
-    fn is_hit(&mut self, place: &str, node: NodeId, elapsed: Duration) -> bool {
-        let strike = &self.strike;
-        let is_its_node = strike.nodes().is_empty() || strike.nodes().contains(&node);
-        if strike.from <= elapsed && strike.at.place == place && is_its_node {
-            self.arrivals += 1;
-        }
-        self.arrivals >= strike.at.nth.unwrap_or(1)
-    }
-}
-
-/// Counts that `node` has reached `place`, and removes the first strike that hits as a result.
-fn take_hit(strikes: &mut Vec<Waiting>, place: &str, node: NodeId, elapsed: Duration) -> Option<Strike> {
-    let index = strikes.iter_mut().position(|waiting| waiting.is_hit(place, node, elapsed))?;
-    Some(strikes.remove(index).strike)
-}
-
-/// The strikes of a run that wait for places, and what a search learns from them.
+/// The places that the simulator of servers waits for, and what a search learns from a run.
 #[derive(Default)]
 pub struct Places {
     registry: Registry,
-    /// The strikes of `--strike` that wait for messages.
-    given: Vec<Waiting>,
-    /// The strikes of the plan that wait for their places.
-    planned: Vec<Waiting>,
+    /// The strikes of the plan that were last sent to the simulator.
+    sent: Vec<Strike>,
     /// The strikes that have hit, each with its node, until they are passed to the executor.
     hits: Vec<(Strike, NodeId)>,
     /// The kinds of messages whose first arrival at a leader and at a follower goes into the survey.
@@ -116,12 +82,8 @@ fn send(request: &Request) -> Result<(), HarnessError> {
 }
 
 impl Places {
-    pub fn new(registry: Registry, strikes: Vec<Strike>) -> Places {
-        Places {
-            registry,
-            given: strikes.into_iter().map(|strike| Waiting { strike, arrivals: 0 }).collect(),
-            ..Places::default()
-        }
+    pub fn new(registry: Registry) -> Places {
+        Places { registry, ..Places::default() }
     }
 
     /// Makes the survey cover all kinds of messages of the cluster, and the beginnings of syncs.
@@ -135,10 +97,23 @@ impl Part for &mut Places {
         match notice {
             Notice::PlanBegins => send(&Request::MainPhase(true))?,
             Notice::TimeIsUp => {
-                // The strikes of `--strike` end, so that the system can recover in overtime.
-                self.given.clear();
                 self.surveyed.clear();
                 send(&Request::MainPhase(false))?;
+            }
+            Notice::Observed { snapshot, elapsed } => {
+                for (kind, node) in snapshot.received.iter().filter(|(kind, _)| self.surveyed.contains(kind))
+                {
+                    let visit = Visit { is_own: true, first: Some((elapsed.as_millis() as u64, node.0)) };
+                    self.explored.survey.places.entry(snapshot.place_of(*kind, *node)).or_insert(visit);
+                }
+            }
+            Notice::StepsTaken(executor) => {
+                let new_hits = &executor.hit_at_messages()[self.explored.hits.len()..];
+                self.explored.hits.extend_from_slice(new_hits);
+                if !executor.awaited_places().eq(&self.sent) {
+                    self.sent = executor.awaited_places().cloned().collect();
+                    send(&Request::AwaitPlaces(self.sent.iter().map(strikes::ambush).collect()))?;
+                }
             }
             Notice::FaultResult { fault, result: Injection::Installed(_), .. } => {
                 if let Some((strike, _, node)) = strikes::of_hold(fault)
@@ -152,62 +127,13 @@ impl Part for &mut Places {
         Ok(())
     }
 
-    fn is_watching(&self) -> bool {
-        let awaits_message = self.planned.iter().any(|waiting| waiting.strike.at.of_role().is_some());
-        awaits_message || !self.hits.is_empty() || !self.given.is_empty() || !self.surveyed.is_empty()
-    }
-
-    /// Matches the messages that nodes have received against the waiting strikes, and passes all hits to the
-    /// executor.
-    fn trigger_steps(&mut self, executor: &mut Executor, view: &ClusterView) {
-        let elapsed = view.now.since(executor.start_time());
-        for (kind, node) in &view.received {
-            let [of_leader, of_follower] = PLACES_OF_ROLES;
-            let role = if view.primaries.contains(node) { of_leader } else { of_follower };
-            let place = format!("{role}:{kind}");
-
-            let hit = take_hit(&mut self.given, &place, *node, elapsed)
-                .or_else(|| take_hit(&mut self.planned, &place, *node, elapsed));
-            if let Some(strike) = hit {
-                self.explored.hits.push(strike.to_string());
-                self.hits.push((strike, *node));
-            }
-
-            if self.surveyed.contains(kind) {
-                let visit = Visit { is_own: true, first: Some((elapsed.as_millis() as u64, node.0)) };
-                self.explored.survey.places.entry(place).or_insert(visit);
-            }
-        }
+    fn adjust_plan(&mut self, executor: &mut Executor, _: Time, _: &mut State<'_>) {
         for (strike, node) in self.hits.drain(..) {
-            executor.strike(&strike, node, view.now);
+            executor.hit(strike, node);
         }
     }
 
-    /// Updates the planned strikes to those that the executor now waits for. Returns the kinds of messages
-    /// that the cluster must report for all waiting strikes and for the survey.
-    fn watch(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
-        let awaited = executor.awaited_places();
-        if !self.planned.iter().map(|waiting| &waiting.strike).eq(awaited) {
-            // A strike that still waits keeps its count of arrivals.
-            let earlier = std::mem::take(&mut self.planned);
-            for strike in awaited {
-                let known = earlier.iter().find(|waiting| waiting.strike == *strike);
-                let arrivals = known.map_or(0, |waiting| waiting.arrivals);
-                self.planned.push(Waiting { strike: strike.clone(), arrivals });
-            }
-            send(&Request::AwaitPlaces(awaited.iter().map(strikes::ambush).collect()))?;
-        }
-
-        let mut kinds = Vec::new();
-        for Waiting { strike, .. } in self.given.iter().chain(&self.planned) {
-            if executor.start_time() + strike.from <= now
-                && let Some((_, message)) = strike.at.of_role()
-                && let Ok(kind) = message.parse()
-            {
-                kinds.push(kind);
-            }
-        }
-        kinds.extend(&self.surveyed);
-        Ok(kinds)
+    fn watched(&self) -> &[MessageKind] {
+        &self.surveyed
     }
 }

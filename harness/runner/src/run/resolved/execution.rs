@@ -150,7 +150,7 @@ impl Resolved {
             recovery,
             parts,
         };
-        let end = engine.run(std::mem::take(&mut faults.plan));
+        let end = engine.run(std::mem::take(&mut faults.plan), self.strikes.clone());
 
         if let Some(rounds) = rounds
             && let Some(directory) = recording.directory
@@ -166,9 +166,9 @@ impl Resolved {
         Ok(Executed { end, course, explored: places.explored })
     }
 
-    /// Returns the part that watches the places for which strikes wait.
+    /// Returns the part that surveys places, and passes strikes to the simulator of servers.
     fn places(&self, cluster: &dyn Cluster) -> Places {
-        let mut places = Places::new(faults::registry(&self.system), self.strikes.clone());
+        let mut places = Places::new(faults::registry(&self.system));
         if self.test.spec.survey == Some(Depth::All) {
             places.survey_messages(cluster);
         }

@@ -89,7 +89,7 @@ impl RecoveryCheck<'_> {
         loop {
             // Keep only the stalls that are not over yet.
             stalls.retain_mut(|stall| match stall {
-                Stall::NotReady(node) => !cluster.serving().contains(node),
+                Stall::NotReady(node) => !cluster.view().serving.contains(node),
                 Stall::Failing(service) => !prober.works(service, cluster),
                 Stall::Retrying(_, patterns) => !patterns.is_empty(),
             });

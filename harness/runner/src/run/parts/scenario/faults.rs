@@ -112,7 +112,7 @@ impl Faults {
 
     fn draw(&mut self, text: &str, state: &State<'_>) -> Result<plan::Step, String> {
         self.drawn += 1;
-        let nodes = state.cluster.nodes().len() + state.cluster.spares().len();
+        let nodes = state.cluster.nodes().len() + state.cluster.view().spares.len();
         scenario::fault_step(text, &self.registry, nodes as u16, self.rng.split(&self.drawn.to_string()))
     }
 
@@ -174,7 +174,7 @@ fn exact(fault: Fault) -> plan::Step {
 }
 
 fn awaits_event(executor: &Executor) -> bool {
-    executor.is_waiting() || !executor.awaited_places().is_empty()
+    executor.is_waiting() || executor.awaited_places().next().is_some()
 }
 
 fn in_force(without_result: &[Fault], now: Time, state: &State<'_>) -> Poll {
