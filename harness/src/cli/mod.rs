@@ -6,7 +6,7 @@ mod bench;
 mod check;
 mod classics;
 mod clean;
-pub mod compare;
+mod compare;
 mod consent;
 mod definitions;
 mod doctor;
@@ -27,7 +27,7 @@ mod shrink;
 mod simulator_check;
 mod steps;
 mod sweep;
-pub mod sweep_plan;
+mod sweep_plan;
 mod system_check;
 mod terminal;
 mod test;
@@ -159,11 +159,4 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
 fn repair_faults_of(controller: Process) -> Vec<String> {
     let results = systems::repair_faults(|owner| owner == controller, systems::RepairOutput::Quoted);
     results.into_iter().filter_map(Result::err).collect()
-}
-
-/// Returns the test that the words after `tribunal test` describe, without reading files.
-#[cfg(test)]
-pub fn spec_of_words(words: &[&str]) -> crate::TestSpec {
-    program::use_own();
-    args::TestArgs::parse(["test"].iter().chain(words)).unwrap().outline()
 }
