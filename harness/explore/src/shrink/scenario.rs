@@ -180,7 +180,10 @@ impl ScenarioShrinker {
                 self.base.spec.nodes = scenario.nodes;
                 let steps: Vec<String> = scenario.lines.iter().map(without_must).collect();
                 self.runs += 1;
-                if self.shows_anomaly(self.test(&steps, seed)).unwrap_or(false) {
+                let variants = Variants::new(Files::ForTarget, Some(&self.wanted), &self.stop);
+                let Ok(rerun) = variants.run(self.test(&steps, seed)) else { continue };
+                self.budget.spend(rerun.work());
+                if rerun.shows_anomaly {
                     self.steps = steps;
                     self.seed = seed;
                     self.take_comments(scenario);
