@@ -80,13 +80,6 @@ impl Project {
         self.write(name, &text.replace(old, new));
     }
 
-    /// Replaces each `old` in a file, which must have one.
-    pub fn replace(&self, name: &str, old: &str, new: &str) {
-        let text = self.read(name);
-        assert!(text.contains(old), "{name} lacks {old}");
-        self.write(name, &text.replace(old, new));
-    }
-
     /// Runs a line that must succeed, and returns its output. `$0` is the program.
     #[track_caller]
     pub fn shell(&self, line: &str) -> String {
