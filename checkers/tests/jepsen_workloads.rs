@@ -27,7 +27,7 @@ fn read(text: &str) -> (History, Guess, Arc<Naming>) {
 fn verdict(text: &str, model: &str) -> (Verdict, String) {
     let (history, guess, naming) = read(text);
     let (model, level) = model.split_once(' ').map_or((model, None), |(model, level)| (model, Some(level)));
-    let model = if model.is_empty() { guess.model().expect("there are operations") } else { model };
+    let model = if model.is_empty() { guess.models()[0] } else { model };
     let checker =
         catalog::lookup(model).and_then(|entry| entry.checker(level, true)).expect("there is such a checker");
     let report = naming.scope(|| checker.check(&history, &Budget::default()));
@@ -687,7 +687,7 @@ fn completions_without_invocations() {
 }
 
 #[test]
-fn events_added_by_the_reader_are_no_operations_of_the_file() {
+fn an_event_that_the_reader_adds_has_the_number_of_the_next() {
     let text = "0 invoke add 1\n0 ok add 1\n0 invoke read; :final? true\n0 ok read 1";
     let mut events = Vec::new();
     let scanned = formats::scan(Format::Edn, records(text).as_bytes(), &Options::default(), |_, entry| {
@@ -695,7 +695,7 @@ fn events_added_by_the_reader_are_no_operations_of_the_file() {
         Ok(())
     });
     let labels = scanned.unwrap().labels;
-    let actual: Vec<_> = (0..events.len()).map(|at| labels.of_recorded_event(at)).collect();
-    assert_eq!(actual, [Some(1), Some(2), None, Some(3), Some(4)]);
+    let actual: Vec<_> = (0..events.len()).map(|at| labels.of_event(at)).collect();
+    assert_eq!(actual, [1, 2, 3, 3, 4]);
     assert!(matches!(events[2], Event::Phase(_)));
 }

@@ -127,12 +127,6 @@ impl Guess {
         })
     }
 
-    /// Returns the name of the model that applies to the history, such as `register`, or the first of
-    /// [`Guess::models`] if several apply. Returns `None` if the history contains no calls.
-    pub fn model(&self) -> Option<&'static str> {
-        self.models().first().copied()
-    }
-
     fn has_any(&self, kinds: &[CallKind]) -> bool {
         kinds.iter().any(|kind| self.calls.contains_key(kind))
     }

@@ -243,7 +243,7 @@ fn the_model_is_guessed_from_the_calls() {
         ("A:w2; A:r{2}; A:r{2}", Some("text")),
         ("A:w1; A:w2; A:r{1,2}", Some("insert-order")),
     ] {
-        assert_eq!(guessed(script).model(), model, "{script}");
+        assert_eq!(guessed(script).models().first().copied(), model, "{script}");
     }
 }
 
@@ -258,7 +258,7 @@ fn a_guess_names_the_model_that_finds_what_it_allows() {
         ("A:idk0 8; A:idk0 7", "--expect ascending"),
     ] {
         let history = text::parse(script).unwrap();
-        let model = guessed(script).model().unwrap();
+        let model = guessed(script).models()[0];
         let verdict =
             |model, level| lookup(model).unwrap().checker(level, true).unwrap().report(&history).verdict;
         let stricter = match option.split_once(' ').unwrap() {

@@ -55,14 +55,9 @@ pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, None, seed, listener))
 }
 
-/// Returns a history like [`simulate`] with one stale read near its end: `values` are written to the first
-/// register one after the other, and then the first of them is read.
-pub fn simulate_stale(shape: Shape, values: [i64; 2], seed: u64) -> History {
-    collect(|listener| generate(shape, Some(values), seed, listener))
-}
-
 /// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting
-/// them. If `stale` contains two values, the history contains a stale read, see [`simulate_stale`].
+/// them. If `stale` contains two values, the history has one stale read near its end: they are written
+/// to the first register one after the other, and then the first of them is read.
 pub fn generate<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: &'l mut Listener<'l>) {
     let events = EventEmitter::new(listener);
     let mut simulation = RegisterSimulation { rng: Rng::new(seed), events, held: BTreeMap::new(), fresh: 0 };

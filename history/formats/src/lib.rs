@@ -20,10 +20,9 @@ mod syntax;
 mod vocabulary;
 mod write;
 
-use history::jsonl::{self, ReadError, Torn};
-use history::pieces::PieceSource;
+use history::jsonl::{ReadError, Torn};
 use history::{TimedEvent, text};
-use sessions::{awdit, dbcop, plume};
+use sessions::dbcop;
 use std::fmt;
 use std::io::{BufRead, Read};
 use std::str::FromStr;
@@ -214,39 +213,6 @@ pub fn scan(
     visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
     Reader::new(format, *options).scan(source, visit).map(|read| read.scanned)
-}
-
-/// Reads a history event by event like [`scan`], but parses it on several cores if the format allows that. It
-/// reads a few megabytes ahead of the event that `visit` receives.
-///
-/// # Errors
-/// Those of [`scan`].
-pub fn scan_parallel(
-    format: Format,
-    source: impl BufRead + Send,
-    options: &Options,
-    visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
-) -> Result<Scanned, ReadError> {
-    Reader::new(format, *options).scan_parallel(source, visit).map(|read| read.scanned)
-}
-
-/// Streams a file with the reader for its format.
-fn read(
-    format: Format,
-    mut source: impl PieceSource,
-    options: &Options,
-    visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
-) -> Result<Scanned, ReadError> {
-    match format {
-        Format::Jsonl => Ok(Scanned { torn: jsonl::scan_pieces(source, visit)?, ..Scanned::default() }),
-        Format::Compact => compact(source.reader(), visit),
-        Format::Edn | Format::Json | Format::Log => {
-            Reader::new(format, *options).stream(source, visit).map(|read| read.scanned)
-        }
-        Format::Dbcop => dbcop::scan(source.reader(), visit),
-        Format::Plume => plume::scan(source, visit),
-        Format::Awdit => awdit::scan(source, visit),
-    }
 }
 
 /// Reads the compact notation. It is for small histories: up to 4 MiB, parsed as a whole.

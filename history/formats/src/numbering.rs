@@ -46,15 +46,6 @@ impl Labels {
             _ => self.runs.label(position),
         }
     }
-
-    /// Returns the number in the file of the event at `position` in the history; `None` if the reader added
-    /// the event, so that the file has no record of it.
-    pub fn of_recorded_event(&self, position: usize) -> Option<u64> {
-        if self.runs.is_added(position) {
-            return None;
-        }
-        Some(self.of_event(position))
-    }
 }
 
 /// The possible labels of one record.
@@ -146,17 +137,16 @@ impl Numbering {
         Some(SourceRecord { place, record })
     }
 
-    /// Adds an event that gets the label of `source_record`; does nothing if that is `None`. `added` is
-    /// whether the reader added the event, so that the file has no record of it.
-    pub fn event(&mut self, source_record: Option<SourceRecord>, added: bool) {
+    /// Adds an event that gets the label of `source_record`; does nothing if that is `None`.
+    pub fn event(&mut self, source_record: Option<SourceRecord>) {
         let Some(SourceRecord { place, record }) = source_record else { return };
         if let (Some(runs), Some(index)) = (&mut self.by_index, place.index) {
-            runs.push(index, added);
+            runs.push(index);
         }
         if let Some(runs) = &mut self.by_line {
-            runs.push(place.line, added);
+            runs.push(place.line);
         }
-        self.by_record.push(record, added);
+        self.by_record.push(record);
     }
 
     /// Returns the labels of all events.
@@ -185,8 +175,6 @@ struct Run {
     label: u64,
     /// The number of events per label; zero while all events of the run have the same label.
     each: u32,
-    /// Whether the reader added these events, so that the file has no record of them.
-    added: bool,
 }
 
 impl Run {
@@ -197,34 +185,28 @@ impl Run {
 
     /// Whether the event at `position` continues the run. The second label of a run fixes the number of
     /// events per label.
-    fn takes(&mut self, position: usize, label: u64, added: bool) -> bool {
+    fn takes(&mut self, position: usize, label: u64) -> bool {
         if self.each == 0 && self.label.checked_add(1) == Some(label) {
             self.each = u32::try_from(position - self.from).unwrap_or(0);
         }
-        self.added == added && self.label(position) == label
+        self.label(position) == label
     }
 }
 
 impl Runs {
-    fn push(&mut self, label: u64, added: bool) {
+    fn push(&mut self, label: u64) {
         let position = self.events;
         self.events += 1;
-        if self.runs.last_mut().is_none_or(|run| run.added != added || !run.takes(position, label, added)) {
-            self.runs.push(Run { from: position, label, each: 0, added });
+        if self.runs.last_mut().is_none_or(|run| !run.takes(position, label)) {
+            self.runs.push(Run { from: position, label, each: 0 });
         }
     }
 
-    fn run(&self, position: usize) -> Option<&Run> {
-        let after = self.runs.partition_point(|run| run.from <= position);
-        self.runs.get(after.checked_sub(1)?)
-    }
-
     fn label(&self, position: usize) -> u64 {
-        self.run(position).map_or(position as u64, |run| run.label(position))
-    }
-
-    fn is_added(&self, position: usize) -> bool {
-        self.run(position).is_some_and(|run| run.added)
+        match self.runs.partition_point(|run| run.from <= position) {
+            0 => position as u64,
+            after => self.runs[after - 1].label(position),
+        }
     }
 }
 
@@ -238,7 +220,7 @@ mod tests {
         for (index, line, events) in records {
             numbering.record(RecordLabels { index: *index, line: *line });
             for _ in 0..*events {
-                numbering.event(numbering.source_record(), false);
+                numbering.event(numbering.source_record());
             }
         }
         let labels = numbering.finish();
@@ -259,6 +241,7 @@ mod tests {
         let one_line = [(None, 1, 1), (None, 1, 0), (None, 1, 1), (None, 1, 1)];
         assert_eq!(labels(&one_line), (LabelUnit::Record, vec![0, 2, 3], 2));
         assert_eq!(labels(&[]), (LabelUnit::Index, vec![], 0));
+        assert_eq!(Labels::default().of_event(5), 5);
     }
 
     #[test]
@@ -287,21 +270,5 @@ mod tests {
                 .collect();
             assert_eq!(labels(&records).1, expected, "{records:?}");
         }
-    }
-
-    #[test]
-    fn added_events_shift_no_label() {
-        let mut numbering = Numbering::new();
-        for (line, added) in [(1, 0), (2, 2), (3, 0)] {
-            numbering.record(RecordLabels { index: None, line });
-            for _ in 0..added {
-                numbering.event(numbering.source_record(), true);
-            }
-            numbering.event(numbering.source_record(), false);
-        }
-        let labels = numbering.finish();
-        let found: Vec<_> = (0..5).map(|at| (labels.of_event(at), labels.of_recorded_event(at))).collect();
-        assert_eq!(found, [(1, Some(1)), (2, None), (2, None), (2, Some(2)), (3, Some(3))]);
-        assert_eq!((Labels::default().of_event(5), Labels::default().of_recorded_event(5)), (5, Some(5)));
     }
 }

@@ -7,12 +7,13 @@
 //! guessed from the whole file.
 
 use super::jepsen::RecordConverter;
+use super::sessions::{awdit, dbcop, plume};
 use super::syntax::lexer::{Syntax, Tape};
 use super::syntax::records;
 use super::syntax::table::{self, Rows};
 use super::{Format, Mapping, Options, ReadError, Scanned, log, mapped};
 use history::TimedEvent;
-use history::jsonl::Torn;
+use history::jsonl::{self, Torn};
 use history::pieces::{Parallel, PieceSource, Sequential};
 use std::io::BufRead;
 
@@ -161,11 +162,23 @@ impl Reader {
         self.read(Parallel::new(source), visit)
     }
 
-    fn read(&self, mut source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
-        if !self.has_records() {
-            let scanned = super::read(self.format, source, &self.options, visit)?;
-            return Ok(Interpreted { scanned, ..Interpreted::default() });
-        }
+    pub(super) fn read(
+        &self,
+        mut source: impl PieceSource,
+        visit: Visit<'_>,
+    ) -> Result<Interpreted, ReadError> {
+        let scanned = match self.format {
+            Format::Edn | Format::Json | Format::Log => return self.read_records(source, visit),
+            Format::Jsonl => Scanned { torn: jsonl::scan_pieces(source, visit)?, ..Scanned::default() },
+            Format::Compact => super::compact(source.reader(), visit)?,
+            Format::Dbcop => dbcop::scan(source.reader(), visit)?,
+            Format::Plume => plume::scan(source, visit)?,
+            Format::Awdit => awdit::scan(source, visit)?,
+        };
+        Ok(Interpreted { scanned, ..Interpreted::default() })
+    }
+
+    fn read_records(&self, mut source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
         if self.mapping.is_none() && !self.is_table {
             return self.stream(source, visit);
         }
@@ -181,11 +194,7 @@ impl Reader {
     }
 
     /// Converts each record as soon as it is read.
-    pub(super) fn stream(
-        &self,
-        source: impl PieceSource,
-        visit: Visit<'_>,
-    ) -> Result<Interpreted, ReadError> {
+    fn stream(&self, source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
         let mut converter = RecordConverter::new(self, visit);
         let torn = self.each_record(source, |line, tape| converter.read(line, tape))?;
         converter.finish(torn)

@@ -49,7 +49,7 @@ use super::txn_report::{ReportBuilder, checker_bug_message};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
 use super::{explainer, own_writes, visibility, weaker_level};
 use crate::explanation::hints;
-use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
+use crate::{Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
 use history::History;
 use recorded::RecordedRegisters;

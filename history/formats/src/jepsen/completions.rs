@@ -74,7 +74,7 @@ impl RecordConverter<'_> {
 
         for ((_, time), DeferredEvent { line, source_record, event, .. }) in placed {
             self.last = time;
-            self.add_event_of(line, source_record, false, event)?;
+            self.add_event_of(line, source_record, event)?;
         }
         Ok(())
     }

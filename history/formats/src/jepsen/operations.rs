@@ -241,7 +241,7 @@ impl RecordConverter<'_> {
             let outcome = self.attribute(process, &call, unfinished.clone());
             if outcome != unfinished {
                 let event = Event::Complete { process: ProcessId(process), outcome };
-                self.add_event_of(line, self.numbering.source_record(), true, event)?;
+                self.add_event_of(line, self.numbering.source_record(), event)?;
             }
         }
         Ok(())
@@ -266,7 +266,7 @@ impl RecordConverter<'_> {
         }
         self.is_final = is_final;
         let phase = if is_final { Phase::Final } else { Phase::Main };
-        self.add_event_of(line, self.numbering.source_record(), true, Event::Phase(phase))
+        self.add_event_of(line, self.numbering.source_record(), Event::Phase(phase))
     }
 
     /// Writes the initial value of each register before its first operation.
@@ -316,8 +316,8 @@ impl RecordConverter<'_> {
         reply: Reply,
     ) -> Result<(), ReadError> {
         let source_record = self.numbering.source_record();
-        self.add_event_of(line, source_record, true, Event::Invoke { process, node: NodeId(0), call })?;
-        self.add_event_of(line, source_record, true, Event::Complete { process, outcome: Outcome::Ok(reply) })
+        self.add_event_of(line, source_record, Event::Invoke { process, node: NodeId(0), call })?;
+        self.add_event_of(line, source_record, Event::Complete { process, outcome: Outcome::Ok(reply) })
     }
 
     pub(super) fn add_event(&mut self, line: usize, event: Event) -> Result<(), ReadError> {
@@ -326,20 +326,18 @@ impl RecordConverter<'_> {
             self.late.push(DeferredEvent { line, source_record, time: self.last, event });
             return Ok(());
         }
-        self.add_event_of(line, source_record, false, event)
+        self.add_event_of(line, source_record, event)
     }
 
-    /// Adds an event, which gets its label from `source_record`. `added` marks an event without a record of
-    /// its own.
+    /// Adds an event, which gets its label from `source_record`.
     pub(crate) fn add_event_of(
         &mut self,
         line: usize,
         source_record: Option<SourceRecord>,
-        added: bool,
         event: Event,
     ) -> Result<(), ReadError> {
         self.events += 1;
-        self.numbering.event(source_record, added);
+        self.numbering.event(source_record);
         // While events are deferred, those that the reader adds come before all of them.
         let time = if self.late.is_empty() { self.last } else { self.late[0].time };
         (self.visit)(line, TimedEvent { time, event })

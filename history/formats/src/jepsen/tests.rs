@@ -60,7 +60,10 @@ fn events_have_the_numbers_of_the_file() {
     };
     let labels = |file: &str, options: &Options| {
         let (history, scanned) = read_as(Format::Edn, file.as_bytes(), options).unwrap();
-        (0..history.len()).filter_map(|at| scanned.labels.of_recorded_event(at)).collect::<Vec<_>>()
+        let mut labels: Vec<u64> = (0..history.len()).map(|at| scanned.labels.of_event(at)).collect();
+        // The write of the initial value has the number of the event after it.
+        labels.dedup();
+        labels
     };
     for options in [Options::default(), Options { initial: Some(4), ..Options::default() }] {
         assert_eq!(labels(&four(|at| format!(":index {}, ", 5 + at), " "), &options), [5, 7, 8]);

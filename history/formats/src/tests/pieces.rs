@@ -3,7 +3,7 @@
 use super::encodings::{packed, utf16};
 use super::*;
 use history::Time;
-use history::pieces::{Parallel, Sequential};
+use history::pieces::{Parallel, PieceSource, Sequential};
 use std::cell::Cell;
 
 /// Parts of a record that look like the beginning or the end of one.
@@ -141,14 +141,14 @@ impl Read for Failing<'_> {
 /// Returns the events of a file with their lines, and how reading ended. `visit` fails after `most` events.
 fn outcome(format: Format, source: impl PieceSource, most: usize) -> (Vec<(usize, TimedEvent)>, String) {
     let mut events = Vec::new();
-    let end = read(format, source, &Options::default(), &mut |line, entry| {
+    let end = Reader::new(format, Options::default()).read(source, &mut |line, entry| {
         events.push((line, entry));
         match events.len() < most {
             true => Ok(()),
             false => Err(ReadError::Garbled { line, why: "enough".to_owned() }),
         }
     });
-    (events, format!("{end:?}"))
+    (events, format!("{:?}", end.map(|read| read.scanned)))
 }
 
 #[test]
