@@ -141,7 +141,8 @@ mod tests {
             }
         });
         let history = recorder.finish();
-        assert_eq!((history.ops().len(), history.by_process().len()), (400, 4));
+        let processes: std::collections::BTreeSet<_> = history.ops().map(|op| op.process).collect();
+        assert_eq!((history.ops().len(), processes.len()), (400, 4));
         assert!(history.entries().windows(2).all(|pair| pair[0].time < pair[1].time));
     }
 }

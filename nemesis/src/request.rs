@@ -3,6 +3,7 @@
 use crate::description::Draw;
 use crate::intent::Intent;
 use crate::{DurationRange, Selector};
+use history::wording::joined;
 use history::{FaultKind, MessageKind, Rng, Trigger};
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ impl Request {
     }
 
     /// Returns the kinds of messages that this fault waits for or affects.
-    pub fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
+    fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
         let awaited = if let Some(Trigger::Message(kind)) = self.when { Some(kind) } else { None };
         awaited.into_iter().chain(self.intent.parameters.message())
     }
@@ -70,8 +71,7 @@ impl Request {
             return Err("only the simulator distinguishes messages; use --on sim".to_owned());
         }
 
-        let known: Vec<String> = known.iter().map(MessageKind::to_string).collect();
-        Err(format!("this system has no message \"{unknown}\"; known: {}", known.join(", ")))
+        Err(format!("this system has no message \"{unknown}\"; known: {}", joined(known, ", ")))
     }
 
     /// Checks that the parts of the request fit together.

@@ -1,6 +1,7 @@
 //! Chooses the nodes that a selector stands for.
 
 use crate::relative_nodes::{NamedEnd, absolute};
+use history::wording::joined;
 use history::{NodeId, Rng};
 use serde::Deserialize;
 use std::fmt;
@@ -147,8 +148,7 @@ impl FromStr for Selector {
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(listed) = self.listed() {
-            let names: Vec<String> = listed.iter().map(NamedEnd::to_string).collect();
-            return f.write_str(&names.join("+"));
+            return f.write_str(&joined(listed, "+"));
         }
         let named = NAMED.iter().find(|(_, selector)| selector == self);
         f.write_str(named.map_or("", |(name, _)| *name))

@@ -1,6 +1,7 @@
 //! Faults and their repairs.
 
 use super::interned;
+use crate::wording::joined;
 use crate::{
     ConnectionFault, Connections, DnsFault, End, FaultKind, Link, MessageKind, NodeId, PodFault,
     RequestFault, Requests, StrikeHit,
@@ -382,8 +383,8 @@ fn paths(links: &[Link]) -> String {
 
     let mut groups = Vec::new();
     for sender in senders {
-        let to = links.iter().filter(|link| link.from == sender).map(|link| link.to.to_string());
-        groups.push(format!("{sender}→{}", to.collect::<Vec<_>>().join(",")));
+        let to = links.iter().filter(|link| link.from == sender).map(|link| link.to);
+        groups.push(format!("{sender}→{}", joined(to, ",")));
     }
     groups.join(" ")
 }
@@ -394,7 +395,7 @@ fn of_file(file: Option<&str>) -> String {
 }
 
 pub(super) fn names<T: fmt::Display>(items: &[T]) -> String {
-    items.iter().map(T::to_string).collect::<Vec<_>>().join(" ")
+    joined(items, " ")
 }
 
 impl fmt::Display for LinkFault {

@@ -161,15 +161,6 @@ impl History {
         keys
     }
 
-    /// Returns the operations of each process, in the order of the invocations.
-    pub fn by_process(&self) -> BTreeMap<ProcessId, Vec<Op<'_>>> {
-        let mut processes: BTreeMap<ProcessId, Vec<Op<'_>>> = BTreeMap::new();
-        for op in self.ops() {
-            processes.entry(op.process).or_default().push(op);
-        }
-        processes
-    }
-
     /// Returns the time at which a phase of the run began; `None` if it did not begin.
     pub fn began(&self, phase: Phase) -> Option<Time> {
         self.entries.iter().find(|entry| entry.event == Event::Phase(phase)).map(|entry| entry.time)

@@ -4,6 +4,7 @@
 //! built in. Others have a name that the user gives them in the *definition*, which describes the system
 //! under test. A *crash point* is a trigger that fires just before a node makes a system call.
 
+use crate::wording::joined;
 use crate::{ANY_PLACE, MessageKind, PlaceTrigger};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -59,7 +60,7 @@ impl FromStr for Trigger {
         }
         let trigger = Trigger::OF_STATE.into_iter().find(|trigger| trigger.to_string() == name);
         trigger.ok_or_else(|| {
-            let known = Trigger::OF_STATE.map(|trigger| trigger.to_string()).join(", ");
+            let known = joined(Trigger::OF_STATE, ", ");
             format!("unknown event {name:?}; known: {known}, {RECEIVED}MESSAGE")
         })
     }
