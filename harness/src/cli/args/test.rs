@@ -37,7 +37,7 @@ pub struct TestArgs {
     // This field must come before `rate` and `time_limit`, whose sources it reads, because clap removes each
     // option from the matches when it fills its field.
     #[command(flatten)]
-    pub chosen_defaults: ChosenDefaults,
+    pub chosen_defaults: TypedDefaults,
     /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol,
     /// to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
@@ -279,18 +279,22 @@ impl TestArgs {
     }
 }
 
-impl clap::FromArgMatches for ChosenDefaults {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<ChosenDefaults, clap::Error> {
-        Ok(ChosenDefaults {
+/// The options that were typed with their default values.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct TypedDefaults(pub ChosenDefaults);
+
+impl clap::FromArgMatches for TypedDefaults {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<TypedDefaults, clap::Error> {
+        Ok(TypedDefaults(ChosenDefaults {
             rate: is_typed(matches, "rate") && matches.get_one("rate") == Some(&DEFAULT_RATE),
             time_limit: is_typed(matches, "time_limit")
                 && matches.get_one("time_limit") == Some(&DEFAULT_TIME_LIMIT),
             others: false,
-        })
+        }))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = ChosenDefaults::from_arg_matches(matches)?;
+        *self = TypedDefaults::from_arg_matches(matches)?;
         Ok(())
     }
 }
@@ -300,8 +304,8 @@ fn is_typed(matches: &ArgMatches, id: &str) -> bool {
     matches.value_source(id) == Some(ValueSource::CommandLine)
 }
 
-// `ChosenDefaults` adds no options: it only observes others.
-impl clap::Args for ChosenDefaults {
+// `TypedDefaults` adds no options: it only observes others.
+impl clap::Args for TypedDefaults {
     fn augment_args(command: clap::Command) -> clap::Command {
         command
     }
