@@ -4,6 +4,7 @@ use super::Sequential;
 use crate::objects::queue::Queue;
 use crate::objects::register::Register;
 use crate::testing::cases::cases;
+use crate::testing::shown;
 use crate::{Budget, Checker, Object, Verdict};
 use history::{
     Call, Event, History, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, UnknownReason, Value, text,
@@ -122,8 +123,7 @@ fn verdicts_on_random_histories_agree_with_brute_force() {
             true => is_valid(Queue::FIFO, &history),
             false => is_valid(Register::default(), &history),
         };
-        let shown = || history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ");
-        assert_eq!(found, expected, "{}", shown());
+        assert_eq!(found, expected, "{}", shown(&history));
         *(if expected { &mut yes } else { &mut no }) += 1;
         let linearizable = match queues {
             true => crate::Linearizable::new(Queue::FIFO).check(&history, &Budget::default()),
@@ -133,7 +133,7 @@ fn verdicts_on_random_histories_agree_with_brute_force() {
         assert!(
             expected || linearizable.verdict == Verdict::Invalid,
             "linearizable, but not sequentially consistent: {}",
-            shown()
+            shown(&history)
         );
     }
     let some = cases(20_000) / 40;

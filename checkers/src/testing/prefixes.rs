@@ -276,8 +276,7 @@ fn violations_reported(check: &dyn Checker, model: &str, histories: u64) -> usiz
         let report = running.finish(&budget);
         if let Some((index, why)) = violation {
             reported += 1;
-            let ops: Vec<String> = history.ops().map(|op| history::text::show(&op)).collect();
-            let ops = ops.join("; ");
+            let ops = super::shown(&history);
             assert_eq!(
                 report.verdict,
                 Verdict::Invalid,

@@ -205,9 +205,10 @@ mod tests {
     use super::*;
     use crate::catalog::Guess;
     use crate::objects::lock::{Lock, reentrant::ReentrantLock};
+    use crate::testing::shown;
     use crate::testing::{cases::cases, script::script};
     use crate::{Checker, Verdict};
-    use history::{ClientProcesses, FailReason, Reply, Rng, Time, UnknownReason, text};
+    use history::{ClientProcesses, FailReason, Reply, Rng, Time, UnknownReason};
 
     fn verdict(history: &History, reentrant: bool) -> Verdict {
         let budget = Budget::default();
@@ -414,7 +415,6 @@ mod tests {
             }
             let alone = explains(steps, &(0..lives.len()).collect::<Vec<_>>(), reentrant, 0, (0, 0));
             let explained = alone || some_clients_explain(&calls, reentrant, &[]);
-            let shown = || history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ");
             let found = verdict(&history, reentrant);
             let place = match found {
                 Verdict::Valid if alone => 0,
@@ -422,7 +422,9 @@ mod tests {
                 Verdict::Invalid if !explained => 2,
                 // Rarely, the checker is not sure of a violation.
                 Verdict::Unknown if !explained => 3,
-                _ => panic!("seed {seed}: {found}, alone {alone}, explained {explained}: {}", shown()),
+                _ => {
+                    panic!("seed {seed}: {found}, alone {alone}, explained {explained}: {}", shown(&history))
+                }
             };
             counts[place] += 1;
         }

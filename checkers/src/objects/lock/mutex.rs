@@ -86,6 +86,7 @@ impl Object for Mutex {
 mod tests {
     use super::*;
     use crate::testing::cases::cases;
+    use crate::testing::shown;
     use crate::{Budget, Checker, Linearizable, Verdict};
     use history::{Event, History, Key, NodeId, ProcessId, Rng, Time, UnknownReason, text};
 
@@ -175,8 +176,7 @@ mod tests {
                 continue;
             }
             let expected = explains(&steps, false);
-            let shown = || history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ");
-            assert_eq!(verdict(&history) == Verdict::Valid, expected, "seed {seed}: {}", shown());
+            assert_eq!(verdict(&history) == Verdict::Valid, expected, "seed {seed}: {}", shown(&history));
             counts[usize::from(expected)] += 1;
         }
         assert!(counts.iter().all(|count| *count > cases(6_000) / 20), "{counts:?}");

@@ -187,6 +187,7 @@ impl Object for FencingTokens {
 mod tests {
     use super::*;
     use crate::consistency::linearizable::{prepare::Prepared, search_finds_order};
+    use crate::testing::shown;
     use crate::{Budget, Checker, Linearizable, Verdict};
     use history::{Call, Event, FailReason, History, Key, NodeId, Outcome, Reply, Rng, Time, text};
 
@@ -340,16 +341,20 @@ mod tests {
         for seed in 0..crate::testing::cases::cases(6_000) {
             let (history, steps) = random(&mut Rng::new(seed));
             let expected = explains(&steps, &mut Vec::new(), &[], None);
-            let shown = || history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ");
             let prepared = Prepared::of(&ReentrantLock, &history).unwrap();
             for place in 0..prepared.objects.len() {
                 let items = prepared.items(place);
                 match ReentrantLock.quick(&items) {
-                    FastPath::Valid(_) => assert!(expected, "seed {seed}: {}", shown()),
-                    FastPath::Invalid(..) => assert!(!expected, "seed {seed}: {}", shown()),
+                    FastPath::Valid(_) => assert!(expected, "seed {seed}: {}", shown(&history)),
+                    FastPath::Invalid(..) => assert!(!expected, "seed {seed}: {}", shown(&history)),
                     FastPath::Undecided => {}
                 }
-                assert_eq!(search_finds_order(&ReentrantLock, items), expected, "seed {seed}: {}", shown());
+                assert_eq!(
+                    search_finds_order(&ReentrantLock, items),
+                    expected,
+                    "seed {seed}: {}",
+                    shown(&history)
+                );
             }
             *(if expected { &mut valid } else { &mut invalid }) += 1;
         }

@@ -15,8 +15,9 @@ use crate::objects::queue::Queue;
 use crate::objects::set::Set;
 use crate::objects::text::Text;
 use crate::synthetic::objects::Kind;
+use crate::testing::shown;
 use crate::{Budget, Checker, FastPath, Linearizable, Object, Sequential, Verdict};
-use history::{History, text};
+use history::History;
 
 /// The verdicts of the algorithms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,10 +97,6 @@ fn checked<O: Object>(object: O, history: &History) -> AlgorithmVerdicts {
         assert!(!anomaly.events.is_empty() && anomaly.events.is_sorted(), "{anomaly:?}");
     }
     AlgorithmVerdicts { valid: vacuous || report.verdict == Verdict::Valid, quick }
-}
-
-fn shown(history: &History) -> String {
-    history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns whether the fast algorithms alone decide that the history is valid.

@@ -1,5 +1,6 @@
 //! The commands in the logs of the groups.
 
+use history::wording::joined;
 use history::{Call, CallId, Mop};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -57,8 +58,7 @@ impl fmt::Debug for Command {
         match self {
             Command::Execute { txn, call } => write!(f, "execute {} {call}", txn.process),
             Command::Prepare { txn, mops, .. } => {
-                let mops: Vec<String> = mops.iter().map(ToString::to_string).collect();
-                write!(f, "prepare {} [{}]", txn.process, mops.join(", "))
+                write!(f, "prepare {} [{}]", txn.process, joined(mops, ", "))
             }
             Command::Decide { txn, commit } => write!(f, "decide {} {}", txn.process, decision_name(*commit)),
             Command::Finish { txn, commit } => write!(f, "finish {} {}", txn.process, decision_name(*commit)),

@@ -2,6 +2,7 @@
 
 use super::command::{Group, TxnCallId, decision_name};
 use crate::raft;
+use history::wording::joined;
 use history::{Mop, MopResult};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -58,12 +59,10 @@ impl fmt::Debug for Message {
         match self {
             Message::GroupMessage(group, message) => write!(f, "raft g{group} {message:?}"),
             Message::Prepare { txn, group, mops, .. } => {
-                let mops: Vec<String> = mops.iter().map(ToString::to_string).collect();
-                write!(f, "prepare {} at g{group} [{}]", txn.process, mops.join(", "))
+                write!(f, "prepare {} at g{group} [{}]", txn.process, joined(mops, ", "))
             }
             Message::Vote { txn, group, results: Some(results) } => {
-                let results: Vec<String> = results.iter().map(ToString::to_string).collect();
-                write!(f, "vote {} of g{group}: yes, results [{}]", txn.process, results.join(", "))
+                write!(f, "vote {} of g{group}: yes, results [{}]", txn.process, joined(results, ", "))
             }
             Message::Vote { txn, group, results: None } => write!(f, "vote {} of g{group}: no", txn.process),
             Message::Decision { txn, commit } => {

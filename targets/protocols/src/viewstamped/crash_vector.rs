@@ -7,6 +7,7 @@
 //! it; each replica keeps the highest numbers, and messages that a replica sent before its latest known start
 //! are ignored.
 
+use history::wording::joined;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -50,8 +51,7 @@ impl fmt::Display for CrashVector {
         if self.0.iter().all(|starts| *starts <= 1) {
             return Ok(());
         }
-        let starts: Vec<String> = self.0.iter().map(u64::to_string).collect();
-        write!(f, " (starts {})", starts.join(" "))
+        write!(f, " (starts {})", joined(&self.0, " "))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The messages between Zab nodes.
 
 use super::log::{Command, Txn, Zxid};
+use history::wording::joined;
 use history::{CallId, NodeId, Outcome};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -225,8 +226,7 @@ impl fmt::Display for Zxids<'_> {
         if self.0.is_empty() {
             return f.write_str("empty");
         }
-        let ends: Vec<String> = self.0.iter().map(Zxid::to_string).collect();
-        write!(f, "up to {}", ends.join(" "))
+        write!(f, "up to {}", joined(self.0, " "))
     }
 }
 

@@ -15,8 +15,9 @@ use crate::Item;
 use crate::objects::prune::prune_register;
 use crate::objects::register::{Action, Register};
 use crate::objects::register::{sources, unique};
+use crate::testing::shown;
 use crate::{Budget, Checker, Verdict};
-use history::{History, Value, text};
+use history::{History, Value};
 
 /// Checks these items with every algorithm that applies; all must return `expected`. Returns whether the
 /// values were unique.
@@ -63,8 +64,4 @@ fn is_valid(history: &History) -> bool {
     let vacuous = report.summary.starts_with("vacuous");
     assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);
     vacuous || report.verdict == Verdict::Valid
-}
-
-fn shown(history: &History) -> String {
-    history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ")
 }
