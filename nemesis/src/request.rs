@@ -56,7 +56,7 @@ impl Request {
     }
 
     /// Returns the kinds of messages that this fault waits for or affects.
-    fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
+    pub fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
         let awaited = if let Some(Trigger::Message(kind)) = self.when { Some(kind) } else { None };
         awaited.into_iter().chain(self.intent.parameters.message())
     }
