@@ -144,8 +144,8 @@ fn a_saved_plan_keeps_each_parameter_of_a_typed_step() {
                 Unit::Links => "clients/leader",
             };
             for variant in parameter.variants {
-                // A kind of messages alone is no fault.
-                if parameter.unit == Unit::Message && variant.is_empty() {
+                // These are refused: a kind of messages alone is no fault, and HTTP has no commands.
+                if matches!((parameter.name, *variant), ("only", "") | ("command", "status" | "twice")) {
                     continue;
                 }
                 let text = format!("{kind}:{variant}:{}={value}", parameter.name).replace("::", ":");
