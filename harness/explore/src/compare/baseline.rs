@@ -149,7 +149,7 @@ pub fn differences(baseline: &Comparison, plan: &ComparePlan) -> Result<Vec<Stri
 }
 
 /// Returns the cells that have become unsafe, and the metrics that are worse in every run than in any run of
-/// the baseline, by more than [`TOLERANCE`].
+/// the baseline, by more than `TOLERANCE`.
 pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     let mut found = Vec::new();
     for (row, cell) in now.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell))) {

@@ -1,8 +1,8 @@
 //! Finds the smallest run that still shows an anomaly.
 //!
 //! The run is written down as a list of operations and faults, a [`Candidate`]. The shrinker first tries the
-//! parts of the recorded run that may suffice, the smallest first. Then [`passes`] leave out more, as long as
-//! the same checker finds the same anomaly. [`Trials`] runs the candidates: with many seeds in the simulator,
+//! parts of the recorded run that may suffice, the smallest first. Then `passes` leave out more, as long as
+//! the same checker finds the same anomaly. `Trials` runs the candidates: with many seeds in the simulator,
 //! several times on real clusters, and once where a run is exact but slow.
 
 mod budget;

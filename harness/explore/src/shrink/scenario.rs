@@ -1,6 +1,6 @@
 //! Finds a short scenario that shows the anomaly of a run.
 //!
-//! The first steps are those of the run's own scenario, or else a [`transcript`] of the run. Steps are then
+//! The first steps are those of the run's own scenario, or else a `transcript` of the run. Steps are then
 //! left out as long as nearly as many seeds show the anomaly. A scenario that fails with only one seed would
 //! pass after any change of the system.
 

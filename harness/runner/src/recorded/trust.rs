@@ -92,7 +92,7 @@ pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool 
 }
 
 /// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they
-/// have an [`external_argument`]. `doing` completes "cannot …".
+/// have an `external_argument`. `doing` completes "cannot …".
 ///
 /// # Errors
 /// If the consent is needed and not given.

@@ -131,7 +131,7 @@ impl Deployed {
         check(context, recorded, &mut Silent, &AtomicBool::new(false))
     }
 
-    /// See [`enclosed::record_inside`].
+    /// See `enclosed::record_inside`.
     pub fn record_inside(
         mut self,
         reporter: &mut dyn Reporter,
@@ -149,7 +149,7 @@ impl Deployed {
         enclosed::record_bytes(&mut self.context, self.nodes, period, stop)
     }
 
-    /// See [`enclosed::open_shell`].
+    /// See `enclosed::open_shell`.
     pub fn open_shell(
         self,
         until: Time,

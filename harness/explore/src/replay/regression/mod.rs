@@ -1,8 +1,8 @@
 //! Decides whether the bug of a shrunk run is fixed.
 //!
 //! Any change of a system shifts its timing, so one run without the anomaly proves little. The run is
-//! therefore also tried with other seeds, longer pauses and longer faults: its [`neighbours`]. Together these
-//! runs must have the [`evidence`] that the stored run had.
+//! therefore also tried with other seeds, longer pauses and longer faults: its `neighbours`. Together these
+//! runs must have the `evidence` that the stored run had.
 
 mod evidence;
 mod neighbours;

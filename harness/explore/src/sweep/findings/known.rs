@@ -29,7 +29,7 @@ const MAX_RUNS: u32 = 100_000_000;
 pub struct Entry {
     pub reason: String,
     pub system: String,
-    /// Patterns in which `*` stands for any text, and [`NUMBER`] for any number.
+    /// Patterns in which `*` stands for any text, and `NUMBER` for any number.
     pub symptoms: Vec<String>,
     /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
     pub needs: Vec<String>,

@@ -1,8 +1,8 @@
 //! The sequence diagram of an anomaly: only the messages, records and faults that concern it.
 //!
-//! [`subject`] decides what the anomaly is about, [`selection`] finds that in the trace of the nodes,
-//! [`rows`] adds clients and faults and joins equal rows, and [`svg`] draws them. Servers in the
-//! simulator have no trace, so [`servers`] finds their rows in the bytes that they have sent and written.
+//! `subject` decides what the anomaly is about, `selection` finds that in the trace of the nodes,
+//! `rows` adds clients and faults and joins equal rows, and `svg` draws them. Servers in the
+//! simulator have no trace, so `servers` finds their rows in the bytes that they have sent and written.
 
 mod rows;
 mod selection;

@@ -1,7 +1,7 @@
 //! Finds a system that never works again after its faults are repaired.
 //!
 //! This runs after the history has ended, so it changes no history. The end of the history and of the logs
-//! shows which [`Stall`]s are possible. In the simulator, where time does not depend on the load, these are
+//! shows which `Stall`s are possible. In the simulator, where time does not depend on the load, these are
 //! then watched until they end or [`PATIENCE`] is over.
 
 mod exits;
