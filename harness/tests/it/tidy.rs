@@ -45,8 +45,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (HARNESS, &[]),
 ];
 
-/// The three crates of the harness connect all others, so they may depend on each. Cargo refuses a cycle among
-/// them, except through tests.
+/// The three crates of the harness connect all others, so they may depend on each. Among themselves, even
+/// their tests use only the crates below.
 const RUNNER: &str = "tribunal-runner";
 const EXPLORE: &str = "tribunal-explore";
 const HARNESS: &str = "tribunal";
