@@ -13,6 +13,7 @@
 
 pub mod jsonl;
 pub mod ledger;
+mod link_effects;
 mod model;
 pub mod naming;
 mod operation;
@@ -27,6 +28,7 @@ pub mod typed;
 pub mod wildcards;
 pub mod wording;
 
+pub use link_effects::MessageFate;
 pub use model::call::{Call, CallKind, Mop};
 pub use model::call_name::CallName;
 pub use model::custom_call::{CustomCall, JsonText};

@@ -4,11 +4,11 @@
 //! [`AgentMessage::Hello`], and sends [`AgentMessage::Ended`] whenever the node's process ends. It executes
 //! requests one after the other, but answers a [`Request::Ping`] at once.
 
-use history::{FaultKind, FileCorruption};
+use history::{FaultKind, FileCorruption, LinkFault};
 use linux::cgroup::{self, Limit};
 use linux::clock::{ClockChange, ClockShifts};
 use linux::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
-use linux::net::{FrameCounts, Impairment};
+use linux::net::FrameCounts;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -157,7 +157,7 @@ pub struct SourceFaults {
     /// Whether all of these packets are dropped.
     pub cut: bool,
     /// The other faults, such as delays and random losses.
-    pub policy: Impairment,
+    pub policy: LinkFault,
 }
 
 /// The command line that starts a node.
@@ -351,7 +351,7 @@ mod tests {
 
     #[test]
     fn requests_with_fields_are_read_back() {
-        let policy = Impairment { loss: 0.1, delay: Duration::from_millis(3), ..Impairment::default() };
+        let policy = LinkFault { loss: 100, delay_ms: 3, ..LinkFault::default() };
         let conditions = [("10.56.0.1".parse().unwrap(), SourceFaults { cut: true, policy })].into();
         for request in [
             Request::Paths { conditions, seed: 7 },

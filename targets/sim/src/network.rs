@@ -8,7 +8,7 @@
 use crate::delay_seed::DelaySeed;
 use crate::{Conditions, Environment};
 use cluster::SentMessage;
-use history::{FaultKind, Link, LinkFault, MessageKind, NodeId, Rng, Time};
+use history::{FaultKind, Link, LinkFault, MessageFate, MessageKind, NodeId, Rng, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
@@ -19,6 +19,9 @@ const MAX_LATE_COPIES: usize = 1000;
 
 /// The largest number of messages that are recorded.
 const MAX_RECORDED: usize = 1_000_000;
+
+/// The size of every message on a link with a limited rate. The simulator passes messages, not bytes.
+const MESSAGE_BYTES: u64 = 200;
 
 /// The simulated network: all directed links between nodes, with their faults. `M` is what the network keeps
 /// of a message that a link holds back.
@@ -172,39 +175,36 @@ impl<M> Network<M> {
                 fault = LinkFault::default();
             }
         }
-        let LinkFault { hold: held, loss, duplicate, corrupt, bytes_per_second, .. } = fault;
         self.last_effect = if self.links[at].cut { Some(FaultKind::Partition) } else { None };
-        if self.links[at].cut || self.rng.permille(self.environment.loss) || self.affects(loss) {
+        if self.links[at].cut || self.rng.permille(self.environment.loss) {
             return [None, None];
         }
-        // The receiver's checksum detects the corruption, and it discards the message.
-        if self.affects(corrupt) {
-            return [None, None];
-        }
-        if held || bytes_per_second > 0 || fault.delay_ms > 0 || fault.jitter_ms > 0 {
+        let fate = fault.draw_fate(&mut self.rng);
+        let is_slowed = fault.bytes_per_second > 0 || fault.delay_ms > 0 || fault.jitter_ms > 0;
+        if fate != MessageFate::Sent || is_slowed {
             self.last_effect = Some(FaultKind::Packets);
         }
-        if held {
-            self.links[at].held.push(hold());
-            return [None, None];
+        match fate {
+            MessageFate::Lost | MessageFate::Corrupted => return [None, None],
+            MessageFate::Held => {
+                self.links[at].held.push(hold());
+                return [None, None];
+            }
+            MessageFate::Sent => {}
         }
-        let leaves = if bytes_per_second > 0 { self.queue(at, now, bytes_per_second) } else { now };
-        let twice = self.rng.permille(self.environment.duplicate) || self.affects(duplicate);
+
+        let leaves = fault.sending_time(MESSAGE_BYTES).map_or(now, |takes| self.queue(at, now, takes));
+        let mut twice = self.rng.permille(self.environment.duplicate);
+        if !twice && fault.draw_duplication(&mut self.rng) {
+            self.last_effect = Some(FaultKind::Packets);
+            twice = true;
+        }
         let first = self.arrival_time(at, fault, leaves);
         let second = if twice { Some(self.arrival_time(at, fault, leaves)) } else { None };
         let Conditions { stragglers, late_duplicates } = self.conditions;
         let late_copy = self.long_delay(late_duplicates).map(|delay| first + delay);
         let late_copy = late_copy.filter(|arrival| self.admit_late_copy(now, *arrival));
         [Some(first + self.long_delay(stragglers).unwrap_or_default()), second.or(late_copy)]
-    }
-
-    /// Draws whether an impairment that hits `permille` of a thousand messages affects this one.
-    fn affects(&mut self, permille: u16) -> bool {
-        let is_affected = self.rng.permille(permille);
-        if is_affected {
-            self.last_effect = Some(FaultKind::Packets);
-        }
-        is_affected
     }
 
     /// Counts a late duplicate as under way, unless too many are.
@@ -309,22 +309,18 @@ impl<M> Network<M> {
             delay = link.last_arrival.since(leaves);
         }
         if fault != LinkFault::default() {
-            delay += Duration::from_millis(u64::from(fault.delay_ms));
-            if fault.jitter_ms > 0 {
-                delay += self.rng.span(Duration::ZERO, Duration::from_millis(u64::from(fault.jitter_ms)));
-            }
-            if self.affects(fault.reorder) {
-                delay += self.rng.span(Duration::from_millis(1), Duration::from_millis(100));
+            delay += fault.draw_delay(&mut self.rng);
+            if let Some(wait) = fault.draw_reordering(&mut self.rng) {
+                self.last_effect = Some(FaultKind::Packets);
+                delay += wait;
             }
         }
         leaves + delay
     }
 
     /// Queues a message on the link with the index `at`, whose rate is limited, and returns when it leaves.
-    /// The simulator passes messages, not bytes, so each counts as a frame of 200 bytes.
-    fn queue(&mut self, at: usize, now: Time, bytes_per_second: u32) -> Time {
+    fn queue(&mut self, at: usize, now: Time, takes: Duration) -> Time {
         let link = &mut self.links[at];
-        let takes = Duration::from_secs_f64(200.0 / f64::from(bytes_per_second));
         link.busy_until = link.busy_until.max(now) + takes;
         link.busy_until
     }

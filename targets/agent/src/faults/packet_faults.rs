@@ -5,9 +5,8 @@
 //! never affected.
 
 use crate::protocol::SourceFaults;
-use linux::net::{
-    FrameCounts, Impairment, InputFilter, Namespace, NetError, Silence, explain, is_privileged,
-};
+use history::LinkFault;
+use linux::net::{FrameCounts, InputFilter, Namespace, NetError, Silence, explain, is_privileged};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -122,7 +121,7 @@ fn apply(
     filter.heal(&sources(conditions, |condition| !condition.cut))?;
 
     // Addresses with the same impairment are set together, in one call.
-    let mut applied: Vec<Impairment> = Vec::new();
+    let mut applied: Vec<LinkFault> = Vec::new();
     for &SourceFaults { policy, .. } in conditions.values() {
         if !applied.contains(&policy) {
             filter.impair(&sources(conditions, |condition| condition.policy == policy), policy, seed)?;
@@ -182,14 +181,13 @@ fn advice(why: &NetError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn the_controller_is_never_cut() {
         let controller: IpAddr = [10, 55, 0, 254].into();
         let other: IpAddr = [10, 56, 0, 2].into();
         let mut faults = PacketFaults::new(vec![controller]);
-        let delay = Impairment { delay: Duration::from_millis(1), ..Impairment::default() };
+        let delay = LinkFault { delay_ms: 1, ..LinkFault::default() };
         for harm in [
             SourceFaults { cut: true, ..SourceFaults::default() },
             SourceFaults { policy: delay, cut: false },

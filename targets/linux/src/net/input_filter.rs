@@ -28,11 +28,12 @@
 //! and no `netem`. Only duplicates take another way, over the loopback device, and are not impaired again
 //! there. When this process ends, the kernel removes the table and the queue with all packets in it.
 
-use super::impaired::impairment::{FrameCounts, Impairment};
+use super::impaired::frame_counts::FrameCounts;
 use super::impaired::packet_impairer::PacketImpairer;
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
 use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Traffic, Verdict};
+use history::LinkFault;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -157,13 +158,8 @@ impl InputFilter {
     ///
     /// # Errors
     /// If the kernel refuses: it has no nfnetlink_queue.
-    pub fn impair(
-        &mut self,
-        addresses: &[IpAddr],
-        impairment: Impairment,
-        seed: u64,
-    ) -> Result<(), NetError> {
-        if impairment == Impairment::default() {
+    pub fn impair(&mut self, addresses: &[IpAddr], impairment: LinkFault, seed: u64) -> Result<(), NetError> {
+        if impairment == LinkFault::default() {
             return self.stop_impairing(addresses);
         }
         if self.impairer.is_none() {

@@ -1,10 +1,10 @@
 //! Checks whether an [`InputFilter`] works in a network, with datagrams that this process sends to itself on
 //! the loopback device.
 
-use super::impaired::impairment::Impairment;
 use super::input_filter::InputFilter;
 use super::links::Links;
 use super::namespace::Namespace;
+use history::LinkFault;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// How long a datagram may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay that the check applies: longer than a datagram takes by itself.
-const DELAY: Duration = Duration::from_millis(10);
+const DELAY_MS: u32 = 10;
 
 /// Checks whether the packets that come into a network namespace, such as that of a container, can be dropped
 /// and delayed on this machine. It uses a new namespace and leaves nothing behind.
@@ -60,14 +60,14 @@ impl InputFilter {
     pub fn check_delay(&mut self) -> io::Result<()> {
         let wire = Wire::on_loopback_of(self.network())?;
         self.include_loopback();
-        self.impair(&[wire.source], Impairment { delay: DELAY, ..Impairment::default() }, 0)
+        self.impair(&[wire.source], LinkFault { delay_ms: DELAY_MS, ..LinkFault::default() }, 0)
             .map_err(io::Error::other)?;
         let sent = Instant::now();
         wire.expect(0, "the kernel accepts a packet queue, but packets do not come out of it")?;
-        if sent.elapsed() < DELAY {
+        if sent.elapsed() < Duration::from_millis(DELAY_MS.into()) {
             return Err(io::Error::other("the kernel accepts a packet queue, but packets bypass it"));
         }
-        self.impair(&[wire.source], Impairment::default(), 0).map_err(io::Error::other)
+        self.impair(&[wire.source], LinkFault::default(), 0).map_err(io::Error::other)
     }
 }
 

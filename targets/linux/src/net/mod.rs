@@ -40,8 +40,8 @@ mod virtual_network;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
 pub use client_filter::ClientFilter;
+pub use impaired::frame_counts::FrameCounts;
 pub use impaired::impaired_link::{Frame, ImpairedLink};
-pub use impaired::impairment::{FrameCounts, Impairment};
 pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;

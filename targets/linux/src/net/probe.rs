@@ -1,10 +1,10 @@
 //! Checks whether network namespaces and their faults work on this machine.
 
-use super::impaired::impairment::Impairment;
 use super::namespace::unshare;
 use super::netlink::NetError;
 use super::user;
 use super::virtual_network::{Machine, VirtualNetwork};
+use history::LinkFault;
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -19,7 +19,7 @@ const LINK: [(usize, usize); 1] = [(0, 1)];
 /// How long a datagram may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay that the check applies: longer than a datagram takes by itself.
-const DELAY: Duration = Duration::from_millis(10);
+const DELAY_MS: u32 = 10;
 
 /// Checks whether virtual networks and their faults work on this machine: connects two network namespaces,
 /// cuts and delays the link between them, and checks which datagrams arrive. Takes about 30 milliseconds, and
@@ -110,12 +110,12 @@ fn try_faults(mut network: VirtualNetwork) -> Result<(), String> {
             "this kernel accepts the nftables rules, but IP packets pass them all the same".to_owned()
         );
     }
-    network.impair(&LINK, Impairment { delay: DELAY, ..Impairment::default() }).map_err(explained)?;
+    network.impair(&LINK, LinkFault { delay_ms: DELAY_MS, ..LinkFault::default() }).map_err(explained)?;
     let sent = Instant::now();
-    if wire.carry(3) != Some(3) || sent.elapsed() < DELAY {
+    if wire.carry(3) != Some(3) || sent.elapsed() < Duration::from_millis(DELAY_MS.into()) {
         return Err("packets cannot be delayed on this kernel: they arrive at once or never".to_owned());
     }
-    network.impair(&LINK, Impairment::default()).map_err(explained)
+    network.impair(&LINK, LinkFault::default()).map_err(explained)
 }
 
 /// Two sockets, one in each machine.

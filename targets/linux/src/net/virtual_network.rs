@@ -9,8 +9,8 @@
 //! this process, the impairer, delivers copies instead.
 
 use super::bridge_filter::{BridgeFilter, PortPair, PortPairSet};
+use super::impaired::frame_counts::FrameCounts;
 use super::impaired::frame_impairer::{self, FrameImpairer, start_impairer};
-use super::impaired::impairment::{FrameCounts, Impairment};
 use super::impaired::switch::MachinePair;
 use super::links::{End, Links, Mac};
 use super::namespace::Namespace;
@@ -18,6 +18,7 @@ use super::netlink::NetError;
 use super::offload;
 use super::routes;
 use super::table::Traffic;
+use history::LinkFault;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::sync::Arc;
@@ -166,8 +167,8 @@ impl VirtualNetwork {
     ///
     /// # Errors
     /// If the kernel refuses.
-    pub fn impair(&mut self, pairs: &[MachinePair], impairment: Impairment) -> Result<(), NetError> {
-        if impairment == Impairment::default() {
+    pub fn impair(&mut self, pairs: &[MachinePair], impairment: LinkFault) -> Result<(), NetError> {
+        if impairment == LinkFault::default() {
             self.stop_impairing(pairs)
         } else {
             self.start_impairing(pairs, impairment)
@@ -228,7 +229,7 @@ impl VirtualNetwork {
 
     /// When an impairment begins, a frame or two may be lost, but none is duplicated: the kernel stops
     /// forwarding before this process begins.
-    fn start_impairing(&mut self, pairs: &[MachinePair], impairment: Impairment) -> Result<(), NetError> {
+    fn start_impairing(&mut self, pairs: &[MachinePair], impairment: LinkFault) -> Result<(), NetError> {
         if self.impairer.is_none() {
             let ports: Vec<(u32, Mac)> =
                 self.machines.iter().map(|machine| (machine.port, machine.mac)).collect();

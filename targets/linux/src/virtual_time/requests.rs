@@ -7,8 +7,8 @@
 use super::place_data::{Ambush, PlaceHit};
 use crate::clock::{ClockChange, ClockShifts};
 use crate::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
-use crate::net::{FrameCounts, Impairment};
-use history::{Access, CrashPoint, ServiceTraffic};
+use crate::net::FrameCounts;
+use history::{Access, CrashPoint, LinkFault, ServiceTraffic};
 use requests::{Hit, Rule};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -50,7 +50,7 @@ pub struct LinkFaults {
     /// Whether it carries nothing.
     pub is_cut: bool,
     /// What it does to packets otherwise.
-    pub impairment: Impairment,
+    pub impairment: LinkFault,
 }
 
 /// A call that a node was about to make.

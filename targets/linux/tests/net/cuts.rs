@@ -1,11 +1,12 @@
 //! Cuts of links.
 
 use crate::wires::Wires;
+use history::LinkFault;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
-use tribunal_linux::net::{BRIDGE_NAME, BridgeFilter, Impairment, MachinePair, Namespace, VirtualNetwork};
+use tribunal_linux::net::{BRIDGE_NAME, BridgeFilter, MachinePair, Namespace, VirtualNetwork};
 
 fn without(all: &[MachinePair], cut: &[MachinePair]) -> Vec<MachinePair> {
     all.iter().copied().filter(|pair| !cut.contains(pair)).collect()
@@ -58,7 +59,7 @@ pub fn the_hub_reaches_every_machine() {
     let mut network = VirtualNetwork::build(2, 7).unwrap();
     let pairs = network.pairs();
     network.cut(&pairs).unwrap();
-    network.impair(&pairs, Impairment { loss: 1.0, ..Impairment::default() }).unwrap();
+    network.impair(&pairs, LinkFault { loss: 1000, ..LinkFault::default() }).unwrap();
     for machine in network.machines() {
         for address in machine.addresses() {
             let listener = machine.network.inside(|| TcpListener::bind((address, 7002)).unwrap()).unwrap();
@@ -101,7 +102,7 @@ pub fn nothing_is_left() {
     let mut network = VirtualNetwork::build(3, 7).unwrap();
     let pairs = network.pairs();
     network.cut(&pairs).unwrap();
-    network.impair(&pairs, Impairment { hold: true, ..Impairment::default() }).unwrap();
+    network.impair(&pairs, LinkFault { hold: true, ..LinkFault::default() }).unwrap();
     let during = seen();
     assert_eq!(during.0, before.0, "no link appears in this network namespace");
     assert_eq!(during.1.len(), before.1.len() + 4, "a hub and three machines");

@@ -1,14 +1,15 @@
 //! Impaired links. What arrives is compared with the counters, and with the clock only where it must be.
 
 use crate::wires::{PATIENCE, Wires};
+use history::LinkFault;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use tribunal_linux::net::{FrameCounts, Impairment, MachinePair};
+use tribunal_linux::net::{FrameCounts, MachinePair};
 
 const THERE: MachinePair = (0, 1);
 const BACK: MachinePair = (1, 0);
 
-fn impaired(impairment: Impairment) -> Wires {
+fn impaired(impairment: LinkFault) -> Wires {
     let mut wires = Wires::new(3);
     wires.network.impair(&[THERE], impairment).unwrap();
     wires
@@ -23,9 +24,7 @@ fn send_many(wires: &mut Wires, count: u32) -> Vec<u32> {
 }
 
 pub fn delays() {
-    let delay = Duration::from_millis(40);
-    let jitter = Duration::from_millis(20);
-    let mut wires = impaired(Impairment { delay, jitter, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { delay_ms: 40, jitter_ms: 20, ..LinkFault::default() });
     let mut took = Vec::new();
     for number in 0..20 {
         let sent = Instant::now();
@@ -34,27 +33,27 @@ pub fn delays() {
         took.push(sent.elapsed());
     }
     took.sort();
-    assert!(took[0] >= delay, "{took:?}");
+    assert!(took[0] >= Duration::from_millis(40), "{took:?}");
     let delayed = counts(&mut wires).delayed;
     assert!((20..30).contains(&delayed), "{delayed}");
 
     // Neither the other direction nor other links are impaired: their datagrams arrive although this link
     // takes a day.
-    let day = Impairment { delay: Duration::from_secs(24 * 3600), ..Impairment::default() };
+    let day = LinkFault { delay_ms: 24 * 3600 * 1000, ..LinkFault::default() };
     let others = impaired(day);
     others.send(THERE, 7);
     for pair in [BACK, (0, 2), (2, 1)] {
         others.send(pair, 9);
         assert_eq!(others.receive(pair.1, 1, Duration::from_secs(5)), [9], "{pair:?}");
     }
-    wires.network.impair(&[THERE], Impairment::default()).unwrap();
+    wires.network.impair(&[THERE], LinkFault::default()).unwrap();
     wires.send(THERE, 8);
     assert_eq!(wires.receive(1, 1, Duration::from_secs(5)), [8]);
     assert_eq!(counts(&mut wires).delayed, delayed, "the link is no longer impaired");
 }
 
 pub fn loss_and_duplication() {
-    let mut wires = impaired(Impairment { loss: 0.3, duplicate: 0.2, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { loss: 300, duplicate: 200, ..LinkFault::default() });
     let arrived = send_many(&mut wires, 2000);
     let distinct = arrived.iter().collect::<BTreeSet<_>>().len() as u64;
     let FrameCounts { met, lost, duplicated, .. } = counts(&mut wires);
@@ -68,7 +67,7 @@ pub fn loss_and_duplication() {
 }
 
 pub fn overtaking() {
-    let mut wires = impaired(Impairment { reorder: 0.2, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { reorder: 200, ..LinkFault::default() });
     let arrived = send_many(&mut wires, 1000);
     let late = arrived.windows(2).filter(|pair| pair[1] < pair[0]).count() as u64;
     let reordered = counts(&mut wires).reordered;
@@ -78,7 +77,7 @@ pub fn overtaking() {
 }
 
 pub fn corruption() {
-    let mut wires = impaired(Impairment { corrupt: 0.2, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { corrupt: 200, ..LinkFault::default() });
     let arrived = send_many(&mut wires, 1000).len() as u64;
     let corrupted = counts(&mut wires).corrupted;
     assert!((120..=280).contains(&corrupted), "{corrupted} of 1000 at 20 %");
@@ -86,7 +85,7 @@ pub fn corruption() {
 }
 
 pub fn rate() {
-    let mut wires = impaired(Impairment { bytes_per_second: 10_000, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { bytes_per_second: 10_000, ..LinkFault::default() });
     let begin = Instant::now();
     // Each frame has 46 bytes: 14 of Ethernet, 20 of IP, 8 of UDP and the number.
     for number in 0..100 {
@@ -99,29 +98,26 @@ pub fn rate() {
 }
 
 pub fn hold() {
-    let mut wires = impaired(Impairment { hold: true, ..Impairment::default() });
+    let mut wires = impaired(LinkFault { hold: true, ..LinkFault::default() });
     assert!(send_many(&mut wires, 20).is_empty());
     let held = counts(&mut wires).held;
     assert!((20..25).contains(&held), "{held}");
-    wires.network.impair(&[THERE], Impairment::default()).unwrap();
+    wires.network.impair(&[THERE], LinkFault::default()).unwrap();
     assert_eq!(wires.receive(1, 20, PATIENCE), (0..20).collect::<Vec<u32>>());
 }
 
 pub fn cut_and_impaired() {
-    let mut wires = impaired(Impairment { delay: Duration::from_millis(5), ..Impairment::default() });
+    let mut wires = impaired(LinkFault { delay_ms: 5, ..LinkFault::default() });
     let all = wires.network.pairs();
     let pairs = [THERE, BACK];
     let rest: Vec<MachinePair> = all.iter().copied().filter(|pair| !pairs.contains(pair)).collect();
     wires.network.cut(&pairs).unwrap();
     assert_eq!(wires.reached(), rest);
-    wires.network.impair(&pairs, Impairment { duplicate: 0.1, ..Impairment::default() }).unwrap();
+    wires.network.impair(&pairs, LinkFault { duplicate: 100, ..LinkFault::default() }).unwrap();
     assert_eq!(wires.reached(), rest, "a cut link that is impaired as well is still cut");
-    wires.network.impair(&pairs, Impairment::default()).unwrap();
+    wires.network.impair(&pairs, LinkFault::default()).unwrap();
     assert_eq!(wires.reached(), rest, "and it stays cut when it is no longer impaired");
-    wires
-        .network
-        .impair(&[THERE], Impairment { delay: Duration::from_millis(30), ..Impairment::default() })
-        .unwrap();
+    wires.network.impair(&[THERE], LinkFault { delay_ms: 30, ..LinkFault::default() }).unwrap();
     wires.network.heal(&pairs).unwrap();
     let sent = Instant::now();
     wires.send(THERE, 1);

@@ -1,13 +1,14 @@
 //! Faults of the packets that one machine receives, in a network that was created by something else.
 
 use crate::wires::{PATIENCE, Wires};
+use history::LinkFault;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
-use tribunal_linux::net::{FrameCounts, Impairment, InputFilter, Links, Namespace, VirtualNetwork};
+use tribunal_linux::net::{FrameCounts, InputFilter, Links, Namespace, VirtualNetwork};
 
 /// Returns how many of `sent` datagrams from one machine arrive at this address of another.
 fn arriving(network: &VirtualNetwork, from: usize, to: (usize, IpAddr), sent: usize) -> usize {
@@ -114,7 +115,7 @@ impl Bench {
         Bench { wires, filter, first }
     }
 
-    fn impair(&mut self, impairment: Impairment) {
+    fn impair(&mut self, impairment: LinkFault) {
         self.filter.impair(&self.first, impairment, 7).unwrap();
     }
 
@@ -148,12 +149,11 @@ fn round_trip(network: &VirtualNetwork, to: IpAddr) -> Duration {
 
 pub fn a_filter_delays() {
     let mut bench = Bench::new();
-    let delay = Duration::from_millis(30);
-    bench.impair(Impairment { delay, ..Impairment::default() });
+    bench.impair(LinkFault { delay_ms: 30, ..LinkFault::default() });
     for address in bench.wires.network.machines()[1].addresses().collect::<Vec<_>>() {
         let mut took: Vec<Duration> = (0..5).map(|_| round_trip(&bench.wires.network, address)).collect();
         took.sort();
-        assert!(took[0] >= delay, "{address}: {took:?}");
+        assert!(took[0] >= Duration::from_millis(30), "{address}: {took:?}");
     }
     let received = bench.filter.received().unwrap();
     let FrameCounts { met, passed, delayed, .. } = bench.counts();
@@ -162,7 +162,7 @@ pub fn a_filter_delays() {
         received[&bench.first[0]].packets, passed,
         "packets that were let through are counted as received"
     );
-    bench.impair(Impairment::default());
+    bench.impair(LinkFault::default());
     let repaired = bench.counts();
     assert!(repaired.met >= met, "the counts remain: {repaired:?}");
     round_trip(&bench.wires.network, bench.wires.network.machines()[1].ipv4.into());
@@ -171,7 +171,7 @@ pub fn a_filter_delays() {
 
 pub fn a_filter_impairs_at_random() {
     let mut bench = Bench::new();
-    bench.impair(Impairment { loss: 0.3, duplicate: 0.2, ..Impairment::default() });
+    bench.impair(LinkFault { loss: 300, duplicate: 200, ..LinkFault::default() });
     let arrived = bench.send_impaired(2000);
     let distinct = arrived.iter().collect::<BTreeSet<_>>().len() as u64;
     let FrameCounts { met, lost, duplicated, .. } = bench.counts();
@@ -180,20 +180,20 @@ pub fn a_filter_impairs_at_random() {
     assert!((200..=360).contains(&duplicated), "{duplicated} of 1400 at 20 %");
     assert_eq!(arrived.len() as u64 - distinct, duplicated);
 
-    bench.impair(Impairment { reorder: 0.2, ..Impairment::default() });
+    bench.impair(LinkFault { reorder: 200, ..LinkFault::default() });
     let arrived = bench.send_impaired(1000);
     let late = arrived.windows(2).filter(|pair| pair[1] < pair[0]).count() as u64;
     let reordered = bench.counts().reordered;
     assert!((100..=250).contains(&reordered) && late.abs_diff(reordered) <= 1, "{reordered}, {late} seen");
     assert_eq!(arrived.iter().collect::<BTreeSet<_>>().len(), 1000, "nothing is lost or duplicated");
 
-    bench.impair(Impairment { corrupt: 0.2, ..Impairment::default() });
+    bench.impair(LinkFault { corrupt: 200, ..LinkFault::default() });
     let arrived = bench.send_impaired(1000).len() as u64;
     let corrupted = bench.counts().corrupted;
     assert!((120..=280).contains(&corrupted), "{corrupted} of 1000 at 20 %");
     assert!((1000 - arrived).abs_diff(corrupted) <= 3, "{arrived} arrived, {corrupted} corrupted");
 
-    bench.impair(Impairment { duplicate: 1.0, ..Impairment::default() });
+    bench.impair(LinkFault { duplicate: 1000, ..LinkFault::default() });
     let six = bench.wires.network.machines()[1].ipv6.unwrap();
     assert_eq!(arriving(&bench.wires.network, 0, (1, six.into()), 10), 10);
     let six = bench.filter.impairment_counts()[&bench.first[1]];
@@ -203,20 +203,20 @@ pub fn a_filter_impairs_at_random() {
 
 pub fn a_filter_holds_and_cuts() {
     let mut bench = Bench::new();
-    bench.impair(Impairment { hold: true, ..Impairment::default() });
+    bench.impair(LinkFault { hold: true, ..LinkFault::default() });
     assert!(bench.send_impaired(20).is_empty());
-    bench.impair(Impairment::default());
+    bench.impair(LinkFault::default());
     assert_eq!(bench.wires.receive(1, 20, PATIENCE), (0..20).collect::<Vec<u32>>());
-    bench.impair(Impairment { hold: true, ..Impairment::default() });
+    bench.impair(LinkFault { hold: true, ..LinkFault::default() });
     assert!(bench.send_impaired(20).is_empty());
     bench.filter.cut(&bench.first).unwrap();
-    bench.impair(Impairment::default());
+    bench.impair(LinkFault::default());
     assert!(bench.wires.send_many((0, 1), 5).is_empty(), "packets in transit are lost when the link is cut");
     bench.filter.heal(&bench.first).unwrap();
     assert_eq!(bench.wires.send_many((0, 1), 5), [0, 1, 2, 3, 4]);
 
     // When the filter is dropped, the kernel drops the packets in its queue, and lets later packets in.
-    bench.impair(Impairment { hold: true, ..Impairment::default() });
+    bench.impair(LinkFault { hold: true, ..LinkFault::default() });
     bench.wires.send((0, 1), 6);
     let Bench { wires, filter, .. } = bench;
     drop(filter);
@@ -226,8 +226,7 @@ pub fn a_filter_holds_and_cuts() {
 
 pub fn a_filter_keeps_streams() {
     let mut bench = Bench::new();
-    let delay = Duration::from_millis(2);
-    bench.impair(Impairment { delay, loss: 0.01, duplicate: 0.02, reorder: 0.01, ..Impairment::default() });
+    bench.impair(LinkFault { delay_ms: 2, loss: 10, duplicate: 20, reorder: 10, ..LinkFault::default() });
     let inside = |place: usize| -> &Namespace { &bench.wires.network.machines()[place].network };
     let four = bench.wires.network.machines()[1].ipv4;
     let listener = inside(1).inside(|| TcpListener::bind(SocketAddr::from((four, 0))).unwrap()).unwrap();

@@ -3,16 +3,13 @@
 //!
 //! `admit` draws the fate of each frame, computes its arrival time from the delay, the jitter and the rate
 //! limit, and appends it to a FIFO queue. `take_due` returns the frames that have arrived. Jitter never
-//! reorders frames. To reorder, one frame is set aside until the next frame has overtaken it, or until a
-//! timeout.
+//! reorders frames. To reorder, one frame is set aside until the next frame has overtaken it, or until its
+//! wait is over.
 
-use super::impairment::{FrameCounts, Impairment};
-use history::Rng;
+use super::frame_counts::FrameCounts;
+use history::{LinkFault, MessageFate, Rng};
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
-
-/// How long a frame waits to be overtaken.
-const OVERTAKING_TIMEOUT: Duration = Duration::from_millis(50);
+use std::time::Instant;
 
 /// A frame or packet that travels over a link.
 pub trait Frame: Sized {
@@ -56,7 +53,7 @@ impl Frame for Vec<u8> {
 /// which they will arrive.
 #[derive(Debug)]
 pub struct ImpairedLink<F> {
-    impairment: Impairment,
+    impairment: LinkFault,
     cut: bool,
     queue: VecDeque<(Instant, F)>,
     /// The frame that waits to be overtaken, and until when.
@@ -71,7 +68,7 @@ pub struct ImpairedLink<F> {
 impl<F: Frame> ImpairedLink<F> {
     /// Returns a link with these faults, and without frames. `cut` is true if it is cut at the moment, and
     /// `seed` is its random seed.
-    pub fn new(impairment: Impairment, cut: bool, seed: u64) -> ImpairedLink<F> {
+    pub fn new(impairment: LinkFault, cut: bool, seed: u64) -> ImpairedLink<F> {
         let queue = VecDeque::new();
         let rng = Rng::new(seed);
         ImpairedLink {
@@ -86,8 +83,8 @@ impl<F: Frame> ImpairedLink<F> {
     }
 
     /// Replaces the faults of the link. Frames in transit keep their arrival times. Frames that the old
-    /// faults held back ([`Impairment::hold`]) arrive as soon as that time has come.
-    pub fn change(&mut self, impairment: Impairment) {
+    /// faults held back ([`LinkFault::hold`]) arrive as soon as that time has come.
+    pub fn change(&mut self, impairment: LinkFault) {
         self.impairment = impairment;
     }
 
@@ -107,24 +104,27 @@ impl<F: Frame> ImpairedLink<F> {
             return;
         }
         self.counts.met += 1;
-        if self.rng.coin(self.impairment.loss) || self.queue.len() >= F::MAX_IN_TRANSIT {
+        let fate = self.impairment.draw_fate(&mut self.rng);
+        if fate == MessageFate::Lost || self.queue.len() >= F::MAX_IN_TRANSIT {
             self.counts.lost += 1;
             return;
         }
-        let due = self.due(now, frame.length());
         let header_length = frame.header_length();
-        if self.rng.coin(self.impairment.corrupt) && frame.length() > header_length {
+        if fate == MessageFate::Corrupted && frame.length() > header_length {
             self.counts.corrupted += 1;
             let bit = self.rng.below((frame.length() - header_length) as u64 * 8) as usize;
             frame.flip(header_length + bit / 8, 1 << (bit % 8));
         }
-        let twice = self.rng.coin(self.impairment.duplicate);
+        let twice = self.impairment.draw_duplication(&mut self.rng);
+        let due = self.due(now, frame.length());
         if twice {
             self.counts.duplicated += 1;
             self.enqueue(due, frame.copy());
         }
-        if self.overtaken.is_none() && self.rng.coin(self.impairment.reorder) {
-            self.overtaken = Some((due + OVERTAKING_TIMEOUT, frame));
+        if self.overtaken.is_none()
+            && let Some(wait) = self.impairment.draw_reordering(&mut self.rng)
+        {
+            self.overtaken = Some((due + wait, frame));
             return;
         }
         self.enqueue(due, frame);
@@ -178,13 +178,12 @@ impl<F: Frame> ImpairedLink<F> {
 
     /// Returns the arrival time of a frame of `length` bytes that is sent `now`, and counts it if it is late.
     fn due(&mut self, now: Instant, length: usize) -> Instant {
-        let jitter = u64::try_from(self.impairment.jitter.as_nanos()).unwrap_or(u64::MAX - 1);
-        let mut due = now + self.impairment.delay + Duration::from_nanos(self.rng.below(jitter + 1));
-        if self.impairment.bytes_per_second > 0 {
-            let sending = Duration::from_secs_f64(length as f64 / self.impairment.bytes_per_second as f64);
-            due = due.max(self.free.unwrap_or(due)) + sending;
-            self.free = Some(due);
+        let mut leaves = now;
+        if let Some(sending) = self.impairment.sending_time(length as u64) {
+            leaves = now.max(self.free.unwrap_or(now)) + sending;
+            self.free = Some(leaves);
         }
+        let due = leaves + self.impairment.draw_delay(&mut self.rng);
         if self.impairment.hold {
             self.counts.held += 1;
         } else if due > now {
@@ -197,6 +196,7 @@ impl<F: Frame> ImpairedLink<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     struct Bench {
         link: ImpairedLink<Vec<u8>>,
@@ -204,7 +204,7 @@ mod tests {
     }
 
     impl Bench {
-        fn new(impairment: Impairment) -> Bench {
+        fn new(impairment: LinkFault) -> Bench {
             Bench { link: ImpairedLink::new(impairment, false, 7), begin: Instant::now() }
         }
 
@@ -225,9 +225,7 @@ mod tests {
 
     #[test]
     fn delay_and_jitter_keep_the_order() {
-        let delay = Duration::from_millis(100);
-        let jitter = Duration::from_millis(50);
-        let mut bench = Bench::new(Impairment { delay, jitter, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { delay_ms: 100, jitter_ms: 50, ..LinkFault::default() });
         bench.admit(0, 0..50);
         assert!(bench.arrived(99).is_empty());
         assert!(bench.link.next_due().unwrap() >= bench.begin + Duration::from_millis(100));
@@ -239,7 +237,7 @@ mod tests {
 
     #[test]
     fn loss_duplication_and_corruption_follow_their_shares() {
-        let impairment = Impairment { loss: 0.3, duplicate: 0.2, corrupt: 0.1, ..Impairment::default() };
+        let impairment = LinkFault { loss: 300, duplicate: 200, corrupt: 100, ..LinkFault::default() };
         let mut bench = Bench::new(impairment);
         let mut arrived = 0;
         for _ in 0..100 {
@@ -255,7 +253,7 @@ mod tests {
 
     #[test]
     fn one_bit_is_flipped_and_never_in_the_header() {
-        let mut bench = Bench::new(Impairment { corrupt: 1.0, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { corrupt: 1000, ..LinkFault::default() });
         for _ in 0..500 {
             bench.link.admit(bench.begin, vec![0; 20]);
             let frame = bench.link.take_due(bench.begin).unwrap();
@@ -268,25 +266,25 @@ mod tests {
 
     #[test]
     fn a_frame_is_overtaken_by_the_next_or_arrives_late() {
-        let mut bench = Bench::new(Impairment { reorder: 1.0, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { reorder: 1000, ..LinkFault::default() });
         bench.admit(0, 0..5);
         assert_eq!(bench.arrived(0), [1, 0, 3, 2]);
-        assert_eq!(bench.arrived(60), [4], "no frame came that could overtake it");
+        assert_eq!(bench.arrived(100), [4], "no frame came that could overtake it");
         assert_eq!(bench.link.counts.reordered, 2);
     }
 
     #[test]
     fn a_frame_that_is_duplicated_and_overtaken_arrives_in_time_and_late() {
-        let mut bench = Bench::new(Impairment { duplicate: 1.0, reorder: 1.0, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { duplicate: 1000, reorder: 1000, ..LinkFault::default() });
         bench.admit(0, 0..3);
         assert_eq!(bench.arrived(0), [0, 1, 1, 0, 2]);
-        assert_eq!(bench.arrived(60), [2]);
+        assert_eq!(bench.arrived(100), [2]);
         assert_eq!((bench.link.counts.duplicated, bench.link.counts.reordered), (3, 1));
     }
 
     #[test]
     fn a_rate_limit_spreads_frames_over_time() {
-        let mut bench = Bench::new(Impairment { bytes_per_second: 10_000, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { bytes_per_second: 10_000, ..LinkFault::default() });
         bench.admit(0, 0..10);
         assert_eq!(bench.arrived(55), [0, 1, 2, 3, 4]);
         assert_eq!(bench.arrived(100), [5, 6, 7, 8, 9]);
@@ -294,33 +292,33 @@ mod tests {
 
     #[test]
     fn held_frames_arrive_when_the_policy_changes_or_ends() {
-        let mut bench = Bench::new(Impairment { hold: true, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { hold: true, ..LinkFault::default() });
         bench.admit(0, 0..3);
         assert!(bench.arrived(60_000).is_empty());
         assert_eq!(bench.link.next_due(), None);
         assert_eq!(bench.link.counts.held, 3);
-        bench.link.change(Impairment::default());
+        bench.link.change(LinkFault::default());
         assert_eq!(bench.arrived(60_000), [0, 1, 2]);
-        bench.link.change(Impairment { hold: true, ..Impairment::default() });
+        bench.link.change(LinkFault { hold: true, ..LinkFault::default() });
         bench.admit(0, 3..5);
         assert_eq!(bench.link.flush().len(), 2);
     }
 
     #[test]
     fn a_cut_loses_the_frames_in_transit() {
-        let mut bench = Bench::new(Impairment { hold: true, reorder: 0.5, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { hold: true, reorder: 500, ..LinkFault::default() });
         bench.admit(0, 0..9);
         bench.link.set_cut(true);
         bench.admit(0, 9..12);
         bench.link.set_cut(false);
-        bench.link.change(Impairment::default());
+        bench.link.change(LinkFault::default());
         bench.admit(0, 12..13);
         assert_eq!(bench.arrived(0), [12]);
     }
 
     #[test]
     fn a_full_link_loses_further_frames() {
-        let mut bench = Bench::new(Impairment { hold: true, ..Impairment::default() });
+        let mut bench = Bench::new(LinkFault { hold: true, ..LinkFault::default() });
         for _ in 0..101 {
             bench.admit(0, 0..100);
         }

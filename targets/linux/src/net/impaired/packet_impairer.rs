@@ -1,11 +1,12 @@
 //! Impairs the packets that come in from some addresses, which nftables puts into a queue.
 
 use super::delivery::{DeliveryThread, Traffic};
+use super::frame_counts::FrameCounts;
 use super::impaired_link::ImpairedLink;
-use super::impairment::{FrameCounts, Impairment};
 use super::queue::{self, Packet, Queue};
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
+use history::LinkFault;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -48,7 +49,7 @@ impl PacketImpairer {
 
     /// Applies these faults to the packets that come from an address, in place of any earlier ones. `cut`
     /// says whether packets from there are dropped at the moment, and `seed` is the random seed.
-    pub fn impair(&self, from: IpAddr, impairment: Impairment, cut: bool, seed: u64) {
+    pub fn impair(&self, from: IpAddr, impairment: LinkFault, cut: bool, seed: u64) {
         self.thread.change(|traffic, _| {
             let link = traffic.links.entry(from).or_insert_with(|| ImpairedLink::new(impairment, cut, seed));
             link.change(impairment);

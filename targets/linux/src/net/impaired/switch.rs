@@ -1,10 +1,11 @@
 //! Assigns frames to impaired links, those that delay, lose or change frames. Nothing here waits or reads a
 //! clock.
 
+use super::frame_counts::FrameCounts;
 use super::impaired_link::ImpairedLink;
-use super::impairment::{FrameCounts, Impairment};
 use crate::net::bridge_filter::GROUP_REPORTS;
 use crate::net::links::Mac;
+use history::LinkFault;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -31,7 +32,7 @@ impl Switch {
 
     /// Applies these faults to a link, in place of any earlier ones. `cut` says whether the link is cut at
     /// the moment, and `seed` is its random seed.
-    pub fn impair(&mut self, pair: MachinePair, impairment: Impairment, cut: bool, seed: u64) {
+    pub fn impair(&mut self, pair: MachinePair, impairment: LinkFault, cut: bool, seed: u64) {
         self.links.entry(pair).or_insert_with(|| ImpairedLink::new(impairment, cut, seed)).change(impairment);
     }
 
@@ -97,7 +98,7 @@ mod tests {
     fn switch(pairs: &[MachinePair]) -> Switch {
         let mut switch = Switch::new(MACS.to_vec());
         for pair in pairs.iter() {
-            switch.impair(*pair, Impairment::default(), false, 1);
+            switch.impair(*pair, LinkFault::default(), false, 1);
         }
         switch
     }
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn a_link_that_is_no_longer_impaired_returns_its_frames() {
         let mut switch = switch(&[]);
-        switch.impair((0, 1), Impairment { hold: true, ..Impairment::default() }, false, 1);
+        switch.impair((0, 1), LinkFault { hold: true, ..LinkFault::default() }, false, 1);
         assert!(sent(&mut switch, 0, MACS[1]).is_empty());
         let (counts, frames) = switch.stop_impairing((0, 1));
         assert_eq!((counts.met, counts.held, frames.len()), (1, 1, 1));
@@ -139,7 +140,7 @@ mod tests {
         assert!(sent(&mut switch, 0, MACS[1]).is_empty());
         switch.set_cut((0, 1), false);
         assert_eq!(sent(&mut switch, 0, MACS[1]), [1]);
-        switch.impair((1, 0), Impairment::default(), true, 1);
+        switch.impair((1, 0), LinkFault::default(), true, 1);
         assert!(sent(&mut switch, 1, MACS[0]).is_empty());
     }
 }

@@ -4,17 +4,15 @@
 //! of a packet when the packet is sent; the network keeps the packet until then. Packets arrive in order,
 //! unless a fault reorders them.
 
-use crate::net::{FrameCounts, Impairment};
+use crate::net::FrameCounts;
 use crate::virtual_time::RESOLUTION;
 use crate::virtual_time::requests::{Host, LinkFaults};
-use history::Rng;
+use history::{LinkFault, MessageFate, Rng};
 use std::collections::BTreeMap;
 
 /// The usual time for a packet from one machine to another, in nanoseconds.
 const SHORTEST_LATENCY: u64 = 100_000;
 const LONGEST_LATENCY: u64 = 300_000;
-/// How much later a packet arrives that others are to overtake.
-const REORDERING: u64 = 10_000_000;
 /// The size in bytes of the Ethernet, IPv4 and TCP headers, with the timestamp option.
 const HEADERS: u64 = 66;
 /// The longest queue of a link with a limited rate, and the most packets that a link holds. Further ones are
@@ -41,7 +39,7 @@ pub struct Change<P> {
 #[derive(Debug)]
 struct Link<P> {
     is_cut: bool,
-    impairment: Impairment,
+    impairment: LinkFault,
     counts: FrameCounts,
     /// When the last packet arrives. Later packets must not overtake it.
     last_arrival: u64,
@@ -60,7 +58,7 @@ impl<P: Clone> Links<P> {
     fn link(&mut self, ends: (Host, Host)) -> &mut Link<P> {
         self.links.entry(ends).or_insert_with(|| Link {
             is_cut: false,
-            impairment: Impairment::default(),
+            impairment: LinkFault::default(),
             counts: FrameCounts::default(),
             last_arrival: 0,
             busy_until: 0,
@@ -85,11 +83,11 @@ impl<P: Clone> Links<P> {
     /// and a repair lets them arrive at once. Under other faults they keep their times.
     pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Change<P> {
         let link = self.link(ends);
-        let was_impaired = link.impairment != Impairment::default();
+        let was_impaired = link.impairment != LinkFault::default();
         link.is_cut = faults.is_cut;
         link.impairment = faults.impairment;
 
-        let is_emptied = was_impaired && (link.is_cut || link.impairment == Impairment::default());
+        let is_emptied = was_impaired && (link.is_cut || link.impairment == LinkFault::default());
         let mut deadline = None;
         if is_emptied {
             let latest = (now + LONGEST_LATENCY).next_multiple_of(RESOLUTION);
@@ -121,59 +119,48 @@ impl<P: Clone> Link<P> {
             self.counts.dropped += 1;
             return Vec::new();
         }
-        let is_impaired = self.impairment != Impairment::default();
-        if is_impaired {
+        if self.impairment != LinkFault::default() {
             self.counts.met += 1;
         }
-        if self.impairment.hold {
-            self.counts.held += 1;
-            if self.held.len() < MAX_HELD {
-                self.held.push((packet, size));
+        let is_congested = self.impairment.bytes_per_second > 0 && self.busy_until > now + LONGEST_QUEUE;
+        match self.impairment.draw_fate(&mut self.rng) {
+            MessageFate::Sent if !is_congested => return self.send(packet, size, now),
+            MessageFate::Sent | MessageFate::Lost => self.counts.lost += 1,
+            MessageFate::Corrupted => self.counts.corrupted += 1,
+            MessageFate::Held => {
+                self.counts.held += 1;
+                if self.held.len() < MAX_HELD {
+                    self.held.push((packet, size));
+                }
             }
-            return Vec::new();
+        }
+        Vec::new()
+    }
+
+    /// Returns the copies of a packet that is neither lost nor held, each with its arrival.
+    fn send(&mut self, packet: P, size: u64, now: u64) -> Vec<(u64, P)> {
+        self.busy_until = match self.impairment.sending_time(size) {
+            Some(sending) => self.busy_until.max(now) + sending.as_nanos() as u64,
+            None => now,
+        };
+        let copies = if self.impairment.draw_duplication(&mut self.rng) { 2 } else { 1 };
+        let latency = self.rng.between(SHORTEST_LATENCY, LONGEST_LATENCY);
+        let departure = self.busy_until + self.impairment.draw_delay(&mut self.rng).as_nanos() as u64;
+        if departure > now {
+            self.counts.delayed += 1;
         }
 
-        let mut departure = now;
-        if is_impaired {
-            let Some(delayed) = self.impair(size, now) else { return Vec::new() };
-            departure = delayed;
-        }
-        let latency = self.rng.between(SHORTEST_LATENCY, LONGEST_LATENCY);
         let mut arrival = (departure + latency).next_multiple_of(RESOLUTION).max(self.last_arrival);
-        if is_impaired && self.rng.coin(self.impairment.reorder) {
+        if let Some(wait) = self.impairment.draw_reordering(&mut self.rng) {
             self.counts.reordered += 1;
-            arrival += REORDERING;
+            arrival += (wait.as_nanos() as u64).next_multiple_of(RESOLUTION);
         } else {
             self.last_arrival = arrival;
         }
 
-        let copies = if is_impaired && self.rng.coin(self.impairment.duplicate) { 2 } else { 1 };
         self.counts +=
             FrameCounts { passed: copies, bytes: size, duplicated: copies - 1, ..FrameCounts::default() };
         vec![(arrival, packet); copies as usize]
-    }
-
-    /// Returns when a packet leaves an impaired link; `None` if it is lost.
-    fn impair(&mut self, size: u64, now: u64) -> Option<u64> {
-        let Impairment { delay, jitter, loss, corrupt, bytes_per_second, .. } = self.impairment;
-        let is_congested = bytes_per_second > 0 && self.busy_until > now + LONGEST_QUEUE;
-        if is_congested || self.rng.coin(loss) {
-            self.counts.lost += 1;
-            return None;
-        }
-        // The checksum shows the flipped bit, so the receiver drops the packet.
-        if self.rng.coin(corrupt) {
-            self.counts.corrupted += 1;
-            return None;
-        }
-
-        let sending = (size * 1_000_000_000).checked_div(bytes_per_second);
-        self.busy_until = sending.map_or(now, |sending| self.busy_until.max(now) + sending);
-        let departure = self.busy_until + self.rng.span(delay, delay + jitter).as_nanos() as u64;
-        if departure > now {
-            self.counts.delayed += 1;
-        }
-        Some(departure)
     }
 }
 
@@ -181,24 +168,23 @@ impl<P: Clone> Link<P> {
 mod tests {
     use super::super::{Body, Event, Network};
     use super::*;
-    use std::time::Duration;
 
     const SECOND: u64 = 1_000_000_000;
 
-    fn impairments() -> [Impairment; 4] {
-        let none = Impairment::default();
-        let minute = Duration::from_secs(60);
+    fn impairments() -> [LinkFault; 4] {
+        let none = LinkFault::default();
+        let minute = 60_000;
         [
-            Impairment { bytes_per_second: 1_000, ..none },
-            Impairment { delay: minute, ..none },
-            Impairment { delay: minute, jitter: minute, ..none },
-            Impairment { hold: true, ..none },
+            LinkFault { bytes_per_second: 1_000, ..none },
+            LinkFault { delay_ms: minute, ..none },
+            LinkFault { delay_ms: minute, jitter_ms: minute, ..none },
+            LinkFault { hold: true, ..none },
         ]
     }
 
     /// Sends two datagrams under an impairment, makes these changes a second later, and sends a third.
     /// Returns the numbers of those that arrive within a millisecond, and how many arrive later.
-    fn after(impairment: Impairment, changes: &[(bool, Impairment)]) -> (Vec<u8>, usize) {
+    fn after(impairment: LinkFault, changes: &[(bool, LinkFault)]) -> (Vec<u8>, usize) {
         let mut network = Network::new(1, Rng::new(1)).unwrap();
         let send = |network: &mut Network, number| {
             let address = "10.0.0.1:80".parse().unwrap();
@@ -237,7 +223,7 @@ mod tests {
     fn a_repair_delivers_the_packets_on_a_link_at_once_and_in_order() {
         for impairment in impairments() {
             assert_eq!(
-                after(impairment, &[(false, Impairment::default())]),
+                after(impairment, &[(false, LinkFault::default())]),
                 (vec![1, 2, 3], 0),
                 "{impairment:?}"
             );
@@ -248,7 +234,7 @@ mod tests {
     #[test]
     fn a_cut_loses_the_packets_that_a_fault_delays_or_holds() {
         for impairment in impairments() {
-            let changes = [(true, impairment), (false, impairment), (false, Impairment::default())];
+            let changes = [(true, impairment), (false, impairment), (false, LinkFault::default())];
             assert_eq!(after(impairment, &changes), (vec![3], 0), "{impairment:?}");
         }
     }

@@ -255,7 +255,7 @@ impl ContainerNetwork {
             filter.cut(from)?;
         }
         if condition.impairment != LinkFault::default() {
-            filter.impair(from, condition.impairment.into(), self.seed_for(link.to))?;
+            filter.impair(from, condition.impairment, self.seed_for(link.to))?;
         }
         Ok(())
     }
@@ -507,7 +507,7 @@ impl Network for ContainerNetwork {
         for (link, impairment) in impairments {
             let from = state.of(link.from);
             if let Some(ingress) = state.ingresses.get_mut(&link.to) {
-                let impaired = ingress.filter.impair(&from, impairment.into(), self.seed_for(link.to));
+                let impaired = ingress.filter.impair(&from, impairment, self.seed_for(link.to));
                 impaired.map_err(|why| format!("{}: {why}", link.to))?;
             }
             state.conditions.entry(link).or_default().impairment = impairment;

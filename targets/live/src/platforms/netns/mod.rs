@@ -177,9 +177,7 @@ impl Network for NamespaceHosts {
         network.cut(&self.pairs(&cut)).map_err(|refused| refused.to_string())?;
         network.heal(&self.pairs(&repaired)).map_err(|refused| refused.to_string())?;
         for (impairment, links) in &impairments {
-            network
-                .impair(&self.pairs(links), (*impairment).into())
-                .map_err(|refused| refused.to_string())?;
+            network.impair(&self.pairs(links), *impairment).map_err(|refused| refused.to_string())?;
         }
 
         // The new conditions are recorded only after the kernel has accepted all of them.

@@ -44,10 +44,8 @@ impl Network for SimulatedNetwork {
         for link in links {
             let condition = conditions.entry(*link).or_default();
             change(condition);
-            faults.push((
-                hosts(link),
-                LinkFaults { is_cut: condition.cut, impairment: condition.impairment.into() },
-            ));
+            let link_faults = LinkFaults { is_cut: condition.cut, impairment: condition.impairment };
+            faults.push((hosts(link), link_faults));
         }
         Request::SetFaults(faults).send().map(drop)
     }

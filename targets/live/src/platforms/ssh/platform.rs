@@ -344,7 +344,7 @@ impl Network for SshHosts {
             change(condition);
             let from = self.host(link.from).listen;
             let to = self.host(link.to).listen;
-            let faults = protocol::SourceFaults { cut: condition.cut, policy: condition.impairment.into() };
+            let faults = protocol::SourceFaults { cut: condition.cut, policy: condition.impairment };
             faults_by_receiver.entry(link.to).or_default().insert(from, faults);
             if *condition != LinkCondition::default() {
                 destinations.entry(link.from).or_default().push(to);

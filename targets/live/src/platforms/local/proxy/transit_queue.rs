@@ -11,7 +11,7 @@ use crate::platforms::local::proxied_link::ProxiedLink;
 use bytes::Bytes;
 use cluster::Framing;
 use history::LinkFault;
-use linux::net::{Frame, ImpairedLink, Impairment};
+use linux::net::{Frame, ImpairedLink};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -53,7 +53,7 @@ pub struct TransitQueue(ImpairedLink<Message>);
 impl TransitQueue {
     /// Creates the empty queue of a connection over `link`.
     pub fn new(link: &ProxiedLink) -> TransitQueue {
-        TransitQueue(ImpairedLink::new(Impairment::default(), false, link.state().rng.bits()))
+        TransitQueue(ImpairedLink::new(LinkFault::default(), false, link.state().rng.bits()))
     }
 
     /// Whether another message of `link` can be accepted. If not, the sender has to wait.
@@ -106,15 +106,13 @@ impl TransitQueue {
     fn follow(&mut self, LinkCondition { cut, impairment }: LinkCondition, link: &ProxiedLink) -> bool {
         if link.framing() == Framing::Opaque {
             let hold = impairment.hold || cut;
-            self.0.change(
-                LinkFault { loss: 0, duplicate: 0, reorder: 0, corrupt: 0, hold, ..impairment }.into(),
-            );
+            self.0.change(LinkFault { loss: 0, duplicate: 0, reorder: 0, corrupt: 0, hold, ..impairment });
             return false;
         }
         if cut {
             link.state().counts.dropped += self.0.in_transit() as u64;
         }
-        self.0.change(impairment.into());
+        self.0.change(impairment);
         self.0.set_cut(cut);
         cut
     }

@@ -1,49 +1,7 @@
-//! The faults of an impaired link, such as delays and losses, and counts of what happened to its frames.
+//! Counts of what happened to the frames on a link.
 
-use history::LinkFault;
 use serde::{Deserialize, Serialize};
 use std::ops::{Add, AddAssign, Sub};
-use std::time::Duration;
-
-/// The faults of an impaired link. The default has none.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct Impairment {
-    /// How much later every frame arrives.
-    pub delay: Duration,
-    /// The maximum additional delay, drawn for each frame. Frames keep their order.
-    pub jitter: Duration,
-    /// The share of frames that are lost, from 0 to 1.
-    pub loss: f64,
-    /// The share of frames that arrive twice.
-    pub duplicate: f64,
-    /// The share of frames that are overtaken by the next one.
-    pub reorder: f64,
-    /// The share of frames in which one bit is flipped. Checksums turn most of these into losses.
-    pub corrupt: f64,
-    /// The maximum rate in bytes per second; zero is no limit.
-    pub bytes_per_second: u64,
-    /// Whether every frame is held until the impairment changes.
-    pub hold: bool,
-}
-
-fn share(permille: u16) -> f64 {
-    f64::from(permille) / 1000.0
-}
-
-impl From<LinkFault> for Impairment {
-    fn from(impairment: LinkFault) -> Impairment {
-        Impairment {
-            delay: Duration::from_millis(impairment.delay_ms.into()),
-            jitter: Duration::from_millis(impairment.jitter_ms.into()),
-            loss: share(impairment.loss),
-            duplicate: share(impairment.duplicate),
-            reorder: share(impairment.reorder),
-            corrupt: share(impairment.corrupt),
-            bytes_per_second: u64::from(impairment.bytes_per_second),
-            hold: impairment.hold,
-        }
-    }
-}
 
 /// Counts of what happened to the frames or packets on a link, by which the effect of a fault can be
 /// observed.
