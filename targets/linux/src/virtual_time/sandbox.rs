@@ -177,11 +177,6 @@ impl Sandbox {
 
             // Taking data makes room for more.
             if self.streams.collect([0, 1].map(|stream| own[stream].revents & libc::POLLIN != 0), output) {
-                // Python reads the clock for each line that it prints. That is work, and no loop that waits
-                // for a time.
-                for thread in threads.iter_mut() {
-                    thread.streak.clock_waits = 0;
-                }
                 self.is_stirred = true;
             }
             if own[2].revents != 0 {

@@ -11,8 +11,6 @@ pub const NANOS: u64 = 1;
 pub const MICROS: u64 = 1_000;
 /// The unit of `clock_t`.
 pub const TICK: u64 = 10_000_000;
-/// After so many waits for the clock in a row, the next ones take twice as long, if loops are hurried.
-const CLOCK_WAITS_PER_DOUBLING: u32 = 32;
 /// The shortest sleep: the default of `PR_SET_TIMERSLACK`. It grows while a thread does nothing but sleep, as
 /// the monitor of Go does every 20 µs.
 const TIMER_SLACK: u64 = 5 * RESOLUTION;
@@ -68,15 +66,11 @@ impl Call<'_> {
 
     /// Begins a wait if readings have taken the clock too far ahead. Returns whether it has.
     fn waits_for_clock(&mut self) -> bool {
-        let waits = &mut self.thread.streak.clock_waits;
-        *waits = self.streak.clock_waits;
         if self.waited.is_some() || !self.scheduler.is_clock_ahead() {
             return false;
         }
 
-        *waits = waits.saturating_add(self.machine.profile.hurries_clock_loops.into());
-        let doublings = (*waits / CLOCK_WAITS_PER_DOUBLING).min(16);
-        self.thread.deadline = self.scheduler.after((RESOLUTION << doublings).min(LONGEST_IDLE_PAUSE));
+        self.thread.deadline = self.scheduler.after(RESOLUTION);
         self.thread.is_throttled = true;
         true
     }
@@ -206,7 +200,7 @@ pub fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: u64, r
 }
 
 fn begin_sleep(call: &mut Call<'_>, clock: Clock, mut time: u64, is_absolute: bool) -> Result<(), i32> {
-    let has_slack = call.machine.profile.has_timer_slack && !is_absolute && time > 0;
+    let has_slack = !is_absolute && time > 0;
     if has_slack {
         time = time.max((TIMER_SLACK << (call.streak.sleeps / 2).min(8)).min(LONGEST_IDLE_PAUSE));
     }

@@ -92,7 +92,7 @@ impl Scheduler {
     pub fn read_counter(&mut self, thread: &mut Thread) -> bool {
         // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there
         // is none.
-        let has_jitter = self.profile.has_counter_jitter && thread.streak.counter_readings >= EVEN_READINGS;
+        let has_jitter = thread.streak.counter_readings >= EVEN_READINGS;
         let time = 1 + if has_jitter { Rng::new(self.shown).below(JITTER) } else { 0 };
 
         let is_reading = instructions::emulate_counter(thread.tracee, self.shown + time);

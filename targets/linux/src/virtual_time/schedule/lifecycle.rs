@@ -96,7 +96,7 @@ impl Scheduler {
             file.users.retain(|user| *user != leader);
         }
         self.release(&[Resource::Lock, Resource::Ipc, Resource::Queue]);
-        self.notice_futexes(leader);
+        self.notice_futexes();
 
         let process = self.processes.iter_mut().find(|process| process.leader == leader);
         let parent = process.and_then(|process| process.suspends.take());
@@ -107,13 +107,12 @@ impl Scheduler {
 
     /// Wakes the waiters of the futex words that the kernel changes when a thread exits: the thread id that
     /// it clears for `pthread_join`, and robust mutexes, which get `FUTEX_OWNER_DIED`.
-    fn notice_futexes(&mut self, leader: Tracee) {
+    fn notice_futexes(&mut self) {
         for thread in &mut self.threads {
             let tracee = thread.tracee;
-            let is_any_change = thread.leader == leader && !self.profile.aims_wakeups;
-            let Some(wait) = thread.futex().filter(|wait| wait.is_shared || is_any_change) else { continue };
+            let Some(wait) = thread.futex().filter(|wait| wait.is_shared) else { continue };
             let word = tracee.integer(wait.address).unwrap_or(0);
-            if word != wait.expected && (word == 0 || word & libc::FUTEX_OWNER_DIED != 0 || is_any_change) {
+            if word != wait.expected && (word == 0 || word & libc::FUTEX_OWNER_DIED != 0) {
                 thread.wake_from_futex();
             }
         }
@@ -132,7 +131,7 @@ impl Scheduler {
             thread.tracee.resume(0);
             thread.tracee.reap();
         }
-        self.notice_futexes(thread.leader);
+        self.notice_futexes();
     }
 
     /// Waits until a process is gone, so that its descriptors are closed before anything else runs.

@@ -54,7 +54,6 @@ pub struct Scheduler {
     signalled: Vec<Tracee>,
     /// The seeds of the random bytes of new processes.
     seeds: Rng,
-    profile: Profile,
 }
 
 impl Scheduler {
@@ -76,7 +75,6 @@ impl Scheduler {
             exit: None,
             signalled: Vec::new(),
             seeds: rng.split("bytes"),
-            profile,
         };
         scheduler.add_thread(first, None, false);
         scheduler

@@ -31,7 +31,7 @@ impl Scheduler {
     /// monitor. Go makes this system call directly, while the C library uses another one.
     pub fn doze(&mut self, thread: &mut Thread, time: u64) -> Waiting {
         let has_others = self.threads_of(thread.leader).next().is_some();
-        let is_monitor = self.profile.lets_monitors_doze && time == SHORTEST && has_others;
+        let is_monitor = time == SHORTEST && has_others;
         if !is_monitor || !self.threads_of(thread.leader).all(|other| other.needs_no_monitor()) {
             return Waiting::Sleep;
         }

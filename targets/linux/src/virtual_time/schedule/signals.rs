@@ -78,7 +78,6 @@ impl Scheduler {
     /// Records that a signal may have been sent to the process with this leader, or with `None` to any
     /// process.
     pub fn record_signal(&mut self, recipient: Option<Tracee>) {
-        let recipient = if self.profile.aims_wakeups { recipient } else { None };
         let leaders = self.processes.iter().map(|process| process.leader);
         self.signalled
             .extend(leaders.filter(|leader| recipient.is_none_or(|recipient| recipient == *leader)));
@@ -150,7 +149,7 @@ impl Scheduler {
             }
 
             // Linux gives a signal for a process to its first thread if it can, and Python relies on that.
-            thread.is_urgent = thread.tracee == leader && self.profile.prefers_first_thread;
+            thread.is_urgent = thread.tracee == leader;
             thread.may_have_signal = true;
             thread.is_ready |= thread.waiting.is_some();
         }

@@ -104,7 +104,6 @@ pub struct Credentials {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Streak {
     pub sleeps: u64,
-    pub clock_waits: u32,
     pub counter_readings: u32,
 }
 

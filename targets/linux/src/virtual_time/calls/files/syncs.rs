@@ -13,8 +13,6 @@ use history::Access;
 /// How long a sync takes, in nanoseconds: as on a solid-state disk.
 const SHORTEST_SYNC: u64 = 300_000;
 const LONGEST_SYNC: u64 = 1_500_000;
-/// How long `fsync` takes where that is not drawn.
-const CONSTANT_SYNC: u64 = 500_000;
 
 /// What a call makes durable.
 #[derive(Clone, Copy)]
@@ -45,17 +43,16 @@ fn sync_descriptor(call: &mut Call<'_>, number: i32, is_data_only: bool) -> Outc
         }
         Some(descriptor.id)
     };
-    let shortest = if call.machine.profile.draws_sync_times { 0 } else { CONSTANT_SYNC };
-    await_disk(call, Scope { file, is_data_only, can_fail: true }, shortest)
+    await_disk(call, Scope { file, is_data_only, can_fail: true })
 }
 
 pub fn sync(call: &mut Call<'_>) -> Outcome {
-    await_disk(call, Scope { file: None, is_data_only: false, can_fail: false }, 0)
+    await_disk(call, Scope { file: None, is_data_only: false, can_fail: false })
 }
 
 pub fn syncfs(call: &mut Call<'_>, number: i32) -> Outcome {
     call.descriptor(number)?;
-    await_disk(call, Scope { file: None, is_data_only: false, can_fail: true }, 0)
+    await_disk(call, Scope { file: None, is_data_only: false, can_fail: true })
 }
 
 /// It promises nothing, so the kernel only checks its arguments.
@@ -77,14 +74,14 @@ pub fn msync(call: &mut Call<'_>, address: u64, _length: u64, flags: i32) -> Out
         // The name by which it was mapped may be gone.
         Some(call.shared.files.with_inode(mapping.inode))
     };
-    await_disk(call, Scope { file, is_data_only: true, can_fail: true }, 0)
+    await_disk(call, Scope { file, is_data_only: true, can_fail: true })
 }
 
-fn await_disk(call: &mut Call<'_>, Scope { file, is_data_only, can_fail }: Scope, shortest: u64) -> Outcome {
+fn await_disk(call: &mut Call<'_>, Scope { file, is_data_only, can_fail }: Scope) -> Outcome {
     let (pending, is_counted) = if let Some(Waiting::Sync { pending, is_counted, .. }) = call.waited.take() {
         (pending, is_counted)
     } else {
-        let time = duration(call, file).max(shortest);
+        let time = duration(call, file);
         call.thread.deadline = call.scheduler.after(time);
         (begin(call, file, is_data_only)?, false)
     };
@@ -100,9 +97,6 @@ fn await_disk(call: &mut Call<'_>, Scope { file, is_data_only, can_fail }: Scope
 
 /// Draws how long the disk takes to sync this file, or all.
 pub fn duration(call: &mut Call<'_>, file: Option<FileId>) -> u64 {
-    if !call.machine.profile.draws_sync_times {
-        return 0;
-    }
     let files = &mut call.shared.files;
     let time = files.rng.between(SHORTEST_SYNC, LONGEST_SYNC);
 
