@@ -78,7 +78,6 @@ pub type AssertionTimes = BTreeMap<std::path::PathBuf, BTreeMap<u64, i64>>;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Survey {
     /// The node that was killed during its first start, and the call that it was about to make.
-    #[serde(default)]
     pub first_start: Option<(u16, String)>,
     /// The places by their names.
     pub places: BTreeMap<String, Visit>,

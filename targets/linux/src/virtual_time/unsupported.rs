@@ -69,10 +69,6 @@ impl World {
         match self.0 {}
     }
 
-    pub fn assertion_times(&self) -> super::place_data::AssertionTimes {
-        Default::default()
-    }
-
     pub fn survey(&self) -> super::place_data::Survey {
         match self.0 {}
     }

@@ -11,7 +11,6 @@ pub struct FrameCounts {
     pub passed: u64,
     /// The size of the delivered frames in bytes, as far as the kernel delivered them itself: frames on a
     /// link with delays or losses are missing.
-    #[serde(default)]
     pub bytes: u64,
     /// Frames that were dropped because the link was cut.
     pub dropped: u64,
