@@ -203,7 +203,19 @@ fn of_service(Named { name, nodes, repair, variant, parameters }: Named) -> Resu
         FaultKind::Thread => Fault::Thread { nodes },
         FaultKind::Hold if parameters.is_empty() => Fault::Hold { nodes, hit: None },
         FaultKind::Hold => Fault::Hold { nodes, hit: Some(StrikeHit::deserialize(fields)?) },
-        _ => return Err(refused(format!("a fault of the kind {kind} has a key of its own, not `named`"))),
+        FaultKind::Partition
+        | FaultKind::Kill
+        | FaultKind::Crash
+        | FaultKind::Pause
+        | FaultKind::Packets
+        | FaultKind::Clock
+        | FaultKind::Disk
+        | FaultKind::Pressure
+        | FaultKind::Damage
+        | FaultKind::Members
+        | FaultKind::Custom(_) => {
+            return Err(refused(format!("a fault of the kind {kind} has a key of its own, not `named`")));
+        }
     };
 
     let (_, kept) = fault.settings();
