@@ -19,9 +19,10 @@ use history::FaultKind;
 use jiff::tz::TimeZone;
 use linux::disk::DiskModel;
 use live::FirstStart;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -119,8 +120,68 @@ fn upgrade_arguments_in_list(file: &mut Value, pointer: &str, field: &str) {
     }
 }
 
+/// The field `named_faults` of `test.json`. The fields `nemesis`, `missing` and `left_out` have only the basic
+/// kinds of faults, which the first releases know. This has their entries for all other kinds.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct NamedFaults {
+    planned: Vec<String>,
+    missing: BTreeMap<String, String>,
+    left_out: BTreeMap<String, String>,
+}
+
+/// Parses `test.json`.
+///
+/// # Errors
+/// If the bytes are no such file.
+pub fn test_file(bytes: &[u8]) -> serde_json::Result<TestFile> {
+    let mut test: TestFile = parse(bytes, upgrade_test_file)?;
+    let file: Value = serde_json::from_slice(bytes)?;
+    let named = Option::<NamedFaults>::deserialize(&file["named_faults"])?.unwrap_or_default();
+
+    test.nemesis.extend(named.planned.iter().map(|name| kind_named(name)));
+    test.missing.extend(named.missing.into_iter().map(|(name, why)| (kind_named(&name), why)));
+    test.left_out.extend(named.left_out.into_iter().map(|(name, why)| (kind_named(&name), why)));
+    Ok(test)
+}
+
+fn kind_named(name: &str) -> FaultKind {
+    FaultKind::named(name).unwrap_or_else(|| FaultKind::custom(name))
+}
+
+/// Returns the text of `test.json`.
+///
+/// # Errors
+/// If a path in it is no UTF-8.
+pub fn test_file_text(mut test: TestFile) -> serde_json::Result<String> {
+    let planned = test.nemesis.extract_if(.., |kind| !kind.is_basic());
+    let named = NamedFaults {
+        planned: planned.map(|kind| kind.to_string()).collect(),
+        missing: take_named(&mut test.missing),
+        left_out: take_named(&mut test.left_out),
+    };
+    let text = serde_json::to_string_pretty(&test)? + "\n";
+    if named == NamedFaults::default() {
+        return Ok(text);
+    }
+
+    // The field is inserted as text, because a `Value` would sort all fields by name. Only the fields of the
+    // file itself are indented by exactly two spaces.
+    const NEXT_FIELD: &str = "\n  \"started\":";
+    let named = serde_json::to_string_pretty(&named)?.replace('\n', "\n  ");
+    Ok(text.replacen(NEXT_FIELD, &format!("\n  \"named_faults\": {named},{NEXT_FIELD}"), 1))
+}
+
+/// Removes the reasons for the kinds that are not basic, and returns them by the names of these kinds.
+fn take_named(reasons: &mut BTreeMap<FaultKind, String>) -> BTreeMap<String, String> {
+    let named = reasons.iter().filter(|(kind, _)| !kind.is_basic());
+    let named = named.map(|(kind, why)| (kind.to_string(), why.clone())).collect();
+    reasons.retain(|kind, _| kind.is_basic());
+    named
+}
+
 /// Upgrades `test.json`. Its seal covers `again` as it is stored.
-pub fn test_file(file: &mut Value) {
+fn upgrade_test_file(file: &mut Value) {
     upgrade_arguments(file, "again");
 
     // The first releases recorded the given faults and seed only in the command line.
@@ -277,8 +338,23 @@ mod tests {
     #[test]
     fn the_given_faults_and_seed_of_a_run_are_taken_from_its_command_line() {
         let mut file = json!({"argv": ["tribunal", "test", "raft", "--seed", "7", "--nemesis=kill,pause"]});
-        test_file(&mut file);
+        upgrade_test_file(&mut file);
         assert_eq!(file["given"], ", faults kill,pause, seed 7");
+    }
+
+    #[test]
+    fn faults_that_are_not_basic_are_stored_apart_and_read_with_the_others() {
+        let released = include_str!("../../tests/released/0.3.0/shop/test.json");
+        let mut test = test_file(released.as_bytes()).unwrap();
+        assert_eq!(test.nemesis.last(), Some(&FaultKind::Connection));
+        let field = released.find("\n  \"named_faults\"").unwrap()..released.find("\n  \"system\"").unwrap();
+        assert!(test_file_text(test.clone()).unwrap().contains(&released[field]));
+
+        test.missing = [FaultKind::Crash, FaultKind::custom("backup")].map(|kind| (kind, "no".into())).into();
+        test.left_out = [(FaultKind::Dns, "no".into())].into();
+        let text = test_file_text(test.clone()).unwrap();
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap()["missing"], json!({"crash": "no"}));
+        assert_eq!(test_file(text.as_bytes()).unwrap(), test);
     }
 
     #[test]

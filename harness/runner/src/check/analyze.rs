@@ -90,7 +90,7 @@ impl CheckSpec {
     pub fn of(file: &TestFile) -> CheckSpec {
         let workload = file.workload.clone();
         let expect = file.expect.clone();
-        let nemesis = if file.nemesis_optional { Vec::new() } else { file.nemesis.clone() };
+        let nemesis = if file.nemesis_optional { Vec::new() } else { file.basic_kinds() };
         let check_invariants = file.target == "sim" && !file.black_box && !file.simulated_servers;
         CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
     }

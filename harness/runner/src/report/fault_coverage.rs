@@ -16,8 +16,6 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
         return String::new();
     }
 
-    let left_out = file.left_out_faults();
-    let missing = file.missing_faults();
     // Only a pass claims anything about its faults.
     let mut untested = Vec::new();
     if analysis.verdict == Verdict::Valid {
@@ -29,7 +27,7 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
         (" under ", tested.join(", ")),
         ("; without evidence: ", untested.join(", ")),
         ("; without effect: ", without_effect(analysis, file).join(", ")),
-        ("; left out: ", names(left_out.keys().chain(missing.keys()))),
+        ("; left out: ", names(file.left_out.keys().chain(file.missing.keys()))),
     ];
 
     let mut suffix = String::new();
@@ -48,9 +46,9 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
 /// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no
 /// effect.
 pub fn reasons(analysis: &Analysis, file: &TestFile) -> String {
-    let mut by_reason: BTreeMap<String, Vec<FaultKind>> = BTreeMap::new();
-    for (kind, why) in file.left_out_faults() {
-        by_reason.entry(why).or_default().push(kind);
+    let mut by_reason: BTreeMap<&str, Vec<FaultKind>> = BTreeMap::new();
+    for (kind, why) in &file.left_out {
+        by_reason.entry(why).or_default().push(*kind);
     }
 
     let mut lines = String::new();
@@ -77,9 +75,9 @@ fn installed(analysis: &Analysis) -> Vec<&str> {
 }
 
 /// Returns the kinds of faults that were planned, but never installed.
-fn without_effect<'f>(analysis: &Analysis, file: &'f TestFile) -> Vec<&'f str> {
+fn without_effect(analysis: &Analysis, file: &TestFile) -> Vec<&'static str> {
     let installed = installed(analysis);
-    file.planned_faults().filter(|kind| !installed.contains(kind)).collect()
+    file.nemesis.iter().map(|kind| kind.name()).filter(|kind| !installed.contains(kind)).collect()
 }
 
 fn names<'k>(kinds: impl Iterator<Item = &'k FaultKind>) -> String {

@@ -275,7 +275,7 @@ mod tests {
             ("tribunal test raft --seed 7 --on sim --nemesis=kill,pause", ", faults kill,pause, seed 7"),
         ] {
             file["argv"] = words.split(' ').collect();
-            let test = crate::stored::parse(file.to_string().as_bytes(), crate::stored::test_file).unwrap();
+            let test = crate::stored::test_file(file.to_string().as_bytes()).unwrap();
             assert_eq!(suite_name(&test), format!("raft on sim, workload register{more}"));
         }
     }

@@ -156,7 +156,7 @@ fn result_of_run(analysis: &Analysis, file: &TestFile, panics: &str) -> String {
     if let Some(line) = extension(analysis, file) {
         page += &line;
     }
-    for (kind, why) in file.missing_faults() {
+    for (kind, why) in &file.missing {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
     page

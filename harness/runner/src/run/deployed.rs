@@ -83,7 +83,7 @@ impl Deployed {
             faults.extensible = None;
         }
         faults.optional = recorded.nemesis_optional;
-        faults.left_out = recorded.left_out_faults();
+        faults.left_out.clone_from(&recorded.left_out);
         self.context.purpose.recorded_machine = if is_exact { recorded.vm.clone() } else { None };
         self
     }

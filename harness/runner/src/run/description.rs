@@ -4,7 +4,7 @@ use super::context::Context;
 use super::resolved::Resolved;
 use crate::backends::Disks;
 use crate::spec::{Faults, TestSpec, command, passwords};
-use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, NamedFaults, TestFile};
+use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, TestFile};
 use crate::store::{portable, seal};
 use history::FaultKind;
 use linux::virtual_time::REVISION;
@@ -32,15 +32,6 @@ pub(super) fn test_file(context: &Context) -> TestFile {
 
     let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
     let has_simulated_servers = on.disks == Disks::Traced;
-
-    let [(missing, other_missing), (left_out, other_left_out)] =
-        [&faults.missing, &faults.left_out].map(NamedFaults::split);
-    let planned = faults
-        .kinds
-        .iter()
-        .filter(|kind| FaultKind::OF_SERVICES.contains(kind))
-        .map(FaultKind::to_string)
-        .collect();
 
     TestFile {
         seal: Some(seal::seal_of_run(
@@ -70,14 +61,13 @@ pub(super) fn test_file(context: &Context) -> TestFile {
         txn_length: spec.txn_length,
         lease_ms: spec.lease.map(millis),
         retry: spec.retry,
-        nemesis: faults.basic_kinds(),
+        nemesis: faults.kinds.iter().copied().filter(|kind| !kind.is_custom()).collect(),
         nemesis_list: faults.nemesis.clone(),
         nemesis_file,
         plan_file,
         swarm: spec.swarm,
-        missing,
-        left_out,
-        named_faults: NamedFaults { planned, missing: other_missing, left_out: other_left_out },
+        missing: faults.missing.clone(),
+        left_out: faults.left_out.clone(),
         nemesis_optional: faults.optional,
         extensible: faults.extensible.is_some(),
         disk_model: if cuts_power { Some(disk_model) } else { None },

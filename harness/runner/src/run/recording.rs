@@ -259,8 +259,7 @@ fn record_session(context: &mut Context) -> Result<TestFile, HarnessError> {
     spec.time_limit = super::extension::recorded_time_limit(Duration::ZERO, &history);
     spec.faults = Faults::of_steps(plan.0);
     let file = test_file(context);
-    context.files.store_error =
-        written.and_then(|()| context.files.directory.write_json("test.json", &file)).err();
+    context.files.store_error = written.and_then(|()| context.files.directory.write_test_file(&file)).err();
     Ok(file)
 }
 

@@ -88,7 +88,7 @@ impl Resolved {
         }
         reports.extend(self.check(&history, &faults)?);
         let named_kinds = faults.required(|kind| FaultKind::OF_SERVICES.contains(kind));
-        if let Some(named) = rules::of_named_faults(&named_kinds, &history) {
+        if let Some(named) = rules::of_service_faults(&named_kinds, &history) {
             reports.push(named);
         }
 

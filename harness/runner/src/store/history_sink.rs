@@ -95,7 +95,7 @@ impl HistorySink {
 
         let mut history = copy.create_history()?;
         self.with_contents(|text| io::copy(text, &mut history)).map_err(cannot_rescue)?;
-        copy.write_json("test.json", test)?;
+        copy.write_test_file(test)?;
         copy.write_json(CHECKS_FILE, &checks)?;
         Ok(directory.keep())
     }

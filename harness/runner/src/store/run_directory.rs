@@ -72,47 +72,9 @@ impl ApplicationFacts {
     }
 }
 
-/// The counterparts of [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] for the kinds
-/// of faults that are not basic. These kinds are stored by name.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct NamedFaults {
-    pub planned: Vec<String>,
-    pub missing: BTreeMap<String, String>,
-    pub left_out: BTreeMap<String, String>,
-}
-
-impl NamedFaults {
-    fn is_empty(&self) -> bool {
-        *self == NamedFaults::default()
-    }
-
-    /// Splits a map of reasons in two: the basic kinds, and the other kinds by name.
-    pub fn split(
-        reasons: &BTreeMap<FaultKind, String>,
-    ) -> (BTreeMap<history::FaultKind, String>, BTreeMap<String, String>) {
-        let basic =
-            reasons.iter().filter(|(kind, _)| kind.is_basic()).map(|(kind, why)| (*kind, why.clone()));
-        let named = reasons.iter().filter(|(kind, _)| !kind.is_basic());
-        (basic.collect(), named.map(|(kind, why)| (kind.to_string(), why.clone())).collect())
-    }
-
-    /// Reverses [`NamedFaults::split`].
-    fn join(
-        basic: &BTreeMap<history::FaultKind, String>,
-        named: &BTreeMap<String, String>,
-    ) -> BTreeMap<FaultKind, String> {
-        let basic = basic.iter().map(|(kind, why)| (*kind, why.clone()));
-        basic
-            .chain(named.iter().map(|(name, why)| {
-                (FaultKind::named(name).unwrap_or_else(|| FaultKind::custom(name)), why.clone())
-            }))
-            .collect()
-    }
-}
-
 /// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat
-/// it.
+/// it. Use [`RunDirectory::read_test_file`] and [`RunDirectory::write_test_file`], because the file has some of
+/// the faults in another place.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TestFile {
     /// The version of Tribunal.
@@ -120,8 +82,7 @@ pub struct TestFile {
     /// The command line, without its password.
     pub argv: Vec<String>,
     /// The arguments after `tribunal` that repeat the run.
-    #[serde(default)]
-    #[serde(rename = "again")]
+    #[serde(default, rename = "again")]
     pub reproduce: Vec<String>,
     /// The [`TestSpec`] that repeats the run, as JSON. [`TestFile::spec`] decodes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,8 +95,6 @@ pub struct TestFile {
     pub given: Option<String>,
     #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
     pub application: ApplicationFacts,
-    #[serde(default, skip_serializing_if = "NamedFaults::is_empty")]
-    pub named_faults: NamedFaults,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.
@@ -146,46 +105,38 @@ pub struct TestFile {
     pub workload: String,
     /// The consistency model that the run is checked against; `None` for the strongest that the workload can
     /// check.
-    #[serde(default)]
     pub expect: Option<String>,
     /// The number of keys in use at a time, if given.
-    #[serde(default)]
     pub keys: Option<u32>,
     /// The distribution of operations over keys, if given.
-    #[serde(default)]
     pub key_dist: Option<String>,
     /// The number of operations per key, if given.
-    #[serde(default)]
     pub ops_per_key: Option<u32>,
     /// The minimum and maximum number of operations in a transaction, if given.
-    #[serde(default)]
     pub txn_length: Option<TxnLength>,
     /// The lease of locks in milliseconds, if given.
-    #[serde(default)]
     pub lease_ms: Option<u64>,
     /// Whether clients retried unanswered operations.
     #[serde(default)]
     pub retry: bool,
-    /// The kinds of faults to inject.
-    pub nemesis: Vec<history::FaultKind>,
+    /// The built-in kinds of faults to inject. The custom ones are in [`ApplicationFacts::faults`].
+    pub nemesis: Vec<FaultKind>,
     /// The faults to inject with all their settings, as `--nemesis` accepts them.
     #[serde(default)]
     pub nemesis_list: String,
     /// The `--nemesis-file`, if given.
-    #[serde(default)]
     pub nemesis_file: Option<PathBuf>,
     /// The `--plan`, if given.
-    #[serde(default)]
     pub plan_file: Option<PathBuf>,
     /// Whether the seed chose the faults (`--swarm`).
     #[serde(default)]
     pub swarm: bool,
     /// Requested faults that the target cannot inject, with the reason.
     #[serde(default)]
-    pub missing: BTreeMap<history::FaultKind, String>,
+    pub missing: BTreeMap<FaultKind, String>,
     /// Default faults that were not planned, with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub left_out: BTreeMap<history::FaultKind, String>,
+    pub left_out: BTreeMap<FaultKind, String>,
     /// Whether only the seed chose the kinds of faults, so that one without effect does not make the verdict
     /// unknown.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -239,22 +190,9 @@ pub struct TestFile {
 }
 
 impl TestFile {
-    /// Returns the names of Tribunal's kinds of faults that were planned.
-    pub fn planned_faults(&self) -> impl Iterator<Item = &str> {
-        self.nemesis
-            .iter()
-            .map(|kind| kind.name())
-            .chain(self.named_faults.planned.iter().map(String::as_str))
-    }
-
-    /// Returns the requested kinds that the target did not support, each with the reason.
-    pub fn missing_faults(&self) -> BTreeMap<FaultKind, String> {
-        NamedFaults::join(&self.missing, &self.named_faults.missing)
-    }
-
-    /// Returns the kinds that could not be chosen for the user, each with the reason.
-    pub fn left_out_faults(&self) -> BTreeMap<FaultKind, String> {
-        NamedFaults::join(&self.left_out, &self.named_faults.left_out)
+    /// Returns the basic ones among the kinds to inject.
+    pub fn basic_kinds(&self) -> Vec<FaultKind> {
+        self.nemesis.iter().copied().filter(|kind| kind.is_basic()).collect()
     }
 
     /// Returns the test that repeats the run, with only the paths of its files. Returns `None` if the
@@ -367,7 +305,7 @@ impl RunDirectory {
     /// # Errors
     /// If one of them cannot be written.
     pub fn begin(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
-        self.write_json("test.json", test)?;
+        self.write_test_file(test)?;
         self.write_plan(plan)?;
         self.create_history()
     }
@@ -376,6 +314,12 @@ impl RunDirectory {
     pub fn create_history(&self) -> Result<File, HarnessError> {
         let file = files::create(&self.path, HISTORY_FILE);
         file.map_err(|error| HarnessError::new(format!("create {}", self.history_path().display()), error))
+    }
+
+    /// Writes `test.json`.
+    pub fn write_test_file(&self, test: &TestFile) -> Result<(), HarnessError> {
+        let text = stored::test_file_text(test.clone()).map_err(|why| self.unwritable("test.json", why))?;
+        self.write("test.json", text.as_bytes())
     }
 
     /// Writes `plan.json`.
@@ -401,8 +345,7 @@ impl RunDirectory {
     /// # Errors
     /// If it cannot be written.
     pub fn write_json(&self, name: &str, value: &impl Serialize) -> Result<(), HarnessError> {
-        let mut bytes = serde_json::to_vec_pretty(value)
-            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))?;
+        let mut bytes = serde_json::to_vec_pretty(value).map_err(|why| self.unwritable(name, why))?;
         bytes.push(b'\n');
         self.write(name, &bytes)
     }
@@ -412,14 +355,16 @@ impl RunDirectory {
     /// # Errors
     /// If it cannot be written.
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
-        files::replace(&self.path, name, bytes)
-            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))
+        files::replace(&self.path, name, bytes).map_err(|why| self.unwritable(name, why))
     }
 
     /// Like [`RunDirectory::write`], for the cases of [`files::replace_unmasked`].
     pub fn write_unmasked(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
-        files::replace_unmasked(&self.path, name, bytes)
-            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))
+        files::replace_unmasked(&self.path, name, bytes).map_err(|why| self.unwritable(name, why))
+    }
+
+    fn unwritable(&self, name: &str, why: impl std::fmt::Display) -> HarnessError {
+        HarnessError::new(format!("write {}", self.path.join(name).display()), why)
     }
 
     /// Checks the files with these names before code reads them by their paths.
@@ -454,7 +399,7 @@ impl RunDirectory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(HarnessError::new(doing, error)),
         };
-        stored::parse(&bytes, stored::test_file).map(Some).map_err(|error| HarnessError::new(doing, error))
+        stored::test_file(&bytes).map(Some).map_err(|error| HarnessError::new(doing, error))
     }
 }
 
@@ -507,7 +452,7 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
 
     // A program in Rust may write the start in another way.
     let test = at.parent().and_then(|directory| files::read(directory, to.join("test.json")).ok());
-    let test = test.and_then(|bytes| stored::parse::<TestFile>(&bytes, stored::test_file).ok());
+    let test = test.and_then(|bytes| stored::test_file(&bytes).ok());
     test.is_some_and(|test| is_named_after(name, &test.started))
 }
 

@@ -2,6 +2,7 @@
 
 use super::run_directory::{HISTORY_FILE, RunDirectory, TestFile, is_link_to_run};
 use super::{files, in_use};
+use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
@@ -87,7 +88,7 @@ pub fn unreadable(directory: &Path, error: io::Error) -> HarnessError {
 /// Reads a run in the directory `store`; `None` if `path` is not a run directory.
 fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let run = RunDirectory { path };
-    let test = serde_json::from_slice(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
+    let test = stored::test_file(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
     let verdict = files::optional(files::read(&run.path, "verdict.json"));
     let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
     let anomaly = verdict.as_ref().and_then(VerdictOnly::first_anomaly).unwrap_or_default().to_owned();

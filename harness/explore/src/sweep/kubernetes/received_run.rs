@@ -38,7 +38,7 @@ pub fn keep(archive: File, run: &Path, spec: &TestSpec) -> io::Result<PathBuf> {
     let test = directory.read_test_file().ok().flatten();
     if let Some(test) = test.filter(|test| is_plain && starts_the_same(test, &definition, spec)) {
         let seal = Some(seal::seal_of_run(&directory.path, &test.reproduce, &definition));
-        directory.write_json("test.json", &TestFile { seal, ..test }).map_err(io::Error::other)?;
+        directory.write_test_file(&TestFile { seal, ..test }).map_err(io::Error::other)?;
     }
     Ok(directory.path)
 }

@@ -39,7 +39,7 @@ impl Demands {
     pub fn of(run: &RunDirectory, test: &TestFile) -> Demands {
         let mut faults = test.application.faults.clone();
         if !test.nemesis_optional {
-            faults.extend(test.planned_faults().map(str::to_owned));
+            faults.extend(test.nemesis.iter().map(FaultKind::to_string));
         }
         // A scenario passes if its steps have happened. It need not read what it has written.
         if test.spec().is_some_and(|spec| spec.scenario.is_some()) {

@@ -273,10 +273,10 @@ pub fn with_coverage(
         Some(spec) if spec.scenario.is_some() => {
             let stored = files::optional(files::read(&run.path, scenario::FILE)).unwrap_or_default();
             let course = serde_json::from_slice(&stored).ok();
-            scenario::conclude(&mut reports, course.as_ref(), history, &test.nemesis);
+            scenario::conclude(&mut reports, course.as_ref(), history, &test.basic_kinds());
         }
         Some(spec) if spec.has_written_steps() && spec.operations.is_some() => {
-            scenario::excuse_brevity(&mut reports, history, &test.nemesis)
+            scenario::excuse_brevity(&mut reports, history, &test.basic_kinds())
         }
         _ => {}
     }
@@ -305,10 +305,10 @@ fn fault_reports(test: &TestFile, history: &History) -> Vec<Report> {
         reports.push(Report::unknown("faults", why));
     }
 
-    if !test.nemesis_optional
-        && let Some(report) = of_named_faults(&test.named_faults.planned, history)
-    {
-        reports.push(report);
+    if !test.nemesis_optional {
+        let of_services = test.nemesis.iter().filter(|kind| !kind.is_basic());
+        let names: Vec<String> = of_services.map(ToString::to_string).collect();
+        reports.extend(of_service_faults(&names, history));
     }
 
     // A run in which almost no operation has succeeded is undecided. Simulated runs are exempt, because they
@@ -326,7 +326,7 @@ fn fault_reports(test: &TestFile, history: &History) -> Vec<Report> {
 
 /// Reports whether each kind of fault in `names` took effect; `None` if there are no names. This complements
 /// the checker `coverage`, which handles only the basic kinds of faults.
-pub fn of_named_faults(names: &[String], history: &History) -> Option<Report> {
+pub fn of_service_faults(names: &[String], history: &History) -> Option<Report> {
     if names.is_empty() {
         return None;
     }
