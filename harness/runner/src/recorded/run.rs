@@ -123,8 +123,7 @@ impl RecordedRun {
         let missing_definition = (spec.system != original).then_some(original);
         stored::complete_test(&mut spec, &test);
 
-        let verdict = files::optional(files::read(&run_directory.path, "verdict.json"));
-        let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let verdict: Option<Value> = files::optional_json(&run_directory.path, "verdict.json");
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
         RecordedRun {
             run_directory,

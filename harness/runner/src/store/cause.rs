@@ -52,7 +52,7 @@ impl Moment {
 impl Cause {
     /// Reads the file of a run; `None` if it is missing or damaged, since it only illustrates the history.
     pub fn read(run: &Path) -> Option<Cause> {
-        serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()
+        files::optional_json(run, FILE)
     }
 
     /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a

@@ -8,6 +8,7 @@ use crate::spec::secrets;
 use nix::fcntl::{self, OFlag};
 use nix::sys::stat::Mode;
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -108,7 +109,7 @@ pub fn contains(root: &Path, path: &Path) -> bool {
 pub fn vet(root: &Path, name: impl AsRef<Path>) -> io::Result<()> {
     match metadata(root, &name) {
         Ok(found) if found.is_dir() => Ok(()),
-        Ok(found) if !found.is_file() => Err(Refusal::Irregular(root.join(name)).into()),
+        Ok(found) if !found.is_file() => Err(irregular(root, name.as_ref())),
         Ok(found) if found.len() > MAX_FILE => Err(Refusal::TooLarge(root.join(name)).into()),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
@@ -185,6 +186,11 @@ pub fn optional<T>(result: io::Result<T>) -> Option<T> {
         tracing::warn!("a file is left out: {error}");
     }
     result.ok()
+}
+
+/// Reads and parses an [`optional`] JSON file; `None` if it is missing, refused or damaged.
+pub fn optional_json<T: DeserializeOwned>(root: &Path, name: impl AsRef<Path>) -> Option<T> {
+    serde_json::from_slice(&optional(read(root, name))?).ok()
 }
 
 /// Creates `root` and the directory `name` below it, as far as they are missing. Returns its path.

@@ -26,6 +26,6 @@ pub struct NeededFaults {
 impl NeededFaults {
     /// Reads the file of a run; `None` if it has none.
     pub fn read(run: &Path) -> Option<NeededFaults> {
-        serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()
+        files::optional_json(run, FILE)
     }
 }

@@ -164,8 +164,7 @@ impl Observations {
     /// Reads `observations.json` in the directory `run`. The result is empty if the file is missing or
     /// damaged, since it only illustrates the history.
     pub fn read(run: &Path) -> Observations {
-        let bytes = files::optional(files::read(run, FILE)).unwrap_or_default();
-        serde_json::from_slice(&bytes).unwrap_or_default()
+        files::optional_json(run, FILE).unwrap_or_default()
     }
 }
 

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// How long after its last event a run without a verdict counts as possibly still in progress.
 const UNFINISHED: Duration = Duration::from_secs(24 * 3600);
@@ -89,8 +89,7 @@ pub fn unreadable(directory: &Path, error: io::Error) -> HarnessError {
 fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let run = RunDirectory { path };
     let test = stored::test_file(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
-    let verdict = files::optional(files::read(&run.path, "verdict.json"));
-    let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
+    let verdict: Option<VerdictOnly> = files::optional_json(&run.path, "verdict.json");
     let anomaly = verdict.as_ref().and_then(VerdictOnly::first_anomaly).unwrap_or_default().to_owned();
     let metadata = files::metadata(&run.path, HISTORY_FILE).or_else(|_| fs::metadata(&run.path)).ok()?;
     let changed = metadata.modified().ok()?;
@@ -99,7 +98,7 @@ fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
         store: store.to_owned(),
         test,
         verdict: verdict.map(|only| only.verdict),
-        age: SystemTime::now().duration_since(changed).unwrap_or_default(),
+        age: changed.elapsed().unwrap_or_default(),
         bytes: size(&run.path),
         run_directory: run,
     })

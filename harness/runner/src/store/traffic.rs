@@ -16,5 +16,5 @@ pub fn write(run: &Path, traffic: &[ServiceTraffic]) -> io::Result<()> {
 /// Reads the file of a run. The result is empty if it is missing or damaged, since it only illustrates the
 /// history.
 pub fn read(run: &Path) -> Vec<ServiceTraffic> {
-    serde_json::from_slice(&files::optional(files::read(run, FILE)).unwrap_or_default()).unwrap_or_default()
+    files::optional_json(run, FILE).unwrap_or_default()
 }

@@ -45,8 +45,7 @@ impl Demands {
         if test.spec().is_some_and(|spec| spec.scenario.is_some()) {
             faults.clear();
         }
-        let listed = files::optional(files::read(&run.path, outside::FILE)).unwrap_or_default();
-        let outside: Vec<OutsideFile> = serde_json::from_slice(&listed).unwrap_or_default();
+        let outside: Vec<OutsideFile> = files::optional_json(&run.path, outside::FILE).unwrap_or_default();
         Demands {
             faults,
             unreachable_file: outside.into_iter().find(|file| file.is_read_again).map(|file| file.path),

@@ -110,8 +110,7 @@ pub fn check(
     history: &History,
     is_requested: bool,
 ) -> Result<Report, String> {
-    let times = files::optional(files::read(run, ASSERTION_TIMES)).unwrap_or_default();
-    let times: AssertionTimes = serde_json::from_slice(&times).unwrap_or_default();
+    let times: AssertionTimes = files::optional_json(run, ASSERTION_TIMES).unwrap_or_default();
 
     let mut failed = Vec::new();
     // By message: whether the assertion has held, or need not have been reached.

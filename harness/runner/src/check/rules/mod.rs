@@ -99,8 +99,7 @@ impl StoredReport {
 /// report gets the verdict unknown. If the run has a report of the built-in [`recovery`] check that `names`
 /// does not list, that report is appended.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
-    let bytes = files::optional(files::read(&run.path, CHECKS_FILE)).unwrap_or_default();
-    let stored: Vec<StoredReport> = serde_json::from_slice(&bytes).unwrap_or_default();
+    let stored: Vec<StoredReport> = files::optional_json(&run.path, CHECKS_FILE).unwrap_or_default();
 
     let stored_names = stored.iter().map(|report| &report.checker);
     let recovery_name = stored_names.filter(|name| *name == recovery::NAME && !names.contains(name));
@@ -271,8 +270,7 @@ pub fn with_coverage(
     reports.extend(fault_reports(test, history));
     match test.spec() {
         Some(spec) if spec.scenario.is_some() => {
-            let stored = files::optional(files::read(&run.path, scenario::FILE)).unwrap_or_default();
-            let course = serde_json::from_slice(&stored).ok();
+            let course = files::optional_json(&run.path, scenario::FILE);
             scenario::conclude(&mut reports, course.as_ref(), history, &test.basic_kinds());
         }
         Some(spec) if spec.has_written_steps() && spec.operations.is_some() => {

@@ -140,7 +140,7 @@ impl Sequence {
 
     /// Reads the diagram of a run, if it has one for this anomaly.
     pub fn read(run: &Path, anomaly: &Anomaly) -> Option<Sequence> {
-        let stored: Sequence = serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()?;
+        let stored: Sequence = files::optional_json(run, FILE)?;
         if stored.events == anomaly.events { Some(stored) } else { None }
     }
 }

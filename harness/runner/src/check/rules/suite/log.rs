@@ -210,7 +210,7 @@ impl SuiteLog {
     }
 
     pub fn read(run: &Path, check: &str) -> Option<SuiteLog> {
-        serde_json::from_slice(&files::optional(files::read(run, SuiteLog::file(check)))?).ok()
+        files::optional_json(run, SuiteLog::file(check))
     }
 
     /// Returns the last pass of the run, if it has failed.
