@@ -1,8 +1,6 @@
 //! Commands for workloads that are derived from an OpenAPI document. `tribunal init --openapi` writes a first
 //! definition, and `tribunal doctor` runs the workload with one client to find false alarms.
 
-use super::args::InitArgs;
-use super::exit::Exit;
 use super::{definitions, terminal};
 use checkers::own_model::OwnModel;
 use checkers::{Budget, Checker, Report};
@@ -19,22 +17,19 @@ use systems::Definition;
 use workloads::api::{ApiWorkload, Summary};
 
 /// Writes a first definition for the service that a document describes.
-pub fn init(args: &InitArgs, file: &Path) -> Exit {
-    let Summary { writes, reads, skipped, .. } = match write_definition(&args.directory, file) {
-        Ok(summary) => summary,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+pub fn init(directory: &Path, file: &Path) -> Result<(), HarnessError> {
+    let Summary { writes, reads, skipped, .. } = write_definition(directory, file)?;
 
     for (operation, why) in &skipped {
         terminal::warn(&format!("{operation} will be left out: {why}"));
     }
-    let path = quote_for_shell(&[args.directory.join(definitions::COMPOSED).display().to_string()]);
+    let path = quote_for_shell(&[directory.join(definitions::COMPOSED).display().to_string()]);
     terminal::print(&format!(
         "wrote {path} for {} and {}\n\nFill in `start` and `include`, and then run:\n\n  tribunal doctor {path}\n  tribunal test {path}\n",
         counted(writes.len(), "write", "writes"),
         counted(reads.len(), "read", "reads")
     ));
-    Exit::Valid
+    Ok(())
 }
 
 /// Writes the definition for an OpenAPI document into `directory`. Returns the summary of the document.

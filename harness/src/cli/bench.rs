@@ -9,33 +9,26 @@ use crate::bench::table::{Line, Table};
 use crate::bench::{Selection, clients, measure, measure_in_child, peer, protocols, rows};
 use cluster::HarnessError;
 use std::net::SocketAddr;
-use std::path::Path;
-
-/// The exit code of a benchmark, or an error with its exit code.
-type BenchResult = Result<Exit, Failure>;
-
-fn selection(args: &BenchArgs) -> Selection {
-    Selection { filter: args.filter.clone().unwrap_or_default(), quick: args.quick, large: args.large }
-}
 
 /// Runs the benchmarks that `args` selects, and prints their table. Returns `Exit::Invalid` if a verdict was
 /// wrong, and `Exit::Unknown` if a checker reached none.
-pub fn bench(args: &BenchArgs) -> Exit {
+pub fn bench(args: &BenchArgs) -> Result<Exit, Failure> {
     warn_without_effect(args);
-    let ended = match (args.what, &args.measure) {
-        (BenchTarget::Protocols, _) => of_protocols(&selection(args), args.json),
+    let filter = args.filter.clone().unwrap_or_default();
+    let selection = Selection { filter, quick: args.quick, large: args.large };
+    match (args.what, &args.measure) {
+        (BenchTarget::Protocols, _) => of_protocols(&selection, args.json),
         (BenchTarget::Clients, _) => match args.answer {
             Some(address) => answer_clients(address),
-            None => of_clients(&selection(args), args.json),
+            None => of_clients(&selection, args.json),
         },
         (BenchTarget::Checkers, Some(row)) => measure_here(row, args),
-        (BenchTarget::Checkers, None) => of_checkers(&selection(args), args, args.peer.as_deref()),
-    };
-    ended.unwrap_or_else(|Failure { error, exit }| terminal::fail(&error, exit))
+        (BenchTarget::Checkers, None) => of_checkers(&selection, args),
+    }
 }
 
 /// Runs as the system that answers the clients of `bench clients` at once.
-fn answer_clients(address: SocketAddr) -> BenchResult {
+fn answer_clients(address: SocketAddr) -> Result<Exit, Failure> {
     match clients::stub::serve(address) {
         Ok(()) => Ok(Exit::Valid),
         Err(error) => Err(Failure::harness(HarnessError::new(format!("listen on {address}"), error))),
@@ -61,7 +54,7 @@ fn warn_without_effect(args: &BenchArgs) {
 }
 
 /// Measures one row in this process and prints the numbers for the parent process.
-fn measure_here(name: &str, args: &BenchArgs) -> BenchResult {
+fn measure_here(name: &str, args: &BenchArgs) -> Result<Exit, Failure> {
     let row = rows::all().into_iter().find(|row| row.name == name);
     let row = row.ok_or_else(|| usage(format!("there is no benchmark {name:?}")))?;
     let file = args.file.as_deref().ok_or_else(|| usage("--measure requires --file".to_owned()))?;
@@ -79,7 +72,8 @@ fn scratch() -> Result<Scratch, Failure> {
 }
 
 /// Measures the checkers, each in a child process. Returns the exit code for the worst verdict.
-fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> BenchResult {
+fn of_checkers(selection: &Selection, args: &BenchArgs) -> Result<Exit, Failure> {
+    let peer = args.peer.as_deref();
     let rows = selection.checkers();
     if rows.is_empty() {
         return Err(usage(format!("no benchmark has {:?} in its name", selection.filter)));
@@ -117,7 +111,7 @@ fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> 
 }
 
 /// Measures the protocols. Returns the exit code for the worst verdict on their histories.
-fn of_protocols(selection: &Selection, json: bool) -> BenchResult {
+fn of_protocols(selection: &Selection, json: bool) -> Result<Exit, Failure> {
     let names = protocols::selected(selection);
     if names.is_empty() {
         return Err(usage(format!("no protocol has {:?} in its name", selection.filter)));
@@ -139,7 +133,7 @@ fn of_protocols(selection: &Selection, json: bool) -> BenchResult {
 }
 
 /// Measures the clients. Returns `Exit::Valid` even if a goal is missed.
-fn of_clients(selection: &Selection, json: bool) -> BenchResult {
+fn of_clients(selection: &Selection, json: bool) -> Result<Exit, Failure> {
     let rows = clients::selected(selection);
     if rows.is_empty() {
         return Err(usage(format!("no client has {:?} in its name", selection.filter)));
@@ -179,7 +173,7 @@ fn measure_each<R, M>(
             Ok(measured) => print(row, measured),
             Err(error) => terminal::fail(&error, Exit::Harness),
         };
-        exit = exit.combine(exit_of_row);
+        exit = exit.max(exit_of_row);
     }
     exit
 }

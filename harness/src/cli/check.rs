@@ -35,34 +35,29 @@ use runner::store::portable::Portable;
 use runner::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
-use std::ops::Deref;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit
 /// codes.
-pub fn check(args: &CheckArgs) -> Exit {
+pub fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
-    let args = &match args.mapping.read() {
-        Ok(mapping) => Arguments { args, mapping },
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
-    if let Err(error) = refuse_without_effect(args) {
-        return terminal::fail(&error, Exit::Usage);
-    }
+    let mapping = args.mapping.read().map_err(Failure::usage)?;
+    refuse_without_effect(args).map_err(Failure::usage)?;
 
     let progress = Arc::new(Mutex::new(Progress { worst: Exit::Valid, files_done: 0 }));
     end_before_memory_runs_out(args, Arc::clone(&progress));
 
     let mut worst = Exit::Valid;
     for (path, files_done) in args.files.iter().zip(1..) {
-        let exit =
-            check_one(args, path).unwrap_or_else(|Failure { error, exit }| fail(args, path, &error, exit));
-        worst = worst.combine(exit);
+        let exit = check_one(args, &mapping, path)
+            .unwrap_or_else(|Failure { error, exit }| fail(args, path, &error, exit));
+        worst = worst.max(exit);
         *progress.lock() = Progress { worst, files_done };
     }
-    worst
+    Ok(worst)
 }
 
 /// How far the command has come.
@@ -80,7 +75,7 @@ fn fail(args: &CheckArgs, path: &Path, error: &HarnessError, exit: Exit) -> Exit
     } else {
         Exit::Valid
     };
-    terminal::fail(error, exit).combine(printed)
+    terminal::fail(error, exit).max(printed)
 }
 
 /// Makes the verdict of all remaining files unknown if the cgroup runs out of memory.
@@ -92,33 +87,15 @@ fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<Progress>>) 
         let mut exit = progress.worst;
         for path in args.files.iter().skip(progress.files_done) {
             let error = HarnessError::new(format!("check {}", path.display()), &why);
-            exit = exit.combine(fail(&args, path, &error, Exit::Unknown));
+            exit = exit.max(fail(&args, path, &error, Exit::Unknown));
         }
         std::process::exit(exit.code().into());
     });
 }
 
-/// The command line of `check`, with the mapping from input fields to events that its options describe.
-struct Arguments<'a> {
-    args: &'a CheckArgs,
-    mapping: Mapping,
+fn memory_budget(args: &CheckArgs) -> usize {
+    args.memory_budget.unwrap_or_else(analyze::memory_limit_of_machine)
 }
-
-impl Arguments<'_> {
-    fn memory_budget(&self) -> usize {
-        self.memory_budget.unwrap_or_else(analyze::memory_limit_of_machine)
-    }
-}
-
-impl Deref for Arguments<'_> {
-    type Target = CheckArgs;
-    fn deref(&self) -> &CheckArgs {
-        self.args
-    }
-}
-
-/// The exit code of one file, or an error with its exit code.
-type CheckResult = Result<Exit, Failure>;
 
 /// Returns the failure for a history that could not be read. A file that exceeds a limit of time or memory
 /// may be fine, so its verdict is unknown.
@@ -131,7 +108,7 @@ fn unread(Unread { why, kind }: Unread<HarnessError>) -> Failure {
 }
 
 /// Refuses options that the chosen model does not use.
-fn refuse_without_effect(args: &Arguments<'_>) -> Result<(), HarnessError> {
+fn refuse_without_effect(args: &CheckArgs) -> Result<(), HarnessError> {
     let needs = args.model.as_deref().map_or(RequiredInput::History, needs);
     if args.pattern.is_some() && needs != RequiredInput::Logs {
         return Err(HarnessError::new("use --pattern", "it requires --model log-pattern"));
@@ -144,9 +121,9 @@ fn refuse_without_effect(args: &Arguments<'_>) -> Result<(), HarnessError> {
 
 /// Checks one file or run directory: with the checkers of a workload if the options or its test.json name
 /// one, and otherwise against a model.
-fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
+fn check_one(args: &CheckArgs, mapping: &Mapping, path: &Path) -> Result<Exit, Failure> {
     if args.model.as_deref().is_some_and(|model| needs(model) == RequiredInput::Logs) {
-        return check_logs(args, path);
+        return check_logs(args, mapping, path);
     }
     refuse_portable(path).map_err(Failure::usage)?;
 
@@ -157,18 +134,18 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
         (None, Some(workload), expect, _) => {
             let recorded = test.as_ref().map_or_else(CheckSpec::for_plain_history, CheckSpec::of);
             let spec = CheckSpec { workload: workload.clone(), expect: expect.clone(), ..recorded };
-            check_run(args, &source, test.as_ref(), &spec)
+            check_run(args, mapping, &source, test.as_ref(), &spec)
         }
-        (None, None, None, Some(test)) => check_run(args, &source, Some(test), &CheckSpec::of(test)),
+        (None, None, None, Some(test)) => check_run(args, mapping, &source, Some(test), &CheckSpec::of(test)),
         // `--expect` names a level of the run's workload, or else of the model guessed from the operations.
         (None, None, Some(level), Some(test)) => {
             let spec = CheckSpec { expect: Some(level.clone()), ..CheckSpec::of(test) };
             match spec.workload() {
-                Ok(_) => check_run(args, &source, Some(test), &spec),
-                Err(error) => check_history(args, &source).map_err(|_| Failure::usage(error)),
+                Ok(_) => check_run(args, mapping, &source, Some(test), &spec),
+                Err(error) => check_history(args, mapping, &source).map_err(|_| Failure::usage(error)),
             }
         }
-        _ => check_history(args, &source),
+        _ => check_history(args, mapping, &source),
     }
 }
 
@@ -191,12 +168,13 @@ fn needs(model: &str) -> RequiredInput {
 
 /// Checks a history with the checkers of a workload.
 fn check_run(
-    args: &Arguments<'_>,
+    args: &CheckArgs,
+    mapping: &Mapping,
     source: &HistoryFile,
     test: Option<&TestFile>,
     spec: &CheckSpec,
-) -> CheckResult {
-    let request = request(args)?;
+) -> Result<Exit, Failure> {
+    let request = request(args, mapping)?;
     let time = request.time;
     let mut reader = readings::reader(source, &request)
         .map_err(|why| Failure::usage(HarnessError::new(format!("read {}", source.name), why)))?;
@@ -214,7 +192,7 @@ fn check_run(
 
     let (history, scanned) = read_run(source, &reader, time).map_err(unread)?;
     // The budget is computed again, because the history has taken some of the memory.
-    let bytes = args.memory_budget();
+    let bytes = memory_budget(args);
     let torn = truncation_note(&scanned, reader.format);
     for warning in &scanned.warnings {
         terminal::warn(warning);
@@ -243,13 +221,13 @@ fn check_run(
             terminal::print_result(&run_text(args, source, test, &analysis, &history))
         };
         explain(args, source, &analysis, || Ok(Some(history)))?;
-        Ok(Exit::from(analysis.verdict).combine(printed))
+        Ok(Exit::from(analysis.verdict).max(printed))
     })
 }
 
 /// Returns the result of a run as text, below a headline if there are several files.
 fn run_text(
-    args: &Arguments<'_>,
+    args: &CheckArgs,
     source: &HistoryFile,
     test: Option<&TestFile>,
     analysis: &Analysis,
@@ -268,7 +246,7 @@ fn run_text(
 
 /// Returns the arguments that repeat this check of the run in `directory`; `None` if this check is the same
 /// as the one that the test made.
-fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Option<Vec<String>> {
+fn other_check(args: &CheckArgs, directory: &Path, test: &TestFile) -> Option<Vec<String>> {
     let is_same = match &args.workload {
         Some(workload) => *workload == test.workload && args.expect == test.expect,
         None => args.model.is_none() && (args.expect.is_none() || args.expect == test.expect),
@@ -333,8 +311,8 @@ fn stored_verdict(run: &RunDirectory) -> Option<Value> {
 }
 
 /// Checks node logs without a history.
-fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
-    let request = request(args)?;
+fn check_logs(args: &CheckArgs, mapping: &Mapping, path: &Path) -> Result<Exit, Failure> {
+    let request = request(args, mapping)?;
     let logs = extra_input::read_logs(path, request.bytes).map_err(Failure::usage)?;
     let request = CheckRequest { extra_input: ExtraInput { logs, ..request.extra_input }, ..request };
     let model = args.model.as_deref().unwrap_or_default();
@@ -344,9 +322,9 @@ fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
 }
 
 /// Builds the request from the command line.
-fn request(args: &Arguments<'_>) -> Result<CheckRequest, Failure> {
+fn request(args: &CheckArgs, mapping: &Mapping) -> Result<CheckRequest, Failure> {
     let time = args.time_budget;
-    let bytes = args.memory_budget();
+    let bytes = memory_budget(args);
     let records = match &args.records {
         Some(path) => extra_input::read_records(path, time, bytes).map_err(Failure::usage)?,
         None => Default::default(),
@@ -356,7 +334,7 @@ fn request(args: &Arguments<'_>) -> Result<CheckRequest, Failure> {
         model: args.model.clone(),
         expect: args.expect.clone(),
         options: Options { initial: args.initial, nil_is_unknown: args.nil_is_unknown },
-        mapping: args.mapping.clone(),
+        mapping: mapping.clone(),
         extra_input: ExtraInput { records, logs: Vec::new(), pattern: args.pattern.clone() },
         time,
         bytes,
@@ -364,8 +342,8 @@ fn request(args: &Arguments<'_>) -> Result<CheckRequest, Failure> {
 }
 
 /// Checks a history without a run directory.
-fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
-    let request = request(args)?;
+fn check_history(args: &CheckArgs, mapping: &Mapping, source: &HistoryFile) -> Result<Exit, Failure> {
+    let request = request(args, mapping)?;
     let mut progress = ReadProgress::new(&source.name);
     let checked = readings::check(source, &request, &mut |events| progress.tick(events));
     progress.clear();
@@ -381,11 +359,11 @@ fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
 /// Prints the result of a file, and writes its explanation if `--explain` is given. `history` is called only
 /// for the explanation, because it may read the file again.
 fn finish(
-    args: &Arguments<'_>,
+    args: &CheckArgs,
     source: &HistoryFile,
     checked: &CheckedFile,
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,
-) -> CheckResult {
+) -> Result<Exit, Failure> {
     checked.naming.scope(|| {
         let printed = if args.json {
             terminal::print_result(&format!("{}\n", line(source, checked)))
@@ -393,7 +371,7 @@ fn finish(
             terminal::print_result(&text::checked_file(&source.name, checked))
         };
         explain(args, source, &checked.analysis, history)?;
-        Ok(Exit::from(checked.analysis.verdict).combine(printed))
+        Ok(Exit::from(checked.analysis.verdict).max(printed))
     })
 }
 
@@ -454,7 +432,7 @@ fn anomaly_events(analysis: &Analysis) -> Value {
 
 /// Writes the explanation, a page and a plot of each anomaly to the `--explain` directory.
 fn explain(
-    args: &Arguments<'_>,
+    args: &CheckArgs,
     source: &HistoryFile,
     analysis: &Analysis,
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,
@@ -488,7 +466,7 @@ fn write_explanation(directory: &Path, file: &str, text: std::io::Result<String>
 }
 
 /// Returns what the page of a history shows besides its events and its verdict.
-fn page(args: &Arguments<'_>, source: &HistoryFile) -> Result<ReportPage, HarnessError> {
+fn page(args: &CheckArgs, source: &HistoryFile) -> Result<ReportPage, HarnessError> {
     let (Some(run), Some(test)) = (&source.run, source.read_test_file()?) else {
         return Ok(ReportPage { title: source.name.clone(), ..ReportPage::default() });
     };

@@ -19,12 +19,7 @@ pub fn are_requested(args: &TestArgs) -> bool {
 }
 
 /// Runs the classic scenarios that apply to a test, and returns the exit code for all of them.
-pub fn run(args: TestArgs) -> Exit {
-    let system = args.system.clone();
-    run_all(args).unwrap_or_else(|error| github::fail(&system, &error, Exit::Usage))
-}
-
-fn run_all(args: TestArgs) -> Result<Exit, HarnessError> {
+pub fn run(args: TestArgs) -> Result<Exit, HarnessError> {
     let quiet = args.quiet;
     let (spec, auto_reason) = test::spec_of(preferring_simulator(TestArgs { scenario: None, ..args }))?;
     if let Some(why) = auto_reason {
@@ -60,7 +55,7 @@ fn run_all(args: TestArgs) -> Result<Exit, HarnessError> {
 
     // An anomaly decides the exit code even if the results cannot be written.
     let exit = Exit::of(conclusion);
-    Ok(written.map_or_else(|error| exit.combine(terminal::fail(&error, Exit::Harness)), |_| exit))
+    Ok(written.map_or_else(|error| exit.max(terminal::fail(&error, Exit::Harness)), |_| exit))
 }
 
 /// Chooses the simulator if the target is open and the system can run there.

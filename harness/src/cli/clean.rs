@@ -7,7 +7,7 @@
 
 use crate::cli::args::EngineArgs;
 use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal;
 use cluster::HarnessError;
 use linux::lineage::{Lineage, Role};
@@ -19,12 +19,10 @@ use std::fmt::{Display, Write};
 /// Removes the mounts, cgroups, containers and files that ended runs have left, and reverts their
 /// faults in the user's containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option
 /// or the list of hosts is invalid.
-pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
+pub fn clean(infrastructure: InfrastructureArgs) -> Result<Exit, Failure> {
     // A mistake in the options is reported before anything is removed.
     let options = TargetOptions { machine: MachineArgs::default(), infrastructure };
-    if let Err(error) = refuse_without_effect(&options).and_then(|()| options.validate()) {
-        return terminal::fail(&error, Exit::Usage);
-    }
+    refuse_without_effect(&options).and_then(|()| options.validate()).map_err(Failure::usage)?;
 
     // First clean up the leftovers that can be found without any options.
     let mut report = Report::default();
@@ -68,7 +66,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     }
 
     terminal::print(if report.text.is_empty() { "nothing to clean\n" } else { &report.text });
-    if report.has_failed { Exit::Harness } else { Exit::Valid }
+    Ok(if report.has_failed { Exit::Harness } else { Exit::Valid })
 }
 
 /// The results of the steps so far. Failures are printed at once, and successes at the end.
@@ -118,11 +116,9 @@ fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
         (!options.infrastructure.pods.manifests.is_empty(), "--manifests"),
         (options.infrastructure.pods.selector.is_some(), "--selector"),
     ];
-    for (is_typed, flag) in ignored {
-        if is_typed {
-            let why = "`tribunal clean` reverts the faults in all containers, and removes only its own";
-            return Err(HarnessError::new(format!("use {flag}"), why));
-        }
+    if let Some((_, flag)) = ignored.into_iter().find(|(is_typed, _)| *is_typed) {
+        let why = "`tribunal clean` reverts the faults in all containers, and removes only its own";
+        return Err(HarnessError::new(format!("use {flag}"), why));
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `tribunal compare`: tests several systems in the same way, and prints their measurements side by side.
 
 use super::args::{CompareArgs, TestArgs};
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, signals};
 use cluster::HarnessError;
@@ -16,64 +16,51 @@ use serde_json::json;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-fn options(args: &CompareArgs) -> CompareOptions {
-    CompareOptions {
-        systems: args.systems.clone(),
-        scenarios: args.scenarios.clone(),
-        axis: args.axis.clone(),
-        runs: args.runs,
-        test_options: args.options.clone(),
-        store: args.store.clone(),
-    }
-}
-
 /// Tests each system several times, and prints and stores the measurements. The comparison fails only if a
 /// value or a verdict is worse than in the earlier comparison that `--baseline` names.
-pub fn compare(args: &CompareArgs) -> Exit {
+pub fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
-    let (plan, baseline) = match prepare(args, options(args)) {
-        Ok(prepared) => prepared,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let (plan, baseline) = prepare(args).map_err(Failure::usage)?;
 
-    let folder = match ResultFolder::create(&args.store, COMPARISON) {
-        Ok(folder) => folder,
-        Err(error) => return terminal::fail(&error, Exit::Harness),
-    };
+    let folder = ResultFolder::create(&args.store, COMPARISON).map_err(Failure::harness)?;
     let exit = run(plan, baseline.as_ref(), &folder, args.jobs);
     folder.remove_if_empty();
     exit
 }
 
 /// Executes a plan, and prints its result. Only a complete comparison is stored in `folder`.
-fn run(plan: ComparePlan, baseline: Option<&Comparison>, folder: &ResultFolder, jobs: Option<u16>) -> Exit {
-    let stop = match signals::stop_flag() {
-        Ok(stop) => stop,
-        Err(error) => return terminal::fail(&error, Exit::Harness),
-    };
+fn run(
+    plan: ComparePlan,
+    baseline: Option<&Comparison>,
+    folder: &ResultFolder,
+    jobs: Option<u16>,
+) -> Result<Exit, Failure> {
+    let stop = signals::stop_flag().map_err(Failure::harness)?;
     let (comparison, conclusion) = Comparison::run(plan, folder, jobs, &stop, &SweepProgress::new());
     let exit = Exit::of(conclusion);
 
     terminal::print(&output::text(&comparison));
     if stop.load(Ordering::Relaxed) {
         terminal::warn("interrupted: the comparison is incomplete, so it is not stored");
-        return exit.combine(Exit::Unknown);
+        return Ok(exit.max(Exit::Unknown));
     }
     if comparison.is_empty() {
-        return exit.combine(Exit::Unknown);
+        return Ok(exit.max(Exit::Unknown));
     }
-    exit.combine(publish(&comparison, baseline, folder))
+    Ok(exit.max(publish(&comparison, baseline, folder)))
 }
 
 /// Returns the plan of the runs and the baseline, and warns where the plan differs from the baseline's.
-fn prepare(
-    args: &CompareArgs,
-    mut request: CompareOptions,
-) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
-    let baseline = match &args.baseline {
-        Some(path) => Some(baseline::read(path)?),
-        None => None,
+fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
+    let mut request = CompareOptions {
+        systems: args.systems.clone(),
+        scenarios: args.scenarios.clone(),
+        axis: args.axis.clone(),
+        runs: args.runs,
+        test_options: args.options.clone(),
+        store: args.store.clone(),
     };
+    let baseline = args.baseline.as_deref().map(baseline::read).transpose()?;
     if let Some(baseline) = &baseline {
         baseline::inherit(baseline, &mut request);
     }
@@ -179,7 +166,7 @@ fn publish(comparison: &Comparison, baseline: Option<&Comparison>, folder: &Resu
             terminal::print(&format!("kept in {}\n", folder.path.display()));
             exit
         }
-        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
+        Err(error) => exit.max(terminal::fail(&error, Exit::Harness)),
     }
 }
 

@@ -5,7 +5,7 @@
 //! Existing files are never overwritten.
 
 use crate::cli::args::{InitArgs, ShowArgs};
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal;
 use cluster::HarnessError;
 use history::suggest;
@@ -73,17 +73,30 @@ pub fn show(args: &ShowArgs) -> Exit {
     terminal::fail(&error.advise(format!("Available: {}", names.join(", "))), Exit::Usage)
 }
 
-/// Writes an example of a system, with its definition and its client, into a directory. Returns `Exit::Usage`
-/// if that fails, for example because a file exists already; otherwise `Exit::Valid`.
-pub fn init(args: &InitArgs, name: &str) -> Exit {
+/// Runs `tribunal init` for the source that its options name, or else writes an example.
+pub fn init(args: &InitArgs) -> Result<Exit, Failure> {
+    let written = if let Some(file) = &args.compose {
+        init_for_compose(&args.directory, file)
+    } else if args.namespace.is_some() || !args.manifests.is_empty() {
+        init_for_pods(args)
+    } else if let Some(file) = &args.openapi {
+        super::api::init(&args.directory, file)
+    } else {
+        init_example(args)
+    };
+    written.map_err(Failure::usage)?;
+    Ok(Exit::Valid)
+}
+
+/// Writes an example of a system, with its definition and its client, into a directory.
+fn init_example(args: &InitArgs) -> Result<(), HarnessError> {
+    let name = args.example.as_str();
     let (example, needs) = match name {
         "shop" => (&SHOP[..], "; they need PostgreSQL, Redis with Sentinel, and HAProxy"),
         "maelstrom" => (&NODES[..], "; they need Python, Go and Rust"),
         _ => (&EXAMPLE[..], ""),
     };
-    if let Err(error) = write(&args.directory, example) {
-        return terminal::fail(&error, Exit::Usage);
-    }
+    write(&args.directory, example)?;
 
     let files: Vec<&str> = example.iter().map(|(file, _)| *file).collect();
     let definition = args.directory.join(files[0]).display().to_string();
@@ -99,16 +112,11 @@ pub fn init(args: &InitArgs, name: &str) -> Exit {
     terminal::print(&format!(
         "wrote {files} to {directory}{needs}\n\nTest this example, then replace {program}.py by your service:\n\n  {command}\n"
     ));
-    Exit::Valid
+    Ok(())
 }
 
-/// Writes the definition of a Compose file into a directory. Returns `Exit::Usage` if that fails, otherwise
-/// `Exit::Valid`.
-pub fn init_for_compose(args: &InitArgs, file: &Path) -> Exit {
-    announce(write_for_compose(&args.directory, file), args, &[])
-}
-
-fn write_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> {
+/// Writes the definition of a Compose file into a directory.
+fn init_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> {
     let outline = compose::Outline::of(file, &EngineOptions::default().command)?;
     let (role, port) = match outline.services.iter().find(|service| !service.ports.is_empty()) {
         Some(service) => (service.name.as_str(), service.ports[0]),
@@ -118,11 +126,11 @@ fn write_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> 
     let comments = comments.replace("SERVICE", role).replace("PORT", &port.to_string());
 
     let text = outline.text(directory.canonicalize().ok().as_deref()) + &comments;
-    write(directory, &[(COMPOSED, &text)])
+    write_and_announce(directory, &text, &[])
 }
 
 /// Like [`init_for_compose`], for Kubernetes manifests or for the pods of a namespace.
-pub fn init_for_pods(args: &InitArgs) -> Exit {
+fn init_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
     let mut test_options = vec!["--on", "kubernetes"];
     if let Some(context) = &args.kube_context {
         test_options.extend(["--kube-context", context]);
@@ -130,10 +138,7 @@ pub fn init_for_pods(args: &InitArgs) -> Exit {
     if let Some(namespace) = &args.namespace {
         test_options.extend(["--namespace", namespace]);
     }
-    announce(write_for_pods(args), args, &test_options)
-}
 
-fn write_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
     let directory = &args.directory;
     let options = KubernetesOptions {
         context: args.kube_context.clone(),
@@ -153,23 +158,21 @@ fn write_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
     let comments = comments.replace("ROLE", role).replace("PORT", &port.to_string());
 
     let text = outline.text(directory.canonicalize().ok().as_deref()) + &comments;
-    write(directory, &[(COMPOSED, &text)])
+    write_and_announce(directory, &text, &test_options)
 }
 
-/// Prints how to test the definition that was written, with these options.
-fn announce(written: Result<(), HarnessError>, args: &InitArgs, options: &[&str]) -> Exit {
-    if let Err(error) = written {
-        return terminal::fail(&error, Exit::Usage);
-    }
+/// Writes the `text` of a definition, and prints how to test it with these options.
+fn write_and_announce(directory: &Path, text: &str, options: &[&str]) -> Result<(), HarnessError> {
+    write(directory, &[(COMPOSED, text)])?;
 
-    let mut words = vec![args.directory.join(COMPOSED).display().to_string()];
+    let mut words = vec![directory.join(COMPOSED).display().to_string()];
     words.extend(options.iter().map(|word| (*word).to_owned()));
     let path = quote_for_shell(&words[..1]);
     let words = quote_for_shell(&words);
     terminal::print(&format!(
         "wrote {path}; its comments show what you can add\n\nRun your test suite under faults:\n\n  tribunal test {words} -- pytest\n"
     ));
-    Exit::Valid
+    Ok(())
 }
 
 /// Writes new files, each given by its name and its text, into a directory. Scripts become executable.

@@ -4,20 +4,20 @@
 //! per kind of fault. If the command names a system, `system_check` tries its definition instead.
 
 use crate::cli::args::{DoctorArgs, TargetName};
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::{system_check, terminal};
 use cluster::HarnessError;
 use runner::backends::interface::Support;
 use runner::backends::{Disks, Request, SPARES};
+use runner::run::warden;
 use runner::spec::Target;
 use serde_json::json;
 use std::fmt::Write;
-use std::path::PathBuf;
 
 /// Prints which faults each [`Target`] can inject, or, if `args` names a system, tries its definition.
 /// Returns `Exit::Valid` if the system or all targets that options select can be used; without such options,
 /// one usable target is enough.
-pub fn doctor(args: &DoctorArgs) -> Exit {
+pub fn doctor(args: &DoctorArgs) -> Result<Exit, Failure> {
     let on = args.targets.on;
     let options = args.targets.options();
     let targets = match (on, &args.system) {
@@ -27,15 +27,12 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
         (None, None) => options.reachable(),
     };
 
-    if let Err(error) = refuse_without_effect(args, &targets) {
-        return terminal::fail(&error, Exit::Usage);
-    }
+    refuse_without_effect(args, &targets).map_err(Failure::usage)?;
     if let Some(system) = &args.system {
-        return system_check::check(system, args);
+        system_check::check(system, args).map_err(|error| Failure { error, exit: Exit::Unknown })?;
+        return Ok(Exit::Valid);
     }
-    if let Err(error) = options.validate() {
-        return terminal::fail(&error, Exit::Usage);
-    }
+    options.validate().map_err(Failure::usage)?;
 
     let mut page = String::new();
     let mut any_usable = false;
@@ -48,7 +45,7 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     }
 
     terminal::print(&page);
-    if any_usable && !selected_unusable { Exit::Valid } else { Exit::Unknown }
+    Ok(if any_usable && !selected_unusable { Exit::Valid } else { Exit::Unknown })
 }
 
 /// Refuses options that would be ignored.
@@ -137,16 +134,10 @@ fn examine(target: &mut Target, nodes: Option<u16>) -> Result<Vec<Support>, Stri
 
     // Hosts report themselves whether they can mount lossy disks.
     let is_here = target.properties().disks != Disks::Remote;
+    let store = warden::probed_directory();
     let request = Request {
-        lossy_disks: is_here && linux::disk::check_support_at(&store()).is_ok(),
-        ..Request::new(systems::find("raft").expect("there is Raft"), 5, SPARES, store())
+        lossy_disks: is_here && linux::disk::check_support_at(&store).is_ok(),
+        ..Request::new(systems::find("raft").expect("there is Raft"), 5, SPARES, store)
     };
     target.backend().examine(&request, nodes)
-}
-
-/// Returns the directory in which `tribunal test` would create run directories; whether lossy disks can be
-/// mounted depends on it.
-fn store() -> PathBuf {
-    let store = std::env::var_os("TRIBUNAL_STORE").map_or_else(|| PathBuf::from("store"), PathBuf::from);
-    if store.is_dir() { store } else { PathBuf::from(".") }
 }

@@ -1,6 +1,6 @@
 //! Runs a test for another process of this program: for a sweep, or for the host of this virtual machine.
 
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::{self, signals};
 use super::test;
 use cluster::HarnessError;
@@ -17,19 +17,14 @@ pub fn execute(arguments: &[OsString]) -> Option<Exit> {
     }
     terminal::start_logging();
     let spec = read_spec(json, store);
-    if is_inside {
-        return Some(test::record(spec));
-    }
+    Some(terminal::conclude(if is_inside { test::record(spec) } else { run(spec) }))
+}
 
+fn run(spec: Result<TestSpec, HarnessError>) -> Result<Exit, Failure> {
     terminal::use_json();
-    let prepared = match spec.and_then(prepare) {
-        Ok(prepared) => prepared,
-        Err(error) => return Some(terminal::fail(&error, Exit::Usage)),
-    };
-    match test::run(prepared, None, true) {
-        Ok(result) => Some(test::publish(result, true)),
-        Err(error) => Some(terminal::fail(&error, signals::exit_after_error())),
-    }
+    let prepared = spec.and_then(prepare).map_err(Failure::usage)?;
+    let result = test::run(prepared, None, true).map_err(signals::failure_of_run)?;
+    Ok(test::publish(result, true))
 }
 
 fn read_spec(json: &OsStr, store: &OsStr) -> Result<TestSpec, HarnessError> {

@@ -5,13 +5,12 @@ use cluster::HarnessError;
 use explore::Conclusion;
 use std::process::ExitCode;
 
-/// The exit codes of the program, which are those of Jepsen.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The exit codes of the program, which are those of Jepsen, from the best to the worst. So `max` combines
+/// the codes of several results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     /// 0: no anomaly was found, and there were enough operations and faults to be meaningful.
     Valid,
-    /// 1: an anomaly was found.
-    Invalid,
     /// 2: the checkers could not decide.
     Unknown,
     /// 254: the command line, or a file that it names, is invalid. Nothing was deployed.
@@ -19,26 +18,11 @@ pub enum Exit {
     /// 255: Tribunal itself failed, for example because the cluster did not start or a file could not be
     /// written.
     Harness,
+    /// 1: an anomaly was found.
+    Invalid,
 }
 
 impl Exit {
-    /// Returns the worse of two exit codes. From the worst to the best: `Invalid`, `Harness`, `Usage`,
-    /// `Unknown`, `Valid`.
-    #[must_use]
-    pub fn combine(self, other: Exit) -> Exit {
-        if other.severity() > self.severity() { other } else { self }
-    }
-
-    fn severity(self) -> u8 {
-        match self {
-            Exit::Valid => 0,
-            Exit::Unknown => 1,
-            Exit::Usage => 2,
-            Exit::Harness => 3,
-            Exit::Invalid => 4,
-        }
-    }
-
     /// Returns the exit code for what many runs have shown.
     pub(crate) fn of(conclusion: Conclusion) -> Exit {
         match conclusion {
@@ -63,11 +47,7 @@ impl Exit {
 
 impl From<Verdict> for Exit {
     fn from(verdict: Verdict) -> Exit {
-        match verdict {
-            Verdict::Valid => Exit::Valid,
-            Verdict::Invalid => Exit::Invalid,
-            Verdict::Unknown => Exit::Unknown,
-        }
+        Exit::of(verdict.into())
     }
 }
 
@@ -77,7 +57,8 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An error, with the exit code that it causes.
+/// An error that ends a command, with the exit code that it causes.
+#[derive(Debug)]
 pub(crate) struct Failure {
     pub error: HarnessError,
     pub exit: Exit,

@@ -1,8 +1,8 @@
 //! `tribunal generate`: shell completions and manual pages, for packages.
 
 use crate::cli::args::{command, test_options};
-use crate::cli::exit::Exit;
-use crate::cli::terminal;
+use crate::cli::exit::{Exit, Failure};
+
 use clap_complete::Shell;
 use cluster::HarnessError;
 use std::io;
@@ -10,14 +10,10 @@ use std::path::Path;
 
 /// Writes the shell completions and manual pages into `directory`. Returns `Exit::Usage` if that fails,
 /// otherwise `Exit::Valid`.
-pub fn generate(directory: &Path) -> Exit {
-    match write(directory) {
-        Ok(()) => Exit::Valid,
-        Err(error) => {
-            let doing = format!("write completions and manual pages into {}", directory.display());
-            terminal::fail(&HarnessError::new(doing, error), Exit::Usage)
-        }
-    }
+pub fn generate(directory: &Path) -> Result<Exit, Failure> {
+    let doing = format!("write completions and manual pages into {}", directory.display());
+    write(directory).map_err(|error| Failure::usage(HarnessError::new(doing, error)))?;
+    Ok(Exit::Valid)
 }
 
 fn write(directory: &Path) -> io::Result<()> {

@@ -4,7 +4,7 @@
 //! that existing Maelstrom command lines keep working.
 
 use super::args::maelstrom::MaelstromArgs;
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::{self, github, signals};
 use super::test;
 use ::maelstrom::{JOURNAL, Record};
@@ -33,26 +33,24 @@ pub fn as_command(mut words: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// Runs tests until one is not valid, at most `--test-count`. Returns the exit code of the last.
-pub fn test(args: &MaelstromArgs) -> Exit {
+pub fn test(args: &MaelstromArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     if let Some(word) = args.arguments.iter().find(|word| word.starts_with(['–', '—'])) {
         terminal::warn(&format!(
             "{word} begins with a dash instead of two hyphens, so it is an argument of the program, not an option"
         ));
     }
-    let (spec, auto_reason) = match resolved_spec(args) {
-        Ok(resolved) => resolved,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let (spec, auto_reason) = resolved_spec(args).map_err(Failure::usage)?;
 
     for number in 0..args.test_count {
         let seed = spec.seed.map(|seed| seed.wrapping_add(number.into()));
-        let exit = run_one(args, &TestSpec { seed, ..spec.clone() }, auto_reason.as_deref());
+        let exit = run_one(args, TestSpec { seed, ..spec.clone() }, auto_reason.as_deref())
+            .inspect_err(|failure| github::publish_error(&spec.system, &failure.error))?;
         if exit != Exit::Valid {
-            return exit;
+            return Ok(exit);
         }
     }
-    Exit::Valid
+    Ok(Exit::Valid)
 }
 
 /// Returns the test with its target chosen, and the reason if `--on auto` chose local processes.
@@ -62,15 +60,9 @@ fn resolved_spec(args: &MaelstromArgs) -> Result<(TestSpec, Option<String>), Har
     Ok((TestSpec { on, ..spec }, auto_reason))
 }
 
-fn run_one(args: &MaelstromArgs, spec: &TestSpec, auto_reason: Option<&str>) -> Exit {
-    let prepared = match Test::from(spec.clone()).prepare() {
-        Ok(prepared) => prepared,
-        Err(error) => return github::fail(&spec.system, &error, Exit::Usage),
-    };
-    let result = match test::run(prepared, auto_reason, false) {
-        Ok(result) => result,
-        Err(error) => return github::fail(&spec.system, &error, signals::exit_after_error()),
-    };
+fn run_one(args: &MaelstromArgs, spec: TestSpec, auto_reason: Option<&str>) -> Result<Exit, Failure> {
+    let prepared = Test::from(spec).prepare().map_err(Failure::usage)?;
+    let result = test::run(prepared, auto_reason, false).map_err(signals::failure_of_run)?;
 
     if args.log_stderr {
         print_node_logs(&result);
@@ -78,7 +70,7 @@ fn run_one(args: &MaelstromArgs, spec: &TestSpec, auto_reason: Option<&str>) -> 
     if args.log_net_send || args.log_net_recv {
         print_messages(args, &result);
     }
-    test::publish(result, false)
+    Ok(test::publish(result, false))
 }
 
 fn print_node_logs(run: &RunResult) {

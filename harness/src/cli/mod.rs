@@ -35,7 +35,7 @@ mod trial_client;
 mod up;
 
 use args::commands::{self, MaelstromCommand};
-use args::{Command, InitArgs, WardenArgs, typed};
+use args::{Command, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
 use live::warden::WatchedRun;
@@ -85,48 +85,37 @@ fn run(command: Command) -> ExitCode {
         terminal::use_json();
     }
 
-    match command {
-        Command::Test(args) => test::test(*args).into(),
-        Command::Up(args) => up::up(*args).into(),
-        Command::Fault(args) => up::fault(&args),
-        Command::Steps { args, pairs } => steps::steps(*args, pairs).into(),
-        Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args).into(),
-        Command::Machine => vm::run_guest(),
-        Command::Check(args) => check::check(&args).into(),
-        Command::Bench(args) => bench::bench(&args).into(),
-        Command::List { what, .. } => list::list(what).into(),
-        Command::Init(args) => init(&args).into(),
-        Command::Show(args) => definitions::show(&args).into(),
-        Command::Doctor(args) => warden::watching(|| doctor::doctor(&args)).into(),
-        Command::Runs(args) => runs::runs(&args).into(),
-        Command::Sweep(args) => sweep::sweep(&args, None).into(),
-        Command::Search { args, corpus } => sweep::sweep(&args, Some(&corpus)).into(),
-        Command::Merge(args) => sweep::merge(&args).into(),
-        Command::Compare(args) => compare::compare(&args).into(),
-        Command::Serve(args) => serve::serve(&args).into(),
-        Command::Replay(args) => replay::replay(&args).into(),
-        Command::Shrink(args) => shrink::shrink(&args).into(),
-        Command::Clean { args, .. } => clean::clean(args).into(),
-        Command::Generate { directory } => generate::generate(&directory).into(),
-        Command::Agent(args) => agent::run(&args),
-        Command::Warden(args) => watch(args),
-        Command::Supervise(args) => systems::supervisor::supervise(&args),
-        Command::Unit(args) => systems::supervisor::run_unit(&args),
-        Command::Node(args) => node(*args),
-    }
-}
-
-/// Runs `tribunal init` for the source that its options name, or else writes an example.
-fn init(args: &InitArgs) -> Exit {
-    if let Some(file) = &args.compose {
-        definitions::init_for_compose(args, file)
-    } else if args.namespace.is_some() || !args.manifests.is_empty() {
-        definitions::init_for_pods(args)
-    } else if let Some(file) = &args.openapi {
-        api::init(args, file)
-    } else {
-        definitions::init(args, &args.example)
-    }
+    let ended = match command {
+        Command::Test(args) => test::test(*args),
+        Command::Up(args) => up::up(*args),
+        Command::Steps { args, pairs } => steps::steps(*args, pairs),
+        Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args),
+        Command::Check(args) => check::check(&args),
+        Command::Bench(args) => bench::bench(&args),
+        Command::List { what, .. } => Ok(list::list(what)),
+        Command::Init(args) => definitions::init(&args),
+        Command::Show(args) => Ok(definitions::show(&args)),
+        Command::Doctor(args) => warden::watching(|| doctor::doctor(&args)),
+        Command::Runs(args) => runs::runs(&args),
+        Command::Sweep(args) => sweep::sweep(&args, None),
+        Command::Search { args, corpus } => sweep::sweep(&args, Some(&corpus)),
+        Command::Merge(args) => sweep::merge(&args),
+        Command::Compare(args) => compare::compare(&args),
+        Command::Serve(args) => serve::serve(&args),
+        Command::Replay(args) => replay::replay(&args),
+        Command::Shrink(args) => shrink::shrink(&args),
+        Command::Clean { args, .. } => clean::clean(args),
+        Command::Generate { directory } => generate::generate(&directory),
+        // These commands have other exit codes than those of `Exit`.
+        Command::Fault(args) => return up::fault(&args),
+        Command::Machine => return vm::run_guest(),
+        Command::Agent(args) => return agent::run(&args),
+        Command::Warden(args) => return watch(args),
+        Command::Supervise(args) => return systems::supervisor::supervise(&args),
+        Command::Unit(args) => return systems::supervisor::run_unit(&args),
+        Command::Node(args) => return node(*args),
+    };
+    terminal::conclude(ended).into()
 }
 
 /// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped.

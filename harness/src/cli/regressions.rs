@@ -4,7 +4,7 @@
 //! extension `.tribunal`. Its regression test repeats its faults with other seeds and timings. A scenario
 //! is such a test too. The outcomes are printed, and written as JUnit XML for CI systems.
 
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::{self, Terminal, github, progress, signals};
 use cluster::HarnessError;
 use explore::replay::regression::{self, Regression, Status};
@@ -160,9 +160,9 @@ impl Outcome {
     fn junit_case(&self, file: &str, seconds: f64) -> Case {
         let message = self.text.clone();
         let details = Some(self.details.clone().unwrap_or_else(|| message.clone()));
-        let outcome = match self.status {
-            "fixed" => junit::Outcome::Passed,
-            "failed" => junit::Outcome::Failure { message, details },
+        let outcome = match self.exit {
+            Exit::Valid => junit::Outcome::Passed,
+            Exit::Invalid => junit::Outcome::Failure { message, details },
             _ => junit::Outcome::Error { message, details },
         };
         Case { seconds: Some(seconds), ..Case::new("regressions", file, outcome) }
@@ -181,11 +181,8 @@ pub fn run_all(
     bugs: &[PathBuf],
     store: &Path,
     mut test: impl FnMut(&Path) -> Result<Outcome, HarnessError>,
-) -> Exit {
-    let stop = match signals::stop_flag() {
-        Ok(stop) => stop,
-        Err(error) => return terminal::fail(&error, Exit::Harness),
-    };
+) -> Result<Exit, Failure> {
+    let stop = signals::stop_flag().map_err(Failure::harness)?;
     let mut outcomes = Vec::new();
     let mut cases = Vec::new();
     for file in bugs {
@@ -221,12 +218,12 @@ pub fn run_all(
         &summary,
     );
 
-    let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.combine(outcome.exit));
+    let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.max(outcome.exit));
     let seconds = cases.iter().map(|case| case.seconds).sum();
     let suite = Suite { name: "regressions".to_owned(), seconds, cases };
     let document = junit::document(&[suite]);
     match ResultFolder::create(store, REGRESSIONS).and_then(|folder| folder.publish(&[document])) {
-        Ok(()) => exit,
-        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
+        Ok(()) => Ok(exit),
+        Err(error) => Err(Failure { error, exit: exit.max(Exit::Harness) }),
     }
 }

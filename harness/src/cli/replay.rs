@@ -11,16 +11,16 @@
 //! * Shrunk runs, scenarios, and directories of them, are regression tests; see `regressions.rs`.
 
 use super::args::ReplayArgs;
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::recorded;
 use super::regressions::{self, Outcome};
 use super::terminal::progress::Progress;
 use super::terminal::{self, Terminal, github, signals};
 use cluster::HarnessError;
-use explore::Listener;
+
 use explore::replay::difference::{HistoryMatch, Original};
 use explore::replay::regression::Regression;
-use explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
+use explore::replay::repeated_runs::{RunEnd, first_anomaly};
 use explore::replay::{Replay, summary};
 use history::Time;
 use runner::backends::Properties;
@@ -34,17 +34,15 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// Repeats a recorded run once or several times. Returns the exit code of the worst repetition.
-pub fn replay(args: &ReplayArgs) -> Exit {
+pub fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     let bugs = regressions::files_in(&args.run);
     if !bugs.is_empty() {
         return replay_bugs(&bugs, args);
     }
 
-    let run = match open(&args.run, args).and_then(|run| refuse_without_effect(args, run)) {
-        Ok(run) => run,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let run =
+        open(&args.run, args).and_then(|run| refuse_without_effect(args, run)).map_err(Failure::usage)?;
     if let Some(warning) = run.warning() {
         terminal::warn(&warning);
     }
@@ -58,17 +56,18 @@ pub fn replay(args: &ReplayArgs) -> Exit {
     }
 
     repeat(args, &run)
-        .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
+        .inspect_err(|error| github::publish_error(&run.test.title(), error))
+        .map_err(signals::failure_of_run)
 }
 
 /// Repeats each of the files in a directory of bugs, as regression tests.
-fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Exit {
+fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Result<Exit, Failure> {
     if args.times > 1 || args.until.is_some() || args.cause.is_some() {
         let error = HarnessError::new(
             "use --times, --until or --cause",
             "they apply to one run, not to a scenario or a directory of bugs",
         );
-        return terminal::fail(&error, Exit::Usage);
+        return Err(Failure::usage(error));
     }
 
     let mut last_code = None;
@@ -91,7 +90,7 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Exit {
         print_if_new(&code, &mut last_code);
         let replay = Replay::of(&run, args.store.clone(), false)?;
         if run.spec.scenario.is_some() {
-            Outcome::of_scenario(replay.spec(), &code)
+            Outcome::of_scenario(&replay.spec, &code)
         } else {
             Outcome::of(&replay.regression()?, &code)
         }
@@ -159,10 +158,7 @@ fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<Recorded
 
 /// Repeats a run in the way that the options select.
 fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
-    let until = match args.until {
-        Some(until) => Some(until.in_run(run, args.branches.is_some(), &Terminal)?),
-        None => None,
-    };
+    let until = args.until.map(|until| until.in_run(run, args.branches.is_some(), &Terminal)).transpose()?;
     let replay = Replay::of(run, args.store.clone(), !args.inexact)?;
 
     match (until, args.branches, args.times) {
@@ -270,14 +266,14 @@ fn find_cause(replay: &Replay<'_>, result: &RunResult, branches: u32) -> Result<
 
 /// Repeats a run on real processes, and prints how often it failed again.
 fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
-    let lines = RunLines { name_of: |number| format!("{number} of {count}") };
-    let runs = replay.several(count, &*signals::stop_flag()?, &lines);
+    let print = |number: u32, end: RunEnd<'_>| print_end(&format!("{number} of {count}"), end);
+    let runs = replay.several(count, &*signals::stop_flag()?, &Terminal, &print);
     let exit = Exit::of(runs.conclusion);
 
     let Some(share) = summary::share_of_anomalies(&runs.verdicts) else {
         let undecided = counted(runs.verdicts.len(), "run, which is", "runs, all of them");
         terminal::print(&format!("no anomaly in {undecided} undecided\n"));
-        return Ok(exit.combine(Exit::Unknown));
+        return Ok(exit.max(Exit::Unknown));
     };
     terminal::print(&format!("{share}\n"));
     Ok(exit)
@@ -285,8 +281,8 @@ fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
 
 /// Continues a run from the time `at` with `count` other seeds, and prints the verdict of each.
 fn branches(replay: &Replay<'_>, at: Time, count: u32) -> Result<Exit, HarnessError> {
-    let lines = RunLines { name_of: |number| format!("branch {number}") };
-    let branches = replay.branches(at, count, &*signals::stop_flag()?, &lines);
+    let print = |number: u32, end: RunEnd<'_>| print_end(&format!("branch {number}"), end);
+    let branches = replay.branches(at, count, &*signals::stop_flag()?, &Terminal, &print);
 
     terminal::print(&summary::of_branches(&branches));
     Ok(Exit::of(branches.conclusion))
@@ -294,7 +290,7 @@ fn branches(replay: &Replay<'_>, at: Time, count: u32) -> Result<Exit, HarnessEr
 
 /// Repeats a run up to the time `until`, and opens a shell in its virtual machine.
 fn look_inside(replay: &Replay<'_>, until: Time) -> Result<Exit, HarnessError> {
-    let mut progress = Progress::new(replay.time_limit(), true);
+    let mut progress = Progress::new(replay.spec.time_limit, true);
     replay.open_shell(until, &mut progress, &*signals::stop_flag_at_terminal()?, |same_events| {
         terminal::warn(&match same_events {
             Some(events) => {
@@ -307,38 +303,20 @@ fn look_inside(replay: &Replay<'_>, until: Time) -> Result<Exit, HarnessError> {
     Ok(Exit::Valid)
 }
 
-/// Prints a line for each of several runs.
-struct RunLines<F: Fn(u32) -> String> {
-    /// Returns the beginning of the line for the run with this number.
-    name_of: F,
-}
+/// Prints the line for one of several runs, which begins with its `name`.
+fn print_end(name: &str, end: RunEnd<'_>) {
+    let (analysis, path) = match end {
+        RunEnd::Failed => return terminal::print(&format!("{name}: no verdict\n")),
+        RunEnd::Deleted(analysis) => (analysis, None),
+        RunEnd::Kept(analysis, path) => (analysis, Some(path.display().to_string())),
+    };
 
-impl<F: Fn(u32) -> String + Sync> Listener for RunLines<F> {
-    fn warning(&self, text: &str) {
-        Terminal.warning(text);
-    }
+    let verdict = analysis.verdict;
+    terminal::data(|| json!({"verdict": verdict, "run": path, "analysis": analysis}));
 
-    fn error(&self, error: &HarnessError) {
-        Terminal.error(error);
-    }
-}
-
-impl<F: Fn(u32) -> String + Sync> RunListener for RunLines<F> {
-    fn ended(&self, number: u32, end: RunEnd<'_>) {
-        let name = (self.name_of)(number);
-        let (analysis, path) = match end {
-            RunEnd::Failed => return terminal::print(&format!("{name}: no verdict\n")),
-            RunEnd::Deleted(analysis) => (analysis, None),
-            RunEnd::Kept(analysis, path) => (analysis, Some(path.display().to_string())),
-        };
-
-        let verdict = analysis.verdict;
-        terminal::data(|| json!({"verdict": verdict, "run": path, "analysis": analysis}));
-
-        let anomaly = first_anomaly(analysis).map(|name| format!(", {name}")).unwrap_or_default();
-        terminal::print(&match path {
-            Some(path) => format!("{name}: {verdict}{anomaly}  {path}\n"),
-            None => format!("{name}: {verdict}\n"),
-        });
-    }
+    let anomaly = first_anomaly(analysis).map(|name| format!(", {name}")).unwrap_or_default();
+    terminal::print(&match path {
+        Some(path) => format!("{name}: {verdict}{anomaly}  {path}\n"),
+        None => format!("{name}: {verdict}\n"),
+    });
 }

@@ -1,10 +1,11 @@
 //! `tribunal runs`: lists the recorded runs of a store, and deletes old ones.
 
 use crate::cli::args::RunsArgs;
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal;
 use cluster::HarnessError;
 use explore::sweep::kept_runs;
+use runner::report::count::counted;
 use runner::store::result_folder::ResultFolder;
 use runner::store::run_directory::TestFile;
 use runner::store::runs::{ListedRun, all, unreadable};
@@ -16,21 +17,18 @@ use std::fs;
 /// Prints the runs that `args` selects, the newest first, or deletes them. Returns `Exit::Usage` if the runs
 /// cannot be read, `Exit::Harness` if they cannot be printed or one cannot be deleted, and otherwise
 /// `Exit::Valid`.
-pub fn runs(args: &RunsArgs) -> Exit {
+pub fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
-    list_or_delete(args).unwrap_or_else(|error| terminal::fail(&error, Exit::Usage))
-}
-
-fn list_or_delete(args: &RunsArgs) -> Result<Exit, HarnessError> {
-    let runs = find(args)?;
-    let folders = find_folders(args)?;
+    let runs = find(args).map_err(Failure::usage)?;
+    let folders = find_folders(args).map_err(Failure::usage)?;
     if args.delete {
-        return Ok(delete(&runs).combine(delete_folders(&folders)));
+        return Ok(delete(&runs).max(delete_folders(&folders)));
     }
     for run in &runs {
         print_data(run);
     }
-    let sweeps = if args.sweeps.is_empty() { sweep_table(args)? } else { String::new() };
+    let sweeps =
+        if args.sweeps.is_empty() { sweep_table(args).map_err(Failure::usage)? } else { String::new() };
     Ok(terminal::print_result(&(table(&runs) + &sweeps + &folder_table(&folders))))
 }
 
@@ -95,7 +93,7 @@ fn table(runs: &[ListedRun]) -> String {
         let _ = writeln!(page, "{verdict:10}  {size:>10}  {system:12}  {workload:12}  {path}");
     }
     let total = runs.iter().map(|run| run.bytes).sum();
-    let _ = writeln!(page, "{}, {}", count(runs.len()), megabytes(total));
+    let _ = writeln!(page, "{}, {}", counted(runs.len(), "run", "runs"), megabytes(total));
     page
 }
 
@@ -138,15 +136,11 @@ pub fn megabytes(bytes: u64) -> String {
     format!("{:.1} MB", bytes as f64 / 1e6)
 }
 
-fn count(runs: usize) -> String {
-    if runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") }
-}
-
 /// Deletes these runs, except those that may still be going on.
 fn delete(runs: &[ListedRun]) -> Exit {
     let mut exit = Exit::Valid;
     let mut bytes = 0;
-    let mut deleted = 0;
+    let mut deleted = 0_usize;
     for run in runs {
         match run.delete() {
             Ok(()) => {
@@ -157,7 +151,7 @@ fn delete(runs: &[ListedRun]) -> Exit {
             Err(error) => exit = terminal::fail(&error, Exit::Harness),
         }
     }
-    terminal::print(&format!("deleted {}, {}\n", count(deleted), megabytes(bytes)));
+    terminal::print(&format!("deleted {}, {}\n", counted(deleted, "run", "runs"), megabytes(bytes)));
     exit
 }
 

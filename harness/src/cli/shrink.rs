@@ -5,7 +5,7 @@
 //! scenario, if one shows the anomaly.
 
 use super::args::ShrinkArgs;
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::recorded::open_run;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
@@ -26,31 +26,22 @@ use std::time::{Duration, Instant};
 
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
 /// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again.
-pub fn shrink(args: &ShrinkArgs) -> Exit {
+pub fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
-    let mut recorded = match open_run(&args.run, args.trust) {
-        Ok(recorded) => recorded,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let mut recorded = open_run(&args.run, args.trust).map_err(Failure::usage)?;
     if args.target.is_simulator() {
         recorded.move_to_simulator();
     }
     if let Some(warning) = recorded.warning() {
         terminal::warn(&warning);
     }
-    match ScenarioShrinker::of_recorded(&recorded, &args.run, args.store.clone(), &limits(args)) {
-        Ok(Some(search)) => {
-            return shrink_scenario(search).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness));
-        }
-        Ok(None) => {}
-        Err(error) => return terminal::fail(&error, Exit::Usage),
+    let scenario = ScenarioShrinker::of_recorded(&recorded, &args.run, args.store.clone(), &limits(args));
+    if let Some(search) = scenario.map_err(Failure::usage)? {
+        return shrink_scenario(search).map_err(Failure::harness);
     }
-    let search = match search(args, &recorded) {
-        Ok(search) => search,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
-    run(search, &recorded, args.time_budget).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
+    let search = search(args, &recorded).map_err(Failure::usage)?;
+    run(search, &recorded, args.time_budget).map_err(Failure::harness)
 }
 
 fn limits(args: &ShrinkArgs) -> Limits {
@@ -138,7 +129,7 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
     if !search.is_reproduced() {
         // After an error, the runs have shown nothing about the anomaly.
         if let Some(error) = &search.trials.last_error {
-            return Ok(terminal::fail(error, Exit::Harness));
+            return Err(error.clone());
         }
         terminal::warn(&search.why_not_reproduced());
         return Ok(Exit::Unknown);
@@ -172,7 +163,7 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
 
 /// Turns the smallest run into a scenario, and prints both.
 fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -> Result<Exit, HarnessError> {
-    let wanted = search.wanted();
+    let wanted = search.trials.wanted.clone();
     let stop = Arc::clone(&search.trials.stop);
     let mut progress = Progress::new(search.best.time, true);
     let runs = search.trials.runs;
@@ -197,7 +188,7 @@ fn publish_with(smallest: RunResult, scenario: Result<ScenarioShrinker, String>)
     let exit = super::test::publish(smallest, false);
     match pack(&directory, &system, &on).and_then(|()| write_scenario(&directory, scenario)) {
         Ok(()) => exit,
-        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
+        Err(error) => exit.max(terminal::fail(&error, Exit::Harness)),
     }
 }
 

@@ -8,7 +8,7 @@
 //! Runs are exact if they are simulated with a fixed seed. Only exact runs can try pairs.
 
 use super::args::TestArgs;
-use super::exit::Exit;
+use super::exit::{self, Exit};
 use super::terminal::{self, signals};
 use cluster::{HarnessError, Roles};
 use explore::parallel::{self, Workers};
@@ -20,20 +20,14 @@ use runner::spec::{Faults, TestSpec, setup};
 use serde_json::json;
 
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.
-pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
+pub fn steps(args: TestArgs, tries_pairs: bool) -> Result<Exit, exit::Failure> {
     terminal::start_logging();
-    let Setting { ways, roles, runner } = match setting(args, tries_pairs) {
-        Ok(found) => found,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let Setting { ways, roles, runner } = setting(args, tries_pairs).map_err(exit::Failure::usage)?;
+    let stop = signals::stop_flag().map_err(signals::failure_of_run)?;
 
-    let is_simulated = runner.is_exact();
-    let explored = signals::stop_flag()
-        .and_then(|stop| explore(&Steps { runner, roles, stop: &stop }, &ways, tries_pairs));
-    match explored {
-        Ok((rows, left_out)) => conclude(&rows, &left_out, is_simulated),
-        Err(error) => terminal::fail(&error, signals::exit_after_error()),
-    }
+    let steps = Steps { runner, roles, stop: &stop };
+    let (rows, left_out) = explore(&steps, &ways, tries_pairs).map_err(signals::failure_of_run)?;
+    Ok(conclude(&rows, &left_out, steps.runner.is_exact()))
 }
 
 /// What the options of `steps` request.
@@ -58,12 +52,9 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
     };
 
     let system = setup::system(&spec)?;
-    let seed = if spec.on.clone().for_system(&system).properties().has_crash_points {
-        Some(spec.seed.unwrap_or(1))
-    } else {
-        None
-    };
-    if tries_pairs && seed.is_none() {
+    let is_exact = spec.on.clone().for_system(&system).properties().has_crash_points;
+    let seed = is_exact.then_some(spec.seed.unwrap_or(1));
+    if tries_pairs && !is_exact {
         return Err(HarnessError::new("use --pairs", "it needs --on sim"));
     }
     for way in list.split(',') {
@@ -79,7 +70,7 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
     }
 
     let ways = list.split(',').map(|way| way.trim().to_owned()).collect();
-    let options = options_of_runs(std::env::args().skip(2), seed.is_some());
+    let options = options_of_runs(std::env::args().skip(2), is_exact);
     secrets::remember(&Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system));
     let runner = Runner { options, command, seed };
     Ok(Setting { ways, roles: system.application().roles.clone(), runner })

@@ -9,7 +9,7 @@
 
 use super::args::of_runs::AUTO_SEEDS;
 use super::args::{CorpusArgs, MergeArgs, SweepArgs};
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::recorded;
 use super::search::{self, Corpus};
 use super::sweep_plan;
@@ -25,7 +25,7 @@ use explore::sweep::merge::Merged;
 use explore::sweep::plan::SweepPlan;
 use explore::sweep::report::Report;
 use explore::sweep::results::{self, TestLine};
-use explore::sweep::{Limits, Outcome, Sweep, detection, directory};
+use explore::sweep::{Guidance, Limits, Outcome, Sweep, detection, directory};
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
 use runner::report::{markup, results::PAGE};
@@ -33,16 +33,6 @@ use runner::spec::{TestSpec, command};
 use runner::store::files;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-
-/// What is read and checked before a sweep gets its directory.
-struct Prepared {
-    plan: SweepPlan,
-    /// The records of the corpus, if the sweep is a search.
-    records: Option<Vec<Record>>,
-    /// The Job, if the sweep runs on Kubernetes.
-    submission: Option<Submission>,
-    known: Known,
-}
 
 fn job_options(args: &SweepArgs) -> JobOptions {
     JobOptions {
@@ -118,51 +108,41 @@ fn refuse_ignored_test_options(args: &SweepArgs) -> Result<(), HarnessError> {
     Ok(())
 }
 
-fn prepare(args: &SweepArgs, corpus: Option<&Corpus>) -> Result<Prepared, HarnessError> {
-    refuse_ignored_test_options(args)?;
-    let (plan, records) = plan_of(args, corpus)?;
-    let submission = Submission::of(&job_options(args), &sweep_plan::specs(plan.combinations()))?;
-    let known = Known::read(args.known.file.as_deref())?;
-    Ok(Prepared { plan, records, submission, known })
-}
-
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last
 /// one, at best `Exit::Unknown`.
-pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Exit {
+pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Failure> {
     terminal::start_logging();
     let args = &SweepArgs { options: sweep_plan::given_options(args), ..args.clone() };
     let corpus = search.map(|search| Corpus::at(search.corpus.as_deref(), &args.store));
 
-    let Prepared { plan, records, submission, known } = match prepare(args, corpus.as_ref()) {
-        Ok(prepared) => prepared,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    // All is read and checked before the sweep gets its directory.
+    refuse_ignored_test_options(args).map_err(Failure::usage)?;
+    let (plan, records) = plan_of(args, corpus.as_ref()).map_err(Failure::usage)?;
+    let specs = sweep_plan::specs(plan.combinations());
+    let submission = Submission::of(&job_options(args), &specs).map_err(Failure::usage)?;
+    let known = Known::read(args.known.file.as_deref()).map_err(Failure::usage)?;
 
     if let Some(submission) = &submission {
         for remark in submission.remarks() {
             terminal::warn(remark);
         }
         if args.dry_run {
-            return terminal::print_result(&submission.describe());
+            return Ok(terminal::print_result(&submission.describe()));
         }
-        if let Err(error) = submission.check_rights() {
-            return terminal::fail(&error, Exit::Harness);
-        }
+        submission.check_rights().map_err(Failure::harness)?;
     }
 
     let directory = match &args.resume {
         Some(directory) => Ok(directory.clone()),
         None => directory::create(&args.store, &plan),
     };
-    let sweep = match directory.and_then(|directory| sweep_plan::open(directory, &plan)) {
-        Ok(sweep) => sweep,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let mut sweep =
+        directory.and_then(|directory| sweep_plan::open(directory, &plan)).map_err(Failure::usage)?;
 
     let tuning = search.and_then(|search| search.tuning.clone()).unwrap_or_default();
-    let sweep = sweep.guided(records, tuning).knowing(known);
-    run(&sweep, submission.as_ref(), args, corpus.as_ref())
-        .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
+    sweep.guidance = records.map(|records| Guidance::new(records, tuning));
+    sweep.known = known;
+    run(&sweep, submission.as_ref(), args, corpus.as_ref()).map_err(Failure::harness)
 }
 
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
@@ -175,7 +155,7 @@ fn run(
 ) -> Result<Exit, HarnessError> {
     let limits = limits(args, corpus.is_some());
     let stop = signals::stop_flag()?;
-    let directory = sweep.directory().display();
+    let directory = sweep.directory.display();
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
     let size = match limits.time_budget {
         Some(time) if corpus.is_some() => format!("a search of {} s", time.as_secs()),
@@ -203,8 +183,9 @@ fn run(
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
     // Print and store the results, and warn of the work that is left for `--resume`.
-    let unsaved = publish(&results, conclusion, &mut triage, corpus, &[sweep.directory().to_owned()]).err();
-    if let Err(why) = triage.write(sweep.directory()) {
+    let unsaved =
+        publish(&results, conclusion, &mut triage, corpus, std::slice::from_ref(&sweep.directory)).err();
+    if let Err(why) = triage.write(&sweep.directory) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
     let failure = failure.or(unsaved);
@@ -223,7 +204,7 @@ fn run(
     // An anomaly counts even if a later test could not be run.
     let exit = Exit::of(conclusion);
     match failure {
-        Some(failure) => Ok(exit.combine(terminal::fail(&failure, Exit::Harness))),
+        Some(failure) => Ok(exit.max(terminal::fail(&failure, Exit::Harness))),
         None => Ok(exit),
     }
 }
@@ -236,16 +217,10 @@ fn open_untrusted(run: &Path) -> Result<RecordedRun, HarnessError> {
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different
 /// machines (`--shard`). Returns the exit code of the worst test; a test without a result counts as
 /// `Exit::Unknown`.
-pub fn merge(args: &MergeArgs) -> Exit {
+pub fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
-    let known = match Known::read(args.known.file.as_deref()) {
-        Ok(known) => known,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
-    let merged = match Merged::of(&args.sweeps, &known) {
-        Ok(merged) => merged,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let known = Known::read(args.known.file.as_deref()).map_err(Failure::usage)?;
+    let merged = Merged::of(&args.sweeps, &known).map_err(Failure::usage)?;
 
     if merged.has_conflicts {
         terminal::warn(
@@ -258,13 +233,10 @@ pub fn merge(args: &MergeArgs) -> Exit {
     triage.compare_frequencies(&merged.results);
     triage.recognise(&merged.results);
     let conclusion = merged.conclusion(&triage.known);
-    let corpus = if merged.is_search {
-        Some(Corpus::at(args.search.corpus.as_deref(), &TestSpec::new("").store))
-    } else {
-        None
-    };
+    let corpus =
+        merged.is_search.then(|| Corpus::at(args.search.corpus.as_deref(), &TestSpec::new("").store));
     if let Err(error) = publish(&merged.results, conclusion, &mut triage, corpus.as_ref(), &args.sweeps) {
-        return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));
+        return Err(Failure { error, exit: Exit::of(conclusion).max(Exit::Harness) });
     }
     if !merged.is_search && args.search.corpus.is_some() {
         terminal::warn("--corpus has no effect: these are parts of a sweep, not of a search");
@@ -279,7 +251,7 @@ pub fn merge(args: &MergeArgs) -> Exit {
         ));
     }
 
-    Exit::of(conclusion)
+    Ok(Exit::of(conclusion))
 }
 
 /// Prints the results of a sweep, also as annotations in GitHub Actions. `parts` are the directories of its

@@ -6,7 +6,6 @@
 
 use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};
-use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::trial_client::{Attempt, NEVER_WRITTEN, TrialClient};
 use checkers::{Budget, Verdict};
@@ -43,15 +42,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
-/// prints what works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
-pub fn check(name: &str, args: &DoctorArgs) -> Exit {
-    match try_out(name, args) {
-        Ok(()) => Exit::Valid,
-        Err(error) => terminal::fail(&error, Exit::Unknown),
-    }
-}
-
-fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
+/// prints what works. Returns the error of the first step that fails.
+pub fn check(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     let mut system = compose::find(name, &args.targets.options().target(TargetName::Docker))?;
     // The password comes from the environment, as in a repeated run. Only drivers have options.
     if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())

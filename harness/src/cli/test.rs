@@ -2,7 +2,7 @@
 
 use super::args::{TestArgs, without_effect};
 use super::classics;
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
 use checkers::Verdict;
@@ -15,27 +15,27 @@ use runner::spec::{TestSpec, command, setup};
 use serde_json::{Value, json};
 
 /// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
-pub fn test(args: TestArgs) -> Exit {
+pub fn test(args: TestArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     if args.dry_run {
         let scenario = if classics::are_requested(&args) { None } else { args.scenario.clone() };
         return preview(TestArgs { dry_run: false, scenario, ..args });
     }
 
-    if classics::are_requested(&args) {
-        return classics::run(args);
-    }
-
-    let quiet = args.quiet;
     let system = args.system.clone();
-    let (test, auto_reason) = match prepare(args) {
-        Ok(prepared) => prepared,
-        Err(error) => return github::fail(&system, &error, Exit::Usage),
+    let ended = if classics::are_requested(&args) {
+        classics::run(args).map_err(Failure::usage)
+    } else {
+        run_one(args)
     };
-    match run(test, auto_reason.as_deref(), quiet) {
-        Ok(result) => publish(result, quiet),
-        Err(error) => github::fail(&system, &error, signals::exit_after_error()),
-    }
+    ended.inspect_err(|failure| github::publish_error(&system, &failure.error))
+}
+
+fn run_one(args: TestArgs) -> Result<Exit, Failure> {
+    let quiet = args.quiet;
+    let (test, auto_reason) = prepare(args).map_err(Failure::usage)?;
+    let result = run(test, auto_reason.as_deref(), quiet).map_err(signals::failure_of_run)?;
+    Ok(publish(result, quiet))
 }
 
 /// Returns the prepared test, and the reason if `--on auto` chose local processes.
@@ -52,16 +52,13 @@ fn prepare(args: TestArgs) -> Result<(Deployed, Option<String>), HarnessError> {
 }
 
 /// Prints what a test would do to its cluster. Returns the exit code of the test if that would be refused.
-fn preview(args: TestArgs) -> Exit {
+fn preview(args: TestArgs) -> Result<Exit, Failure> {
     let preview = spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&|| setup::system(&spec)));
-    let (text, refusal) = match preview {
-        Ok(preview) => preview,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let (text, refusal) = preview.map_err(Failure::usage)?;
     let printed = terminal::print_result(&text);
     match refusal {
-        Some(error) => terminal::fail(&error, Exit::Harness),
-        None => printed,
+        Some(error) => Err(Failure::harness(error)),
+        None => Ok(printed),
     }
 }
 
@@ -78,16 +75,13 @@ pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessErro
 
 /// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it
 /// was recorded.
-pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
-    terminal::start_logging();
+pub fn record(spec: Result<TestSpec, HarnessError>) -> Result<Exit, Failure> {
     let recorded = spec.and_then(|spec| {
         let mut progress = Progress::new(spec.time_limit, vm::is_guest());
         Test::from(spec).prepare()?.record_inside(&mut progress, &*signals::stop_flag()?)
     });
-    match recorded {
-        Ok(()) => Exit::Valid,
-        Err(error) => terminal::fail(&error, Exit::Harness),
-    }
+    recorded.map_err(Failure::harness)?;
+    Ok(Exit::Valid)
 }
 
 /// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`.

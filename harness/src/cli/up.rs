@@ -5,7 +5,7 @@
 //! cluster ends, its run is checked and reported like that of `tribunal test`.
 
 use super::args::{FaultArgs, TestArgs};
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::{self, signals};
 use super::test;
 use cluster::HarnessError;
@@ -17,7 +17,6 @@ use runner::spec::{Faults, Input, TestSpec, setup};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io;
-
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
@@ -26,32 +25,24 @@ use systems::{NodeVariables, SystemSpec};
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the
 /// verdict, or `Exit::Invalid` if the command has failed. The code is never `Exit::Valid` if the command was
 /// cut off, or if a fault had no effect and no caller of `tribunal fault` has received that result.
-pub fn up(mut args: TestArgs) -> Exit {
+pub fn up(mut args: TestArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
 
     // Unlike in `tribunal test`, the command is not part of the test specification: it runs beside the
     // cluster.
     let command = std::mem::take(&mut args.command);
-    let (test, auto_reason) = match prepare(args) {
-        Ok(prepared) => prepared,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let (test, auto_reason) = prepare(args).map_err(Failure::usage)?;
     terminal::print(&text::banner(&test.test_file(), auto_reason.as_deref(), test.directory()));
 
-    let session = match signals::stop_flag_at_terminal() {
-        Ok(stop) => Session { command, stop, ..Session::default() },
-        Err(error) => return terminal::fail(&error, Exit::Harness),
-    };
-    let test = test.with_session(session.clone());
-    match test.run(&mut Announcer { has_command: !session.command.is_empty() }, &session.stop) {
-        Ok(run) => {
-            let without_effect =
-                run.analysis.faults.iter().filter(|attempt| attempt.result != "installed").count();
-            let exit = test::publish(run, false).combine(exit_of_command(&session));
-            exit.combine(exit_of_faults(&session, without_effect))
-        }
-        Err(error) => terminal::fail(&error, signals::exit_after_error()),
-    }
+    let stop = signals::stop_flag_at_terminal().map_err(Failure::harness)?;
+    let session = Session { command, stop, ..Session::default() };
+    let announcer = &mut Announcer { has_command: !session.command.is_empty() };
+    let run =
+        test.with_session(session.clone()).run(announcer, &session.stop).map_err(signals::failure_of_run)?;
+
+    let without_effect = run.analysis.faults.iter().filter(|attempt| attempt.result != "installed").count();
+    let exit = test::publish(run, false).max(exit_of_command(&session));
+    Ok(exit.max(exit_of_faults(&session, without_effect)))
 }
 
 /// Returns the exit code for a run in which `without_effect` faults were skipped or doubtful. A fault does
@@ -190,7 +181,7 @@ fn fail_to_reach(run: &Path, why: io::Error) -> Exit {
 /// Prints the results of faults, or why there are none. Returns the worst of their exit codes.
 fn print_responses(run: &Path, responses: io::Result<Vec<Response>>) -> Exit {
     match responses {
-        Ok(responses) => responses.iter().map(print_response).fold(Exit::Valid, Exit::combine),
+        Ok(responses) => responses.iter().map(print_response).fold(Exit::Valid, Exit::max),
         Err(why) => fail_to_reach(run, why),
     }
 }

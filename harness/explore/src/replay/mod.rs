@@ -12,10 +12,11 @@ pub mod stop_time;
 pub mod summary;
 mod until;
 
+use crate::Listener;
 use crate::variants::{Files, Variants};
 use cluster::HarnessError;
 use history::Time;
-use repeated_runs::{RepeatedRuns, RunListener};
+use repeated_runs::{OnEnd, RepeatedRuns};
 use runner::recorded::run::RecordedRun;
 use runner::run::{Deployed, Executor, Reporter, Test, extension};
 use runner::spec::faults::PLAN_FILE;
@@ -30,7 +31,7 @@ use std::time::Duration;
 /// The test that repeats a recorded run.
 pub struct Replay<'r> {
     run: &'r RecordedRun,
-    spec: TestSpec,
+    pub spec: TestSpec,
     /// Whether a virtual machine must be the recorded one.
     is_exact: bool,
 }
@@ -60,22 +61,18 @@ impl<'r> Replay<'r> {
         regression::Regression::of(self.run, self.spec.clone())
     }
 
-    /// Returns the test that repeats the run.
-    pub fn spec(&self) -> &TestSpec {
-        &self.spec
-    }
-
-    /// Returns the duration of the main phase.
-    pub fn time_limit(&self) -> Duration {
-        self.spec.time_limit
-    }
-
     /// Repeats the run `count` times, to see how often it fails again on real processes. All run directories
     /// are kept.
-    pub fn several(&self, count: u32, stop: &AtomicBool, listener: &dyn RunListener) -> RepeatedRuns {
+    pub fn several(
+        &self,
+        count: u32,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+        on_end: OnEnd<'_>,
+    ) -> RepeatedRuns {
         let mut variants = self.variants(Files::Always, stop);
         variants.executor.becomes_latest = true;
-        RepeatedRuns::of(&variants, count, true, listener, |_| self.spec.clone().into())
+        RepeatedRuns::of(&variants, count, true, listener, on_end, |_| self.spec.clone().into())
     }
 
     /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that
@@ -85,10 +82,11 @@ impl<'r> Replay<'r> {
         at: Time,
         count: u32,
         stop: &AtomicBool,
-        listener: &dyn RunListener,
+        listener: &dyn Listener,
+        on_end: OnEnd<'_>,
     ) -> RepeatedRuns {
         let variants = self.variants(Files::Always, stop);
-        RepeatedRuns::of(&variants, count, false, listener, |seed| self.branch(at, seed))
+        RepeatedRuns::of(&variants, count, false, listener, on_end, |seed| self.branch(at, seed))
     }
 
     /// Returns the variant that continues with this seed from the time `at`.

@@ -6,7 +6,7 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use runner::check::analyze::Analysis;
 use runner::report::count::counted;
-use runner::run::{Silent, Test};
+use runner::run::Test;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -14,13 +14,8 @@ use std::path::{Path, PathBuf};
 /// If so many runs have ended, all with the same error, the others are left out.
 const SAME_ERRORS: usize = 3;
 
-/// Follows repeated runs.
-pub trait RunListener: Listener {
-    /// Receives the end of the run with this number, counted from 1, before its errors.
-    fn ended(&self, _number: u32, _end: RunEnd<'_>) {}
-}
-
-impl RunListener for Silent {}
+/// Receives the end of each run with its number, counted from 1, before the [`Listener`] gets its errors.
+pub type OnEnd<'f> = &'f dyn Fn(u32, RunEnd<'_>);
 
 /// How one of several runs has ended.
 #[derive(Debug, Clone, Copy)]
@@ -73,17 +68,18 @@ impl RepeatedRuns {
         variants: &Variants<'_>,
         count: u32,
         keep_valid: bool,
-        listener: &dyn RunListener,
+        listener: &dyn Listener,
+        on_end: OnEnd<'_>,
         variant: impl Fn(u32) -> Test,
     ) -> RepeatedRuns {
         let mut runs = RepeatedRuns::new(keep_valid);
         let Ok(_) = variants.run_each::<Infallible>((1..=count).map(variant), |result, tally| {
             if variants.is_interrupted() {
-                runs.add_interrupted(tally.runs, result, listener);
+                runs.add_interrupted(tally.runs, result, listener, on_end);
                 return Ok(Then::Stop);
             }
 
-            runs.add(tally.runs, result, listener);
+            runs.add(tally.runs, result, listener, on_end);
             let left = count - tally.runs;
             if left > 0 && runs.all_fail_alike() {
                 let left = counted(left, "more run was left out: it", "more runs were left out: they");
@@ -100,11 +96,17 @@ impl RepeatedRuns {
     }
 
     /// Adds a result and reports it.
-    fn add(&mut self, number: u32, result: Result<Rerun, HarnessError>, listener: &dyn RunListener) {
+    fn add(
+        &mut self,
+        number: u32,
+        result: Result<Rerun, HarnessError>,
+        listener: &dyn Listener,
+        on_end: OnEnd<'_>,
+    ) {
         let rerun = match result {
             Ok(rerun) => rerun,
             Err(error) => {
-                listener.ended(number, RunEnd::Failed);
+                on_end(number, RunEnd::Failed);
                 return self.add_errors([error], listener);
             }
         };
@@ -115,12 +117,12 @@ impl RepeatedRuns {
 
         let is_kept = verdict != Verdict::Valid || rerun.failure().is_some() || self.keep_valid;
         if !is_kept && let Some(result) = rerun.with_files() {
-            return listener.ended(number, RunEnd::Deleted(&result.analysis));
+            return on_end(number, RunEnd::Deleted(&result.analysis));
         }
 
         let mut result = rerun.keep();
         let written = result.write();
-        listener.ended(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
+        on_end(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
         if let Some(name) = first_anomaly(&result.analysis) {
             let first = result.run_directory.path;
             self.anomalies.entry(name.to_owned()).or_insert(Occurrences { count: 0, first }).count += 1;
@@ -135,11 +137,12 @@ impl RepeatedRuns {
         &mut self,
         number: u32,
         result: Result<Rerun, HarnessError>,
-        listener: &dyn RunListener,
+        listener: &dyn Listener,
+        on_end: OnEnd<'_>,
     ) {
         let Ok(rerun) = result else { return };
         if rerun.shows_anomaly {
-            return self.add(number, Ok(rerun), listener);
+            return self.add(number, Ok(rerun), listener, on_end);
         }
 
         let mut result = rerun.keep();
@@ -147,7 +150,7 @@ impl RepeatedRuns {
         self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
 
-    fn add_errors(&mut self, errors: impl IntoIterator<Item = HarnessError>, listener: &dyn RunListener) {
+    fn add_errors(&mut self, errors: impl IntoIterator<Item = HarnessError>, listener: &dyn Listener) {
         for error in errors {
             listener.error(&error);
             self.conclusion = self.conclusion.max(Conclusion::Error);
@@ -172,6 +175,7 @@ pub fn first_anomaly(analysis: &Analysis) -> Option<&str> {
 mod tests {
     use super::*;
     use crate::variants::Files;
+    use runner::run::Silent;
     use runner::spec::Target;
     use std::fs;
     use std::sync::atomic::AtomicBool;
@@ -195,11 +199,12 @@ mod tests {
     #[test]
     fn an_error_ends_only_its_own_run() {
         let store = tempfile::tempdir().unwrap();
-        let runs = RepeatedRuns::of(&variants(&NEVER), 4, false, &Silent, |number| match number {
-            1 => short("no-such-system", store.path()),
-            3 => stale(store.path()),
-            _ => short("raft", store.path()),
-        });
+        let runs =
+            RepeatedRuns::of(&variants(&NEVER), 4, false, &Silent, &|_, _| {}, |number| match number {
+                1 => short("no-such-system", store.path()),
+                3 => stale(store.path()),
+                _ => short("raft", store.path()),
+            });
         assert_eq!(runs.verdicts, [Verdict::Valid, Verdict::Invalid, Verdict::Valid]);
         assert_eq!(
             (runs.conclusion, runs.errors.len()),
@@ -216,7 +221,7 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         let mut runs = RepeatedRuns::new(true);
         for test in [stale(store.path()), short("raft", store.path())] {
-            runs.add_interrupted(1, variants(&NEVER).run(test), &Silent);
+            runs.add_interrupted(1, variants(&NEVER).run(test), &Silent, &|_, _| {});
         }
         assert_eq!((runs.verdicts, runs.conclusion), (vec![Verdict::Invalid], Conclusion::Invalid));
     }
@@ -224,10 +229,11 @@ mod tests {
     #[test]
     fn a_signal_leaves_out_the_later_runs_and_excuses_an_error() {
         let store = tempfile::tempdir().unwrap();
-        let runs = RepeatedRuns::of(&variants(&AtomicBool::new(true)), 9, true, &Silent, |number| {
-            assert_eq!(number, 1);
-            short("no-such-system", store.path())
-        });
+        let runs =
+            RepeatedRuns::of(&variants(&AtomicBool::new(true)), 9, true, &Silent, &|_, _| {}, |number| {
+                assert_eq!(number, 1);
+                short("no-such-system", store.path())
+            });
         assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Unknown, 0));
     }
 
@@ -237,7 +243,7 @@ mod tests {
         let failure = HarnessError::new("stop all nodes and clean up", "a mount is busy");
         let rerun = variants(&NEVER).run(short("raft", store.path())).unwrap().failed_with(failure);
         let mut runs = RepeatedRuns::new(true);
-        runs.add_interrupted(1, Ok(rerun), &Silent);
+        runs.add_interrupted(1, Ok(rerun), &Silent, &|_, _| {});
         assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Error, 1));
     }
 
@@ -246,7 +252,7 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         let errors = |system: fn(u32) -> String| {
             let variant = |number| short(&system(number), store.path());
-            let runs = RepeatedRuns::of(&variants(&NEVER), 5, true, &Silent, variant);
+            let runs = RepeatedRuns::of(&variants(&NEVER), 5, true, &Silent, &|_, _| {}, variant);
             assert_eq!(runs.conclusion, Conclusion::Error);
             runs.errors.len()
         };

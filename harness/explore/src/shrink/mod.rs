@@ -245,11 +245,6 @@ impl Shrinker {
         &self.trials.wanted.name
     }
 
-    /// Returns what a smaller run must show.
-    pub fn wanted(&self) -> WantedAnomaly {
-        self.trials.wanted.clone()
-    }
-
     /// Shrinks the run, and passes the progress to `status`. Returns whether the anomaly has occurred again.
     pub fn minimize(&mut self, status: fn(&str)) -> bool {
         self.trials.status = status;

@@ -44,7 +44,8 @@ pub enum Effort {
 
 /// The runs of one shrinker.
 pub struct Trials {
-    pub(super) wanted: WantedAnomaly,
+    /// What a smaller run must show.
+    pub wanted: WantedAnomaly,
     /// The occurrence of the anomaly that a simulated run must repeat; `None` if any will do.
     pub(super) occurrence: Option<Occurrence>,
     /// What all runs share.

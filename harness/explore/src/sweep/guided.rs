@@ -6,7 +6,7 @@
 //! belongs to the combination that was charged the least so far.
 
 use super::results::{self, TestLine};
-use super::{Shared, Sweep, one_test, result_line};
+use super::{Shared, one_test, result_line};
 use crate::Conclusion;
 use crate::Listener;
 use crate::search::{self, Guide, Ledger, Promise, Record};
@@ -132,14 +132,6 @@ fn promise_of(
         promise.requests = baseline.requests;
     }
     Some(promise)
-}
-
-impl Sweep {
-    /// Makes it a search that begins with these records, if there are any.
-    #[must_use]
-    pub fn guided(self, records: Option<Vec<Record>>, tuning: search::Tuning) -> Sweep {
-        Sweep { guidance: records.map(|records| Guidance::new(records, tuning)), ..self }
-    }
 }
 
 /// Returns whether a search has outlasted its budget by a minute and five usual runs. `done` is the number of

@@ -28,7 +28,7 @@ use super::{Conclusion, Listener};
 use child::Ended;
 use cluster::HarnessError;
 use findings::known::Known;
-use guided::Guidance;
+pub use guided::Guidance;
 use parking_lot::Mutex;
 use plan::{Specs, SweepPlan};
 use results::{ResultsFile, Subject, TestLine};
@@ -36,7 +36,7 @@ use runner::report::count::counted;
 use runner::spec::{TestSpec, passwords};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{iter, thread};
@@ -64,7 +64,7 @@ struct NumberedTest {
 
 /// A sweep whose tests may have run in part.
 pub struct Sweep {
-    directory: PathBuf,
+    pub directory: PathBuf,
     file: ResultsFile,
     /// The tests without a verdict.
     left: VecDeque<NumberedTest>,
@@ -78,7 +78,7 @@ pub struct Sweep {
     /// The lowest seed that has shown each anomaly of each combination with a planted bug.
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
     /// The guide, if the sweep is a search.
-    guidance: Option<Guidance>,
+    pub guidance: Option<Guidance>,
     /// The findings that neither end the sweep nor make it fail.
     pub known: Known,
 }
@@ -253,17 +253,6 @@ impl Sweep {
             guidance: None,
             known: Known::default(),
         })
-    }
-
-    /// Sets the known findings.
-    #[must_use]
-    pub fn knowing(self, known: Known) -> Sweep {
-        Sweep { known, ..self }
-    }
-
-    /// Returns the directory of the sweep.
-    pub fn directory(&self) -> &Path {
-        &self.directory
     }
 
     /// Returns the number of tests that had no verdict when the sweep was opened.

@@ -82,11 +82,16 @@ impl Drop for IdleWarden {
     }
 }
 
-/// Calls `probe`, which probes in the store or the current directory, while a warden watches this process.
-pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
+/// Returns the directory in which `tribunal test` would create run directories, or else the current one.
+/// Whether lossy disks can be mounted depends on it.
+pub fn probed_directory() -> PathBuf {
     let store = env::var_os("TRIBUNAL_STORE").map_or_else(|| PathBuf::from(STORE), PathBuf::from);
-    let directory = if store.is_dir() { &store } else { Path::new(".") };
-    let _warden = IdleWarden(start(directory, None, &Secrets::default()).ok());
+    if store.is_dir() { store } else { PathBuf::from(".") }
+}
+
+/// Calls `probe`, which probes in the [`probed_directory`], while a warden watches this process.
+pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
+    let _warden = IdleWarden(start(&probed_directory(), None, &Secrets::default()).ok());
     probe()
 }
 

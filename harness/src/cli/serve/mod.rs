@@ -13,7 +13,7 @@ mod pages;
 mod peer;
 
 use crate::cli::args::ServeArgs;
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal;
 use admission::{Admission, Keys};
 use bytes::Bytes;
@@ -71,23 +71,18 @@ const FILES: [&str; 9] = [
 /// Shows the runs of a store as web pages, until the program is ended. Returns only after an error:
 /// `Exit::Usage` if the server cannot accept connections at the address of `--listen`, and `Exit::Harness` if
 /// it cannot start.
-pub fn serve(args: &ServeArgs) -> Exit {
+pub fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let (runtime, keys) = match runtime.and_then(|runtime| Ok((runtime, Keys::new()?))) {
-        Ok(started) => started,
-        Err(error) => {
-            return terminal::fail(&HarnessError::new("start the web server", error), Exit::Harness);
-        }
-    };
+    let (runtime, keys) = runtime
+        .and_then(|runtime| Ok((runtime, Keys::new()?)))
+        .map_err(|error| Failure::harness(HarnessError::new("start the web server", error)))?;
 
-    match runtime.block_on(accept(Arc::new(Server { args: args.clone(), keys }))) {
-        Ok(()) => Exit::Valid,
-        Err(error) => {
-            let error = HarnessError::new(format!("listen on {}", args.listen), error);
-            terminal::fail(&error.advise("Choose another address or port with --listen."), Exit::Usage)
-        }
-    }
+    runtime.block_on(accept(Arc::new(Server { args: args.clone(), keys }))).map_err(|error| {
+        let error = HarnessError::new(format!("listen on {}", args.listen), error);
+        Failure::usage(error.advise("Choose another address or port with --listen."))
+    })?;
+    Ok(Exit::Valid)
 }
 
 /// What all connections share.

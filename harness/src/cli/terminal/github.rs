@@ -49,12 +49,6 @@ pub fn publish_error(name: &str, error: &HarnessError) {
     }
 }
 
-/// Prints the error that ended the run `name`, also shows it in GitHub Actions, and returns `exit`.
-pub fn fail(name: &str, error: &HarnessError, exit: Exit) -> Exit {
-    publish_error(name, error);
-    terminal::fail(error, exit)
-}
-
 /// Returns whether this program runs in GitHub Actions.
 fn is_in_github_actions() -> bool {
     env::var("GITHUB_ACTIONS").as_deref() == Ok("true")

@@ -6,7 +6,7 @@ pub mod progress;
 pub mod signals;
 pub mod sweep_progress;
 
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use cluster::HarnessError;
 use explore::Listener;
 use runner::spec::secrets;
@@ -116,6 +116,11 @@ pub fn fail(error: &HarnessError, exit: Exit) -> Exit {
     warn(&error.to_string());
     data(|| json!({"error": error.to_string()}));
     exit
+}
+
+/// Prints the error of a command that has failed. Returns the exit code of the command.
+pub fn conclude(ended: Result<Exit, Failure>) -> Exit {
+    ended.unwrap_or_else(|Failure { error, exit }| fail(&error, exit))
 }
 
 /// Prints a warning to standard error. It does not affect the verdict.

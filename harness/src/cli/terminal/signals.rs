@@ -1,6 +1,6 @@
 //! Handles Ctrl-C and SIGTERM: the first one ends the run cleanly, the second one exits immediately.
 
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use cluster::HarnessError;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
@@ -44,11 +44,11 @@ fn install() -> io::Result<Arc<AtomicBool>> {
     Ok(stop)
 }
 
-/// Returns the exit code for an error that left a run without a result: `Exit::Unknown` after Ctrl-C or
-/// SIGTERM, which may have caused it, and otherwise `Exit::Harness`.
-pub fn exit_after_error() -> Exit {
+/// Returns the failure for an error that left a run without a result. Its code is `Exit::Unknown` after
+/// Ctrl-C or SIGTERM, which may have caused the error, and otherwise `Exit::Harness`.
+pub fn failure_of_run(error: HarnessError) -> Failure {
     let is_stopped = STOP.get().is_some_and(|stop| stop.load(Ordering::Relaxed));
-    if is_stopped { Exit::Unknown } else { Exit::Harness }
+    Failure { error, exit: if is_stopped { Exit::Unknown } else { Exit::Harness } }
 }
 
 /// Returns the flag of [`stop_flag`], which then also becomes true when the user closes the terminal. For
