@@ -9,7 +9,6 @@ use super::graph::cycle_finder::{Cycle, CycleFinder};
 use super::graph::cycles::{CycleFinding, classify, mask};
 use super::graph::{Edge, Graph};
 use super::phenomenon::{Class, Order, Phenomenon};
-use super::txn_table::TxnTable;
 use std::collections::BTreeMap;
 
 /// The number of cycles that are looked for as explanations.
@@ -58,7 +57,7 @@ impl CycleAnalysis {
 
     /// Returns the numbers of the `committed` transactions in a serial order that agrees with all
     /// dependencies and with the order that `respects` adds, or `None` if there is no such order.
-    pub fn order(&self, table: &TxnTable, committed: &[bool], respects: Order) -> Option<Vec<u32>> {
+    pub fn order(&self, committed: &[bool], respects: Order) -> Option<Vec<u32>> {
         let mut order = match &self.real_time_order {
             Some(order) => order.clone(),
             None => {
@@ -69,9 +68,14 @@ impl CycleAnalysis {
                 components.topological_order()
             }
         };
-        order.retain(|vertex| (*vertex as usize) < table.len() && committed[*vertex as usize]);
+        order.retain(|vertex| is_committed(committed, *vertex));
         Some(order)
     }
+}
+
+/// Returns whether a vertex is one of the `committed` transactions, and not an auxiliary vertex.
+pub(crate) fn is_committed(committed: &[bool], vertex: u32) -> bool {
+    committed.get(vertex as usize) == Some(&true)
 }
 
 /// Selects the findings to show: [`MAX_CYCLES`] is shared equally among the pairs of order and class that

@@ -5,7 +5,7 @@
 //! of a micro-operation differ between lists and registers; the trait [`Explainer`] supplies these.
 
 use super::Isolation;
-use super::graph::cycle_finder::Cycle;
+use super::graph::cycle_finder::{Cycle, edges_of};
 use super::graph::kind;
 use super::phenomenon::{Order, Phenomenon};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
@@ -13,15 +13,13 @@ use crate::explanation::times::shown_times;
 use crate::explanation::{hints, phrase};
 use crate::{Anomaly, CycleStep};
 use history::{EventNumber, Key};
+use std::collections::BTreeSet;
 
 /// The number of micro-operations of a transaction that an explanation lists.
 const LISTED: usize = 8;
 
 /// The number of cycles that an explanation lists if several together rule out every order.
 const MAX_CYCLES: usize = 4;
-
-/// The names of the kinds of edges that come from the data, by their numbers in [`kind`].
-const DATA_KINDS: [&str; 3] = ["ww", "wr", "rw"];
 
 /// A transaction in an explanation.
 #[derive(Debug, Clone, Copy)]
@@ -101,13 +99,10 @@ pub(crate) fn link(explainer: &dyn Explainer, number: u32, name: &str, kind: u32
     CycleStep { name: name.to_owned(), who: description, parts: describe_mops(explainer, number), kind, why }
 }
 
-/// Returns the indexes of the events that invoked and completed these transactions, ascending.
+/// Returns the indexes of the events that invoked and completed these transactions.
 pub(crate) fn events(table: &TxnTable, txns: &[u32]) -> Vec<usize> {
     let ends = txns.iter().flat_map(|txn| [table.invoked(*txn), table.completed(*txn)]);
-    let mut events: Vec<usize> = ends.filter(|event| *event != NEVER).map(|event| event as usize).collect();
-    events.sort_unstable();
-    events.dedup();
-    events
+    ends.filter(|event| *event != NEVER).map(|event| event as usize).collect()
 }
 
 /// Returns the names that an explanation uses for two transactions: `T1` for the one that was invoked first,
@@ -134,28 +129,43 @@ pub(crate) fn direct_anomaly(
     let mut txns: Vec<u32> = both.into_iter().filter(|txn| *txn != NEVER).collect();
     txns.sort_by_key(|txn| table.invoked(*txn));
     txns.dedup();
-    let reasons = vec![format!("{reason}{}", misrecorded(table, &txns)), rules_out(what)];
-    let named =
-        txns.iter().enumerate().map(|(at, number)| format!("T{} is {}.", at + 1, txn(explainer, *number)));
-    Anomaly::new(&what.to_string(), key, lines(reasons, named), events(table, &txns))
+    let hint = hints::misrecorded(txns.iter().find_map(|txn| table.unclear(*txn)));
+    anomaly(explainer, what, Some(key), vec![format!("{reason}{hint}")], &txns)
 }
 
-/// Joins the reasons of an anomaly and the descriptions of its transactions to one text, each on a line of
-/// its own.
-pub(crate) fn lines(reasons: Vec<String>, txns: impl Iterator<Item = String>) -> String {
-    reasons.into_iter().chain(txns).collect::<Vec<_>>().join("\n")
+/// Creates an anomaly of the kind `what`. Its text has these `lines`, then the weakest consistency models
+/// that forbid it, and then a line for each of `txns`, which are called `T1`, `T2` and so on.
+pub(crate) fn anomaly(
+    explainer: &dyn Explainer,
+    what: Phenomenon,
+    key: Option<Key>,
+    mut lines: Vec<String>,
+    txns: &[u32],
+) -> Anomaly {
+    let models: Vec<&str> = what.refutes().iter().map(|model| model.name()).collect();
+    lines.push(format!("{what} is not allowed by {} or anything stronger.", models.join(", ")));
+    for (at, number) in txns.iter().enumerate() {
+        lines.push(format!("T{} is {}.", at + 1, txn(explainer, *number)));
+    }
+    Anomaly::new(&what.to_string(), key, lines.join("\n"), events(explainer.table(), txns))
 }
 
-/// Returns a hint if one of these transactions failed for a reason that does not say whether it took effect.
-/// Begins with a space.
-fn misrecorded(table: &TxnTable, txns: &[u32]) -> String {
-    hints::misrecorded(txns.iter().find_map(|txn| table.unclear(*txn)))
-}
-
-/// Returns a sentence that names the weakest consistency models that forbid this kind of anomaly.
-pub(crate) fn rules_out(what: Phenomenon) -> String {
-    let names: Vec<&str> = what.refutes().iter().map(|model| model.name()).collect();
-    format!("{what} is not allowed by {} or anything stronger.", names.join(", "))
+/// Explains that the micro-operation with this `index` in [`TxnTable::all_mops`] disagrees with an earlier
+/// one of its transaction `txn`. `writes` is the word for the writes of this kind of object.
+pub(crate) fn disagreement(explainer: &dyn Explainer, txn: u32, index: u32, writes: &str) -> String {
+    let mops = explainer.table().mops(txn);
+    let at = index as usize - explainer.table().span(txn).start;
+    let mop = explainer.describe_mop(txn, at);
+    match (0..at).rfind(|before| mops[*before].key() == mops[at].key()) {
+        Some(before) => format!(
+            "T1's part {} ({mop}) disagrees with its part {} ({}): a transaction sees its own {writes}, and \
+             no changes by others in between.",
+            at + 1,
+            before + 1,
+            explainer.describe_mop(txn, before)
+        ),
+        None => format!("T1's part {} ({mop}) disagrees with what it did before.", at + 1),
+    }
 }
 
 /// Creates the anomaly for a cycle of dependent transactions of the class `what`. The text explains why each
@@ -165,66 +175,48 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: Phenomenon, cycle: &Cycle) 
     let names: Vec<String> = (1..=cycle.len()).map(|number| format!("T{number}")).collect();
     let mut explanation: Vec<String> = Vec::new();
     let mut links = Vec::new();
-    let mut key = None::<Key>;
-    let mut has_several_keys = false;
-    for (place, (from, kind)) in cycle.iter().enumerate() {
-        let next = (place + 1) % cycle.len();
-        let one = &names[place];
-        let other = &names[next];
-        let (to, _) = cycle[next];
-        let (why, kind_name) = match *kind {
-            kind::PROCESS => {
-                (format!("both are of {}, one after the other", table.process_name(to)), "process")
-            }
+    let mut keys = BTreeSet::new();
+    for (at, (from, to, kind)) in edges_of(cycle).enumerate() {
+        let one = &names[at];
+        let other = &names[(at + 1) % cycle.len()];
+        let why = match kind {
+            kind::PROCESS => format!("both are of {}, one after the other", table.process_name(to)),
             kind::REALTIME => {
-                let completed = EventNumber::from(table.completed(*from));
+                let completed = EventNumber::from(table.completed(from));
                 let invoked = EventNumber::from(table.invoked(to));
-                let why = format!(
+                format!(
                     "{one} had completed at event {completed} before {other} was invoked at event {invoked}"
-                );
-                (why, "real time")
+                )
             }
-            kind => match explainer.because(
-                NamedTxn { number: *from, name: one },
-                NamedTxn { number: to, name: other },
-                kind,
-            ) {
-                Some((number, why)) => {
-                    has_several_keys |= key.is_some_and(|key| key != table.key(number));
-                    key = Some(table.key(number));
-                    (why, DATA_KINDS[kind as usize])
+            kind => {
+                let from = NamedTxn { number: from, name: one };
+                let to = NamedTxn { number: to, name: other };
+                match explainer.because(from, to, kind) {
+                    Some((number, why)) => {
+                        keys.insert(number);
+                        why
+                    }
+                    None => "the data show it".to_owned(),
                 }
-                None => ("the data show it".to_owned(), DATA_KINDS[kind as usize]),
-            },
+            }
         };
-        links.push(link(explainer, *from, one, *kind, why.clone()));
-        explanation.push(format!("{one} must come before {other}: {why} ({kind_name})."));
+        let step = link(explainer, from, one, kind, why);
+        let kind_name = if kind == kind::REALTIME { "real time" } else { step.kind };
+        explanation.push(format!("{one} must come before {other}: {} ({kind_name}).", step.why));
+        links.push(step);
     }
-    explanation.push(match what {
-        Phenomenon::Cycle(_, Order::Plain) => {
-            "So each would have to come before itself: no order of them is possible.".to_owned()
-        }
+    let consequence = match what {
+        Phenomenon::Cycle(_, Order::Plain) => ": no order of them is possible",
         Phenomenon::Cycle(_, Order::Process) => {
-            "So each would have to come before itself: no order of them is possible that respects the order of each process.".to_owned()
+            ": no order of them is possible that respects the order of each process"
         }
-        Phenomenon::Cycle(_, Order::Realtime) => {
-            "So each would have to come before itself: no order of them is possible that respects real time.".to_owned()
-        }
-        _ => "So each would have to come before itself.".to_owned(),
-    });
-    explanation.push(rules_out(what));
+        Phenomenon::Cycle(_, Order::Realtime) => ": no order of them is possible that respects real time",
+        _ => "",
+    };
+    explanation.push(format!("So each would have to come before itself{consequence}."));
     let txns: Vec<u32> = cycle.iter().map(|(txn, _)| *txn).collect();
-    let key = if has_several_keys { None } else { key };
-    let named =
-        txns.iter().zip(&names).map(|(number, name)| format!("{name} is {}.", txn(explainer, *number)));
-    let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));
-    Anomaly { circles: vec![links], ..anomaly }
-}
-
-/// Creates the anomaly that no order of the versions explains the history. Whatever the order, at least one
-/// of `cycles` closes; the text explains the first few of them.
-pub(crate) fn no_version_order(explainer: &dyn Explainer, what: Phenomenon, cycles: &[Cycle]) -> Anomaly {
-    no_version_order_by(explainer, what, cycles, &[])
+    let key = if keys.len() == 1 { keys.first().map(|key| table.key(*key)) } else { None };
+    Anomaly { circles: vec![links], ..anomaly(explainer, what, key, explanation, &txns) }
 }
 
 /// Returns the name of a transaction by its position among the sorted `txns` of an explanation.
@@ -232,8 +224,10 @@ pub(crate) fn name_among(txns: &[u32], number: u32) -> String {
     format!("T{}", txns.partition_point(|txn| *txn < number) + 1)
 }
 
-/// Creates the anomaly like [`no_version_order`], with an explainer of its own for each of the first cycles.
-pub(crate) fn no_version_order_by(
+/// Creates the anomaly that no order of the versions explains the history. Whatever the order, at least one
+/// of `cycles` closes; the text explains the first few of them. A cycle is explained by the entry of
+/// `of_cycles` with the same index if there is one, else by `explainer`.
+pub(crate) fn no_version_order(
     explainer: &dyn Explainer,
     what: Phenomenon,
     cycles: &[Cycle],
@@ -249,8 +243,7 @@ pub(crate) fn no_version_order_by(
         let explainer = of_cycles.get(number).copied().unwrap_or(explainer);
         let mut edges = Vec::new();
         let mut links = Vec::new();
-        for (place, &(from, kind)) in cycle.iter().enumerate() {
-            let (to, _) = cycle[(place + 1) % cycle.len()];
+        for (from, to, kind) in edges_of(cycle) {
             let one = name_among(&txns, from);
             let other = name_among(&txns, to);
             let why = match kind {
@@ -278,12 +271,7 @@ pub(crate) fn no_version_order_by(
         "Whatever the order of the versions, one of these cycles closes: no order explains all reads."
             .to_owned(),
     );
-    explanation.push(rules_out(what));
-    let events = events(explainer.table(), &txns);
-    let named =
-        txns.iter().map(|number| format!("{} is {}.", name_among(&txns, *number), txn(explainer, *number)));
-    let anomaly = Anomaly::new(&what.to_string(), None, lines(explanation, named), events);
-    Anomaly { circles: drawn, ..anomaly }
+    Anomaly { circles: drawn, ..anomaly(explainer, what, None, explanation, &txns) }
 }
 
 /// Returns the strongest consistency models that allow all these anomalies.

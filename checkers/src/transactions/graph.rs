@@ -10,6 +10,8 @@ pub(crate) mod cycles;
 pub(crate) mod fan_out;
 pub(crate) mod order;
 
+use super::rows::Rows;
+
 /// The kinds of edges in a dependency graph: why the later transaction comes after the earlier one. They are
 /// numbers, which take three bits of an edge; [`mask_of`] makes bit masks of them.
 pub(crate) mod kind {
@@ -86,23 +88,8 @@ impl Edge {
 impl Graph {
     /// Builds the graph with `vertices` vertices and these edges, in time linear in both.
     pub fn new(vertices: usize, edges: &[Edge]) -> Graph {
-        // This is a counting sort by source. The edges of `v` are counted in `row[v + 2]`, so after the
-        // prefix sums `row[v + 1]` is where they begin. Inserting them advances it to where they end.
-        let mut row = vec![0u32; vertices + 2];
-        for edge in edges {
-            row[edge.from as usize + 2] += 1;
-        }
-        for i in 2..row.len() {
-            row[i] += row[i - 1];
-        }
-        let mut out = vec![0u32; edges.len()];
-        for edge in edges {
-            let place = &mut row[edge.from as usize + 1];
-            out[*place as usize] = edge.to;
-            *place += 1;
-        }
-        row.pop();
-        Graph { row, edges: out }
+        let rows = Rows::of(vertices, edges.iter().map(|edge| (edge.from, edge.to)));
+        Graph { row: rows.starts, edges: rows.items }
     }
 
     /// Returns the number of vertices.

@@ -28,6 +28,7 @@ mod own_writes;
 mod phenomenon;
 mod recorder;
 mod register;
+mod rows;
 pub(crate) mod rules;
 pub(crate) mod search;
 mod serial_replay;

@@ -59,12 +59,12 @@ pub(crate) trait TxnRecorder: Default {
         }
         let table = self.table();
         match &entry.event {
-            Event::Invoke { call, .. } => {
+            Event::Invoke { process, node, call } => {
                 let mop_count = if let Call::Txn { mops } = call { mops.len() } else { 1 };
                 if !table.fits(index, mop_count) {
                     return Err("the history is too long for this checker".to_owned());
                 }
-                table.begin(index, entry.time, &entry.event);
+                table.begin(index, entry.time, *process, *node);
                 self.call(call).map_err(|what| format!("{what} {}", Self::UNSUPPORTED))
             }
             Event::Stamped { process, stamp } => {

@@ -1,8 +1,10 @@
 //! Turns the anomalies found in transactions into a report.
 
 use super::Isolation;
-use super::explainer;
-use super::phenomenon::Phenomenon;
+use super::cycle_analysis::CycleAnalysis;
+use super::direct_anomalies::{DirectAnomalies, DirectAnomaly};
+use super::explainer::{self, Explainer};
+use super::phenomenon::{Failure, Phenomenon};
 use super::txn_table::{TxnOutcome, TxnTable};
 use crate::{Anomaly, Report, Verdict};
 use std::collections::BTreeMap;
@@ -10,11 +12,11 @@ use std::collections::BTreeMap;
 /// Builds the report of a transaction checker from the anomalies that were found.
 pub(crate) struct ReportBuilder<'r> {
     /// The name of the checker.
-    pub checker: &'static str,
+    checker: &'static str,
     /// The consistency model that the history should satisfy.
-    pub expect: Isolation,
+    expect: Isolation,
     /// The transactions of the history.
-    pub table: &'r TxnTable,
+    table: &'r TxnTable,
     /// How often each kind of anomaly was found, including those that the expected model allows.
     pub found: BTreeMap<Phenomenon, usize>,
 }
@@ -37,9 +39,36 @@ impl<'r> ReportBuilder<'r> {
         self.found.keys().any(|what| what.forbidden_by(self.expect))
     }
 
+    /// Returns the report on the anomalies that were found without a search, and that the expected model
+    /// forbids. There must be some.
+    pub fn report_violations(
+        &self,
+        explainer: &dyn Explainer,
+        direct: &DirectAnomalies,
+        analysis: &CycleAnalysis,
+        explain_direct: impl Fn(&DirectAnomaly) -> Anomaly,
+    ) -> Report {
+        let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
+        let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(self.expect));
+        let cycles = cycles.map(|(what, cycle)| explainer::cycle(explainer, *what, cycle));
+        self.report(direct.map(explain_direct).chain(cycles).collect(), None)
+    }
+
+    /// Returns the report on the attempt to confirm the expected model, and counts the anomalies that it met.
+    pub fn conclude(&mut self, confirmed: Result<(), Failure>) -> Report {
+        match confirmed {
+            Ok(()) => self.report(Vec::new(), None),
+            Err(Failure::Undecided(why)) => self.report(Vec::new(), Some(why)),
+            Err(Failure::Violated(what, anomalies)) => {
+                self.found.insert(what, anomalies.len());
+                self.report(anomalies, None)
+            }
+        }
+    }
+
     /// Returns the report. It is invalid with these anomalies if the expected model forbids any that was
     /// found; else unknown if `unknown_reason` contains a reason; else valid.
-    pub fn report(&self, anomalies: Vec<Anomaly>, unknown_reason: Option<String>) -> Report {
+    fn report(&self, anomalies: Vec<Anomaly>, unknown_reason: Option<String>) -> Report {
         let forbidden = self.found.iter().filter(|(what, _)| what.forbidden_by(self.expect));
         let names: Vec<String> = forbidden.map(|(what, count)| counted(*what, *count)).collect();
         let report = match unknown_reason {
@@ -93,8 +122,13 @@ fn counted(what: Phenomenon, count: usize) -> String {
     if count == 1 { what.to_string() } else { format!("{what} ×{count}") }
 }
 
-/// Returns the message for a bug in the checker: it found an order that does not explain the history.
-pub(crate) fn checker_bug_message() -> String {
-    "the checker itself failed: the order that it found does not explain the history; please report this bug"
-        .to_owned()
+/// Returns the failure for a bug in the checker: it found an order that does not explain the history.
+pub(crate) fn checker_bug() -> Failure {
+    let why = "the checker itself failed: the order that it found does not explain the history; please report this bug";
+    Failure::Undecided(why.to_owned())
+}
+
+/// Returns the result of a search that found an order, by whether its replay `explains` the history.
+pub(crate) fn verified(explains: bool) -> Result<(), Failure> {
+    if explains { Ok(()) } else { Err(checker_bug()) }
 }

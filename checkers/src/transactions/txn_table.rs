@@ -6,7 +6,7 @@
 
 use crate::Budget;
 use crate::explanation::hints;
-use history::{Event, EventNumber, Key, Outcome, ProcessId, Stamp, Time};
+use history::{EventNumber, Key, NodeId, Outcome, ProcessId, Stamp, Time};
 use rustc_hash::FxHashMap;
 
 /// Stands for the index of an event that does not exist, such as the completion of a transaction that never
@@ -38,7 +38,7 @@ pub(crate) struct TxnTable {
     completed: Vec<u32>,
     times: Vec<(Time, Time)>,
     process: Vec<u32>,
-    node: Vec<u16>,
+    node: Vec<NodeId>,
     outcomes: Vec<TxnOutcome>,
     mops: Vec<MicroOp>,
     /// The transactions that are ok, in the order of their completions.
@@ -115,14 +115,13 @@ impl TxnTable {
         })
     }
 
-    /// Records the invocation of a transaction, which is the event at `index`, and returns the transaction's
-    /// number. The caller then adds the micro-operations with `push`.
-    pub fn begin(&mut self, index: usize, time: Time, event: &Event) -> u32 {
+    /// Records the invocation of a transaction, which is the event at `index`. The caller then adds the
+    /// micro-operations with `push`.
+    pub fn begin(&mut self, index: usize, time: Time, process_name: ProcessId, node: NodeId) {
         let number = self.len() as u32;
-        let Event::Invoke { process, node, .. } = event else { return number };
         let names = &mut self.process_names;
-        let process = *self.processes.entry(*process).or_insert_with(|| {
-            names.push(*process);
+        let process = *self.processes.entry(process_name).or_insert_with(|| {
+            names.push(process_name);
             names.len() as u32 - 1
         });
         self.open.resize(self.process_names.len(), NEVER);
@@ -132,9 +131,8 @@ impl TxnTable {
         self.completed.push(NEVER);
         self.times.push((time, time));
         self.process.push(process);
-        self.node.push(node.0);
+        self.node.push(node);
         self.outcomes.push(TxnOutcome::Unknown);
-        number
     }
 
     /// Adds a micro-operation to the transaction that was invoked last.
@@ -213,10 +211,13 @@ impl TxnTable {
         &self.mops[self.span(txn)]
     }
 
-    /// Returns whether a transaction certainly took effect and the result of one of its reads is known.
-    pub fn has_result(&self, txn: u32) -> bool {
-        self.outcome_of(txn) == TxnOutcome::Ok
-            && self.mops(txn).iter().any(|mop| !mop.is_write() && mop.arg != UNREAD)
+    /// Returns why no verdict is possible, if no `ok` transaction has a read with a known result.
+    pub fn vacuity(&self) -> Option<String> {
+        let mut mops = self.completions.iter().flat_map(|txn| self.mops(*txn));
+        if mops.any(|mop| !mop.is_write() && mop.arg != UNREAD) {
+            return None;
+        }
+        Some(hints::too_little("vacuous: no transaction that is known to have committed read anything"))
     }
 
     /// Returns the micro-operations of a transaction, to fill in what was read.
@@ -271,8 +272,8 @@ impl TxnTable {
     }
 
     /// Returns the node to which a transaction was first sent.
-    pub fn node(&self, txn: u32) -> history::NodeId {
-        history::NodeId(self.node[txn as usize])
+    pub fn node(&self, txn: u32) -> NodeId {
+        self.node[txn as usize]
     }
 
     /// Returns the number of different processes in the history.

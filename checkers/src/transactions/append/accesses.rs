@@ -1,9 +1,7 @@
 //! The versions of lists that committed transactions read and wrote, for the rules of visibility.
 //!
-//! A version is what one transaction appended to one list. The versions of all lists are numbered together,
-//! and `writers` has the transaction that wrote each. Those of the list `key` are `base[key]..base[key + 1]`:
-//! first the versions that some read returned, in their order in the list, and from `unordered[key]` on the
-//! versions that no read returned, which have no known order.
+//! A version is what one transaction appended to one list. The versions that some read returned have a known
+//! order, that of the list. The others have none. [`Accesses`] says how versions are numbered.
 
 use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
@@ -16,8 +14,8 @@ use crate::transactions::visibility::accesses::{Access, Accesses, INITIAL};
 pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) -> Accesses<'h> {
     let table = &recorded.table;
     let mut writers = Vec::new();
-    let mut base = vec![0];
-    let mut unordered = Vec::new();
+    let mut first_version = vec![0];
+    let mut first_unordered = Vec::new();
     // The version of each list at each length.
     let mut version_at = vec![INITIAL; versions.slots()];
     // Number the versions of each list. Adjacent appends of one transaction share a version.
@@ -33,9 +31,9 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
             slot += 1;
             version_at[slot] = writers.len() as u32 - 1;
         }
-        unordered.push(writers.len() as u32);
+        first_unordered.push(writers.len() as u32);
         writers.extend(versions.unseen(key).iter().filter(|txn| **txn != last));
-        base.push(writers.len() as u32);
+        first_version.push(writers.len() as u32);
     }
 
     // Translate the micro-operations of committed transactions to accesses of these versions. The accesses of
@@ -52,7 +50,11 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
                     continue;
                 }
                 match versions.position[mop.arg as usize] {
-                    NONE => unseen_version(&writers, unordered[key as usize]..base[key as usize + 1], txn),
+                    NONE => unseen_version(
+                        &writers,
+                        first_unordered[key as usize]..first_version[key as usize + 1],
+                        txn,
+                    ),
                     position => version_at[versions.slot(key, position + 1)],
                 }
             } else {
@@ -60,7 +62,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
                 match version_at[versions.slot(key, length)] {
                     version if version == INITIAL || writers[version as usize] != txn => version,
                     // A read of the transaction's own version counts as one of the version before.
-                    version if version == base[key as usize] => INITIAL,
+                    version if version == first_version[key as usize] => INITIAL,
                     version => version - 1,
                 }
             };
@@ -71,7 +73,17 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
 
     let committed = &versions.committed;
     let certain = Vec::new();
-    Accesses { table, committed, are_lists: true, all, starts, writers, base, unordered, certain }
+    Accesses {
+        table,
+        committed,
+        are_lists: true,
+        all,
+        starts,
+        writers,
+        first_version,
+        first_unordered,
+        certain,
+    }
 }
 
 /// Returns the version of an append of `txn` that no read returned. `unordered` are the versions of its list

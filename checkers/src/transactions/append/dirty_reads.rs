@@ -3,9 +3,9 @@
 //! Under read uncommitted, such an element may appear in a list and vanish again. The reads are then no
 //! prefixes of one another, and show the order of the versions only without these elements.
 
-use super::lists::{ListReadResult, ListReads};
+use super::lists::ListReads;
 use super::recorded::RecordedLists;
-use crate::transactions::txn_table::TxnOutcome;
+use crate::transactions::txn_table::{TxnOutcome, UNREAD};
 use history::Value;
 use rustc_hash::FxHashMap;
 
@@ -27,14 +27,9 @@ pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> 
     let mut lists = ListReads::default();
     let mut is_changed = false;
     for txn in recorded.table.completions() {
-        for read in table.mops_mut(*txn).iter_mut().filter(|mop| !mop.is_write()) {
+        for read in table.mops_mut(*txn).iter_mut().filter(|mop| !mop.is_write() && mop.arg != UNREAD) {
             let key = read.key();
-            let list = match ListReadResult::of(read.arg) {
-                ListReadResult::Length(length) => &recorded.lists.longest(key)[..length as usize],
-                ListReadResult::Divergent(at) => &recorded.lists.divergent_reads()[at as usize].list[..],
-                ListReadResult::NotKept => return None,
-                ListReadResult::Unknown => continue,
-            };
+            let list = recorded.lists.elements(*read)?;
             let left: Vec<Value> =
                 list.iter().copied().filter(|value| only_failed.get(&(key, *value)) != Some(&true)).collect();
             is_changed |= left.len() < list.len();

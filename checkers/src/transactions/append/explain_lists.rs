@@ -11,7 +11,7 @@ use super::versions::ListVersions;
 use crate::Anomaly;
 use crate::explanation::phrase::list;
 use crate::transactions::direct_anomalies::{DirectAnomaly, NONE};
-use crate::transactions::explainer::{Explainer, NamedTxn, direct_anomaly, names};
+use crate::transactions::explainer::{Explainer, NamedTxn, direct_anomaly, disagreement, names};
 use crate::transactions::graph::kind;
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable};
@@ -30,23 +30,10 @@ impl<'h> ListExplainer<'h> {
         self.recorded.values[append as usize]
     }
 
-    /// Returns the elements that a read returned, or `None` if they are unknown or were not kept.
-    fn seen(&self, mop: MicroOp) -> Option<&'h [Value]> {
-        match ListReadResult::of(mop.arg) {
-            ListReadResult::Length(length) => {
-                Some(&self.recorded.lists.longest(mop.key())[..length as usize])
-            }
-            ListReadResult::Divergent(divergent) => {
-                Some(&self.recorded.lists.divergent_reads()[divergent as usize].list)
-            }
-            ListReadResult::NotKept | ListReadResult::Unknown => None,
-        }
-    }
-
     /// Returns the reads of a transaction, each with the elements that it returned.
     fn reads(&self, txn: u32) -> impl Iterator<Item = (MicroOp, &'h [Value])> {
         let reads = self.recorded.table.mops(txn).iter().filter(|mop| !mop.is_write());
-        reads.filter_map(|mop| Some((*mop, self.seen(*mop)?)))
+        reads.filter_map(|mop| Some((*mop, self.recorded.lists.elements(*mop)?)))
     }
 
     /// Returns the reads of a transaction of lists to which it had not appended before.
@@ -58,7 +45,7 @@ impl<'h> ListExplainer<'h> {
             {
                 return None;
             }
-            Some((*mop, self.seen(*mop)?))
+            Some((*mop, self.recorded.lists.elements(*mop)?))
         })
     }
 
@@ -89,17 +76,18 @@ impl<'h> ListExplainer<'h> {
             }
             let (next, seen) = self.follows(mop.key(), position + 1, to.number)?;
             let name = self.recorded.table.key(mop.key());
-let value = self.value(mop.arg);
+            let value = self.value(mop.arg);
             let one = from.name;
-let other = to.name;
-let next = self.value(next);
-let why = if seen {
-                    let seen = self.longer_read(mop.key(), position + 2);
-                    format!("{one} appended {value} to {name} and {other} appended {next} right after it{seen}")
-} else { format!(
-                    "{one} appended {value} to {name}, the last element that any read returned, and {other} appended \
-                     {next}, which no read returned and so came later"
-)
+            let other = to.name;
+            let next = self.value(next);
+            let why = if seen {
+                let seen = self.longer_read(mop.key(), position + 2);
+                format!("{one} appended {value} to {name} and {other} appended {next} right after it{seen}")
+            } else {
+                format!(
+                    "{one} appended {value} to {name}, the last element that any read returned, and {other} \
+                     appended {next}, which no read returned and so came later"
+                )
             };
             Some((mop.key(), why))
         })
@@ -160,7 +148,10 @@ let why = if seen {
         };
         let process = table.process_name(reader);
         let at = EventNumber::from(table.completed(reader));
-        format!(", for {process} read {} at event {at}", self.seen(*mop).map(list).unwrap_or_default())
+        format!(
+            ", for {process} read {} at event {at}",
+            self.recorded.lists.elements(*mop).map(list).unwrap_or_default()
+        )
     }
 
     /// Explains a conditional `ww` dependency: `from` and `to` made unseen appends to the same list. The
@@ -178,12 +169,6 @@ let why = if seen {
             );
             Some((mop.key(), why))
         })
-    }
-
-    /// Returns the previous micro-operation of a transaction on the same list.
-    fn before(&self, txn: u32, at: usize) -> Option<usize> {
-        let mops = self.recorded.table.mops(txn);
-        (0..at).rev().find(|before| mops[*before].key() == mops[at].key())
     }
 
     /// Returns the transaction with the shortest read of at least `length` elements of a list.
@@ -214,31 +199,23 @@ let why = if seen {
             second = self.reader(anomaly.key, differs as u32 + 1);
         }
         let [one, other] = names(table, [first, second]);
+        let element = self.element(anomaly);
         let what = match anomaly.what {
-            Phenomenon::GarbageRead => {
-                format!("{one} saw {} in {key}, which was never appended.", self.at(anomaly))
-            }
+            Phenomenon::GarbageRead => format!("{one} saw {element} in {key}, which was never appended."),
             Phenomenon::DuplicateElements => {
-                format!("{one} saw {} twice in {key}, and {other} appended it only once.", self.at(anomaly))
+                format!("{one} saw {element} twice in {key}, and {other} appended it only once.")
             }
             Phenomenon::CyclicVersions if self.follows_gap(anomaly) => {
                 format!(
-                    "{one} saw {} in {key} without the element that {other} had appended before it.",
-                    self.at(anomaly)
+                    "{one} saw {element} in {key} without the element that {other} had appended before it."
                 )
             }
             Phenomenon::CyclicVersions => {
-                format!(
-                    "{one} saw {} in {key} behind an element that {other} appended later.",
-                    self.at(anomaly)
-                )
+                format!("{one} saw {element} in {key} behind an element that {other} appended later.")
             }
-            Phenomenon::AbortedRead => {
-                format!(
-                    "{one} saw {} in {key}, which only {other} appended. But {other} failed, and what failed must never be seen.",
-                    self.at(anomaly)
-                )
-            }
+            Phenomenon::AbortedRead => format!(
+                "{one} saw {element} in {key}, which only {other} appended. But {other} failed, and what failed must never be seen."
+            ),
             Phenomenon::DirtyUpdate => {
                 format!(
                     "What {one} appended to {key} stands after an element of {other}, which failed: {one} built upon that."
@@ -263,7 +240,7 @@ let why = if seen {
                 "Both read {} of {key} and then appended to it. The second of them should have read the other's append.",
                 list(&self.recorded.lists.longest(anomaly.key)[..anomaly.at as usize])
             ),
-            _ => self.disagreement(first, anomaly.at as usize - table.span(first).start),
+            _ => disagreement(self, first, anomaly.at, "appends"),
         };
         direct_anomaly(self, key, anomaly.what, &what, [first, second])
     }
@@ -277,23 +254,9 @@ let why = if seen {
         previous.is_some_and(|mop| self.versions.position[mop.arg as usize] == NONE)
     }
 
-    /// Explains that a micro-operation disagrees with an earlier one of the same transaction.
-    fn disagreement(&self, txn: u32, at: usize) -> String {
-        let mop = self.describe_mop(txn, at);
-        match self.before(txn, at) {
-            Some(before) => format!(
-                "T1's part {} ({mop}) disagrees with its part {} ({}): a transaction sees its own appends, and no \
-                 changes by others in between.",
-                at + 1,
-                before + 1,
-                self.describe_mop(txn, before)
-            ),
-            None => format!("T1's part {} ({mop}) disagrees with what it did before.", at + 1),
-        }
-    }
-
-    /// Returns the element of the list that the anomaly is about, as text.
-    fn at(&self, anomaly: &DirectAnomaly) -> String {
+    /// Returns the element of the list that the anomaly is about, as text. It is meaningless for anomalies
+    /// of other kinds than a wrong element (see [`DirectAnomaly::at`]).
+    fn element(&self, anomaly: &DirectAnomaly) -> String {
         let lists = &self.recorded.lists;
         let at = anomaly.at as usize;
         let element = match anomaly.txns[0] {
@@ -323,7 +286,7 @@ impl Explainer for ListExplainer<'_> {
         if mop.is_write() {
             format!("append {key} {}", self.value(mop.arg))
         } else {
-            format!("read {key} {}", self.seen(mop).map_or_else(|| "?".to_owned(), list))
+            format!("read {key} {}", self.recorded.lists.elements(mop).map_or_else(|| "?".to_owned(), list))
         }
     }
 

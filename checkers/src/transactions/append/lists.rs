@@ -4,6 +4,7 @@
 //! its length in one `u32`, the *argument* of the micro-operation. A read that is no prefix is *divergent*:
 //! it is kept whole, and its argument is its index with the highest bit set.
 
+use crate::transactions::txn_table::{MicroOp, UNREAD};
 use history::Value;
 
 /// Flag in the argument of a read that is not a prefix of the longest read.
@@ -57,7 +58,7 @@ impl ListReadResult {
     /// Decodes the result of a read from the number that [`ListReads::record_read`] returned for it.
     pub fn of(arg: u32) -> ListReadResult {
         match arg {
-            super::super::txn_table::UNREAD => ListReadResult::Unknown,
+            UNREAD => ListReadResult::Unknown,
             NOT_KEPT => ListReadResult::NotKept,
             divergent if divergent & DIVERGENT != 0 => ListReadResult::Divergent(divergent & !DIVERGENT),
             length => ListReadResult::Length(length),
@@ -90,6 +91,15 @@ impl ListReads {
     /// Returns the elements of the longest read of a list. They are empty if it was never read.
     pub fn longest(&self, key: u32) -> &[Value] {
         self.longest.get(key as usize).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the elements that a read returned, or `None` if they are unknown or were not kept.
+    pub fn elements(&self, read: MicroOp) -> Option<&[Value]> {
+        match ListReadResult::of(read.arg) {
+            ListReadResult::Length(length) => Some(&self.longest(read.key())[..length as usize]),
+            ListReadResult::Divergent(index) => Some(&self.divergent[index as usize].list),
+            ListReadResult::NotKept | ListReadResult::Unknown => None,
+        }
     }
 
     /// Returns the reads that are not a prefix of the longest read of their list, in the order of their

@@ -37,7 +37,7 @@ mod scan;
 mod versions;
 
 use super::Isolation;
-use super::cycle_analysis::CycleAnalysis;
+use super::cycle_analysis::{CycleAnalysis, is_committed};
 use super::direct_anomalies::{DirectAnomalies, NONE};
 use super::graph::Edge;
 use super::graph::order;
@@ -45,11 +45,11 @@ use super::phenomenon::{Failure, Order, Phenomenon};
 use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
 use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
 use super::search::saturate::ExecutionKind;
+use super::search::snapshots;
 use super::timestamp_check::TimestampCheck;
-use super::txn_report::{ReportBuilder, checker_bug_message};
+use super::txn_report::{ReportBuilder, checker_bug, verified};
 use super::txn_table::MicroOp;
 use super::{explainer, own_writes, visibility, weaker_level};
-use crate::explanation::hints;
 use crate::{Budget, Checker, OnlineChecker, Report, Verdict};
 use explain_lists::ListExplainer;
 use history::{EventNumber, History};
@@ -145,31 +145,20 @@ impl TxnChecker for ListAppend {
         // Report the forbidden anomalies. If there are none but reads contain elements of failed
         // transactions, check again without these elements. Otherwise try to prove the expected level.
         let mut report = if report_builder.is_violated() {
-            let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(expect));
-            let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(expect));
-            let cycles = cycles.map(|(what, cycle)| explainer::cycle(&explainer, *what, cycle));
-            report_builder
-                .report(direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles).collect(), None)
+            report_builder.report_violations(&explainer, &direct, &analysis, |anomaly| {
+                explainer.explain_direct(anomaly)
+            })
         } else if let Some(clean) = dirty_reads::without_failed(recorded) {
             let clean = self.check_recorded(&clean, budget);
             match clean.verdict {
-                Verdict::Valid => report_builder.report(Vec::new(), None),
-                Verdict::Unknown => report_builder.report(Vec::new(), Some(clean.summary)),
+                Verdict::Valid => report_builder.conclude(Ok(())),
+                Verdict::Unknown => report_builder.conclude(Err(Failure::Undecided(clean.summary))),
                 Verdict::Invalid => {
                     return clean.measure("left out of the reads", "elements of failed transactions");
                 }
             }
         } else {
-            match analysed.confirm(expect, stamps.is_proof(), budget) {
-                Ok(()) => report_builder.report(Vec::new(), None),
-                Err(Failure::Undecided(unknown_reason)) => {
-                    report_builder.report(Vec::new(), Some(unknown_reason))
-                }
-                Err(Failure::Violated(what, anomalies)) => {
-                    report_builder.found.insert(what, anomalies.len());
-                    report_builder.report(anomalies, None)
-                }
-            }
+            report_builder.conclude(analysed.confirm(expect, stamps.is_proof(), budget))
         };
 
         // After a violation, look for a weaker level that the history does satisfy.
@@ -223,9 +212,8 @@ impl Analysed<'_> {
                 let position = versions.position[append.arg as usize];
                 position != NONE && ListReadResult::of(read.arg) == ListReadResult::Length(position + 1)
             })?;
-        } else if let Some(order) = self.analysis.order(&recorded.table, &versions.committed, respects) {
-            let explains = replay::explains(recorded, &order, respects);
-            return if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) };
+        } else if let Some(order) = self.analysis.order(&versions.committed, respects) {
+            return verified(replay::explains(recorded, &order, respects));
         }
 
         if visibility::has_rule(level) {
@@ -242,23 +230,19 @@ impl Analysed<'_> {
         let versions = explainer.versions;
         // There is no serial order, so the order of appends that were never read may matter.
         let groups = unseen(recorded, versions);
-        match Polygraph::new(vertices as usize, edges, &groups, ExecutionKind::Snapshots, respects)
-            .solve(budget)
-        {
-            PolygraphResult::Serial(_) | PolygraphResult::CheckerBug => {
-                Err(Failure::Undecided(checker_bug_message()))
-            }
+        let execution = ExecutionKind::Snapshots;
+        let polygraph =
+            Polygraph { vertices: vertices as usize, edges, groups: &groups, execution, order: respects };
+        match polygraph.solve(budget) {
+            PolygraphResult::Serial(_) | PolygraphResult::CheckerBug => Err(checker_bug()),
             PolygraphResult::Snapshots(mut steps) => {
-                steps.retain(|step| {
-                    let vertex = step.txn() as usize;
-                    vertex < recorded.table.len() && versions.committed[vertex]
-                });
-                let explains = replay::explains_snapshots(recorded, &steps, respects);
-                if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
+                steps.retain(|step| is_committed(&versions.committed, step.txn()));
+                let lists = replay::ListLengths::new(recorded);
+                verified(snapshots::explains(&recorded.table, &steps, (execution, respects), lists).is_ok())
             }
             PolygraphResult::NoVersionOrder(cycles) => {
                 let what = Phenomenon::NoSnapshots(respects);
-                Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles)]))
+                Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles, &[])]))
             }
             PolygraphResult::LimitReached { choices } => Err(Failure::Undecided(format!(
                 "the search for an order of the appends that were never read was given up after {choices} choices; a last \
@@ -283,10 +267,8 @@ fn unknown_reason(recorded: &RecordedLists, versions: &ListVersions) -> Option<S
             second
         ));
     }
-    if !(0..table.len() as u32).any(|txn| table.has_result(txn)) {
-        return Some(hints::too_little(
-            "vacuous: no transaction that is known to have committed read anything",
-        ));
+    if let Some(why) = table.vacuity() {
+        return Some(why);
     }
     let divergent = recorded.lists.divergent_reads().first()?;
     Some(format!(

@@ -3,8 +3,7 @@
 use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
 use crate::transactions::phenomenon::Order;
-use crate::transactions::search::saturate::ExecutionKind;
-use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
+use crate::transactions::search::snapshots::ObjectState;
 use crate::transactions::serial_replay;
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
 
@@ -19,18 +18,6 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
         }
         ListReadResult::of(mop.arg) == ListReadResult::Length(lists.lengths[mop.key() as usize] as u32)
     })
-}
-
-/// Returns whether an execution with snapshots, given by its beginnings and commits, explains every read and
-/// respects the order `respects`.
-pub(crate) fn explains_snapshots(recorded: &RecordedLists, steps: &[ExecutionStep], respects: Order) -> bool {
-    snapshots::explains(
-        &recorded.table,
-        steps,
-        (ExecutionKind::Snapshots, respects),
-        ListLengths::new(recorded),
-    )
-    .is_ok()
 }
 
 /// The contents of all lists while an execution is verified. Only their lengths are stored: each list

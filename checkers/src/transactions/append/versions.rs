@@ -11,9 +11,10 @@
 use super::recorded::RecordedLists;
 use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE};
 use crate::transactions::phenomenon::Phenomenon;
+use crate::transactions::rows::Rows;
 use crate::transactions::txn_table::TxnOutcome;
 use history::Value;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 /// A list to which one value was appended twice.
 #[derive(Debug)]
@@ -44,10 +45,8 @@ pub(crate) struct ListVersions {
     /// The lists that cannot be checked, because one value was appended twice.
     pub ambiguous: Vec<AmbiguousList>,
     is_ambiguous: Vec<bool>,
-    /// The transactions of list `k` are `unseen[unseen_base[k]..unseen_base[k + 1]]`.
-    unseen_base: Vec<u32>,
-    /// By key, the transactions with appends that were never read, each once, ascending.
-    unseen: Vec<u32>,
+    /// For each list, the transactions with appends that were never read, each once, ascending.
+    unseen: Rows,
     /// The number of committed appends that no read returned.
     pub unseen_appends: usize,
 }
@@ -57,7 +56,8 @@ impl ListVersions {
     pub fn of(recorded: &RecordedLists, direct: &mut DirectAnomalies) -> ListVersions {
         let table = &recorded.table;
         let keys = recorded.table.keys();
-        let (starts, by_key) = grouped(recorded);
+        let writes = table.all_mops().iter().filter(|mop| mop.is_write());
+        let appends_by_key = Rows::of(keys, writes.map(|mop| (mop.key(), mop.arg)));
         let mut base = Vec::with_capacity(keys + 1);
         base.push(0);
         for key in 0..keys as u32 {
@@ -72,23 +72,16 @@ impl ListVersions {
             committed: (0..table.len() as u32).map(|txn| table.outcome_of(txn) == TxnOutcome::Ok).collect(),
             ambiguous: Vec::new(),
             is_ambiguous: vec![false; keys],
-            unseen_base: Vec::new(),
-            unseen: Vec::new(),
+            unseen: Rows::default(),
             unseen_appends: 0,
         };
 
-        let mut divergent: Vec<u32> = (0..recorded.lists.divergent_reads().len() as u32).collect();
-        divergent.sort_by_key(|divergent| recorded.lists.divergent_reads()[*divergent as usize].key);
+        let divergent_keys = recorded.lists.divergent_reads().iter().map(|read| read.key);
+        let divergent_by_key = Rows::of(keys, divergent_keys.zip(0..));
         let mut lookup = Lookup::default();
-        let mut divergent = divergent.as_slice();
         for key in 0..keys as u32 {
-            let appends = &by_key[starts[key as usize] as usize..starts[key as usize + 1] as usize];
-            let divergent_count = divergent
-                .iter()
-                .take_while(|divergent| recorded.lists.divergent_reads()[**divergent as usize].key == key)
-                .count();
-            let (divergent_of_key, rest) = divergent.split_at(divergent_count);
-            divergent = rest;
+            let appends = appends_by_key.row(key);
+            let divergent_of_key = divergent_by_key.row(key);
             for pair in appends.windows(2) {
                 let same =
                     recorded.txn_of_append[pair[0] as usize] == recorded.txn_of_append[pair[1] as usize];
@@ -110,7 +103,7 @@ impl ListVersions {
                 }
             }
         }
-        versions.find_unseen(recorded, &starts, &by_key);
+        versions.find_unseen(recorded, &appends_by_key, &divergent_by_key);
         versions
     }
 
@@ -241,26 +234,24 @@ impl ListVersions {
 
     /// Finds the committed transactions with appends that were never read. Such appends come after all
     /// others.
-    fn find_unseen(&mut self, recorded: &RecordedLists, starts: &[u32], by_key: &[u32]) {
-        self.unseen_base.push(0);
-        let divergent_keys: FxHashSet<u32> =
-            recorded.lists.divergent_reads().iter().map(|divergent| divergent.key).collect();
-        for key in 0..recorded.table.keys() {
+    fn find_unseen(&mut self, recorded: &RecordedLists, appends_by_key: &Rows, divergent_by_key: &Rows) {
+        let keys = recorded.table.keys();
+        let mut writers = Vec::new();
+        for key in 0..keys as u32 {
             // If a list was read in two orders, it is not known which appends were never read.
-            if !self.is_ambiguous[key] && !divergent_keys.contains(&(key as u32)) {
-                for append in &by_key[starts[key] as usize..starts[key + 1] as usize] {
-                    let txn = recorded.txn_of_append[*append as usize];
-                    let begin = self.unseen_base[key] as usize;
-                    if self.position[*append as usize] == NONE && self.committed[txn as usize] {
-                        self.unseen_appends += 1;
-                        if self.unseen.len() == begin || self.unseen.last() != Some(&txn) {
-                            self.unseen.push(txn);
-                        }
-                    }
+            if self.is_ambiguous(key) || !divergent_by_key.row(key).is_empty() {
+                continue;
+            }
+            for append in appends_by_key.row(key) {
+                let txn = recorded.txn_of_append[*append as usize];
+                if self.position[*append as usize] == NONE && self.committed[txn as usize] {
+                    writers.push((key, txn));
                 }
             }
-            self.unseen_base.push(self.unseen.len() as u32);
         }
+        self.unseen_appends = writers.len();
+        writers.dedup();
+        self.unseen = Rows::of(keys, writers.iter().copied());
     }
 
     /// Returns whether a list cannot be checked, because one value was appended to it twice.
@@ -309,29 +300,8 @@ impl ListVersions {
     /// Returns the committed transactions with appends to this list that no read returned. The result is
     /// empty if the list is ambiguous, or if two reads contradict each other about its order.
     pub fn unseen(&self, key: u32) -> &[u32] {
-        &self.unseen[self.unseen_base[key as usize] as usize..self.unseen_base[key as usize + 1] as usize]
+        self.unseen.row(key)
     }
-}
-
-/// Returns where the appends of each key begin, and all appends by key, in the order of their invocations.
-fn grouped(recorded: &RecordedLists) -> (Vec<u32>, Vec<u32>) {
-    // This is the same counting sort as in `Graph::new`.
-    let mut starts = vec![0u32; recorded.table.keys() + 2];
-    let appends = recorded.table.all_mops().iter().filter(|mop| mop.is_write());
-    for mop in appends.clone() {
-        starts[mop.key() as usize + 2] += 1;
-    }
-    for i in 2..starts.len() {
-        starts[i] += starts[i - 1];
-    }
-    let mut by_key = vec![0; recorded.values.len()];
-    for mop in appends {
-        let place = &mut starts[mop.key() as usize + 1];
-        by_key[*place as usize] = mop.arg;
-        *place += 1;
-    }
-    starts.pop();
-    (starts, by_key)
 }
 
 /// Finds the append of a value, for one key at a time.
@@ -386,6 +356,6 @@ impl Lookup {
         } else {
             *self.dense.get(value.0.abs_diff(self.least) as usize)?
         };
-        if append == NONE { None } else { Some(append) }
+        (append != NONE).then_some(append)
     }
 }

@@ -12,6 +12,8 @@
 use super::cycles::{CycleFinding, mask};
 use super::{Components, CyclicPart, Edge, kind};
 use crate::transactions::phenomenon::{Class, Order};
+use crate::transactions::rows::Rows;
+use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 
 /// The most edges that one search for a shorter cycle may follow, once there is one.
@@ -20,6 +22,49 @@ const STEPS: usize = 1_000_000;
 /// A cycle of dependent transactions: the number of each, with the [`kind`] of the edge to the next one. The
 /// last edge leads to the first transaction.
 pub(crate) type Cycle = Vec<(u32, u32)>;
+
+/// Returns the source, the target and the [`kind`] of each edge of a cycle.
+pub(crate) fn edges_of(cycle: &Cycle) -> impl Iterator<Item = (u32, u32, u32)> + '_ {
+    let following = cycle.iter().cycle().skip(1);
+    cycle.iter().zip(following).map(|(&(from, kind), &(to, _))| (from, to, kind))
+}
+
+/// Returns the shortest cycle that begins with an edge of `first_kind` from the vertex `from` to the node
+/// `start`. `out` returns the successors of a node with the kinds of their edges, and `closes` whether a path
+/// that has reached a node is back at `from`.
+pub(crate) fn shortest_cycle<I: Iterator<Item = (u32, u32)>>(
+    from: u32,
+    first_kind: u32,
+    start: u32,
+    out: impl Fn(u32) -> I,
+    closes: impl Fn(u32) -> bool,
+) -> Option<Cycle> {
+    // For each node found, the previous node on its path and the kind of the edge between them.
+    let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
+    let mut queue = VecDeque::from([start]);
+    let mut at = loop {
+        let at = queue.pop_front()?;
+        if closes(at) {
+            break at;
+        }
+        for (next, kind) in out(at) {
+            if next != start && !before.contains_key(&next) {
+                before.insert(next, (at, kind));
+                queue.push_back(next);
+            }
+        }
+    };
+
+    let mut cycle = Vec::new();
+    while let Some(&(previous, kind)) = before.get(&at) {
+        cycle.push((previous / 2, kind));
+        at = previous;
+    }
+    cycle.push((from, first_kind));
+    cycle.reverse();
+    cycle.retain(|(_, kind)| *kind != kind::CONTINUATION);
+    Some(cycle)
+}
 
 /// How a search reached a node. Node `2v + 1` is the vertex `v` reached by an `rw` edge that no other may
 /// follow, and node `2v` is `v` reached in any other way.
@@ -45,10 +90,8 @@ struct CachedComponents {
 /// Finds short cycles of transactions in a dependency graph.
 pub(crate) struct CycleFinder<'t> {
     cyclic: &'t CyclicPart,
-    /// The vertices of component `c` are `members[starts[c]..starts[c + 1]]`.
-    starts: Vec<u32>,
     /// The vertices of each component, ascending.
-    members: Vec<u32>,
+    members: Rows,
     /// The last visit of each node.
     reached: Vec<Visit>,
     /// The number of the current search, from 1.
@@ -59,23 +102,9 @@ pub(crate) struct CycleFinder<'t> {
 impl<'t> CycleFinder<'t> {
     /// Prepares the search in the part of a dependency graph that lies on cycles.
     pub fn new(cyclic: &'t CyclicPart) -> CycleFinder<'t> {
-        // Sort the vertices by component, with the same counting sort as in `Graph::new`.
-        let mut starts = vec![0; cyclic.components + 2];
-        for component in &cyclic.component {
-            starts[*component as usize + 2] += 1;
-        }
-        for component in 2..starts.len() {
-            starts[component] += starts[component - 1];
-        }
-        let mut members = vec![0; cyclic.component.len()];
-        for (vertex, component) in cyclic.component.iter().enumerate() {
-            let place = &mut starts[*component as usize + 1];
-            members[*place as usize] = vertex as u32;
-            *place += 1;
-        }
-        starts.pop();
+        let members = Rows::of(cyclic.components, cyclic.component.iter().copied().zip(0..));
         let reached = vec![Visit::default(); 2 * cyclic.graph.len()];
-        CycleFinder { cyclic, starts, members, reached, search: 0, cache: None }
+        CycleFinder { cyclic, members, reached, search: 0, cache: None }
     }
 
     /// Returns the shortest cycle of this finding's class, or a short one if its component is large. Returns
@@ -154,9 +183,8 @@ impl<'t> CycleFinder<'t> {
         }
         let Some(CachedComponents { components, .. }) = &self.cache else { return Vec::new() };
 
-        let component = finding.component as usize;
         let mut candidates = Vec::new();
-        for &from in &self.members[self.starts[component] as usize..self.starts[component + 1] as usize] {
+        for &from in self.members.row(finding.component) {
             for (to, _) in graph.out(from).filter(|(_, kind)| *kind == wanted) {
                 let edge = Edge::new(from, to, wanted);
                 if is_inside_component(components, edge, doubled) {

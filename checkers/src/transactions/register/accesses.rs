@@ -13,7 +13,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVers
         (0..recorded.versions.len() as u32).filter(|one| versions.counts(*one)).collect();
     by_key.sort_by_key(|version| recorded.key_of(*version));
     let writers = by_key.iter().map(|version| versions.writer[*version as usize]).collect();
-    let base: Vec<u32> = (0..=table.keys() as u32)
+    let first_version: Vec<u32> = (0..=table.keys() as u32)
         .map(|key| by_key.partition_point(|version| recorded.key_of(*version) < key) as u32)
         .collect();
 
@@ -49,6 +49,16 @@ pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVers
     }
 
     let committed = &versions.committed;
-    let unordered = base[..table.keys()].to_vec();
-    Accesses { table, committed, are_lists: false, all, starts, writers, base, unordered, certain }
+    let first_unordered = first_version[..table.keys()].to_vec();
+    Accesses {
+        table,
+        committed,
+        are_lists: false,
+        all,
+        starts,
+        writers,
+        first_version,
+        first_unordered,
+        certain,
+    }
 }

@@ -8,13 +8,13 @@
 
 use super::recorded::RecordedRegisters;
 use super::versions::RegisterVersions;
-use super::weak::{ForcedOrder, reason};
+use super::weak::ForcedOrder;
 use crate::explanation::{hints, phrase};
 use crate::transactions::direct_anomalies::{DirectAnomaly, NONE};
 use crate::transactions::explainer::{
-    Explainer, NamedTxn, direct_anomaly, events, lines, link, name_among, names, rules_out, txn,
+    Explainer, NamedTxn, anomaly, direct_anomaly, disagreement, link, name_among, names,
 };
-use crate::transactions::graph::cycle_finder::Cycle;
+use crate::transactions::graph::cycle_finder::{Cycle, edges_of};
 use crate::transactions::graph::kind;
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, TxnTable, UNREAD};
@@ -116,9 +116,9 @@ impl RegisterExplainer<'_> {
         })
     }
 
-    /// Returns `anomalies`, some with an additional hint to use `--initial`: those with a read that returned
-    /// a value which no write explains, and that began before any write of the register had completed.
-    pub fn hinted(&self, mut anomalies: Vec<Anomaly>) -> Vec<Anomaly> {
+    /// Adds a hint to use `--initial` to the `anomalies` with a read that returned a value which no write
+    /// explains, and that began before any write of the register had completed.
+    pub fn add_hints(&self, anomalies: &mut [Anomaly]) {
         let table = &self.recorded.table;
         let ok = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
         // For each register, find the event at which the first successful write of it completed.
@@ -145,13 +145,12 @@ impl RegisterExplainer<'_> {
             }
         }
 
-        for anomaly in &mut anomalies {
+        for anomaly in anomalies {
             let mut read = anomaly.events.iter().filter_map(|event| unexplained.get(event)).flatten();
             if let Some((_, value)) = read.find(|(key, _)| anomaly.key.is_none_or(|of| of == *key)) {
                 anomaly.story += &hints::initial(*value);
             }
         }
-        anomalies
     }
 
     /// Explains an anomaly that is visible without a cycle, and returns it as the report contains it.
@@ -161,42 +160,21 @@ impl RegisterExplainer<'_> {
         let [first, second] = anomaly.txns;
         let [one, other] = names(table, [first, second]);
         let arg = table.all_mops().get(anomaly.at as usize).map_or(NONE, |mop| mop.arg);
+        let value = self.value(arg);
         let what = match anomaly.what {
-            Phenomenon::GarbageRead => {
-                format!("{one} read {} of {key}, which was never written.", self.value(arg))
-            }
-            Phenomenon::AbortedRead => {
-                format!(
-                    "{one} read {} of {key}, which only {other} wrote. But {other} failed, and what failed must never be seen.",
-                    self.value(arg)
-                )
-            }
-            Phenomenon::IntermediateRead => format!(
-                "{one} read {} of {key}, which {other} left for a moment only: {other} went on to write it again.",
-                self.value(arg)
+            Phenomenon::GarbageRead => format!("{one} read {value} of {key}, which was never written."),
+            Phenomenon::AbortedRead => format!(
+                "{one} read {value} of {key}, which only {other} wrote. But {other} failed, and what failed must never be seen."
             ),
-            Phenomenon::FutureRead => {
-                format!("{one} read {} of {key}, which it only wrote later.", self.value(arg))
-            }
+            Phenomenon::IntermediateRead => format!(
+                "{one} read {value} of {key}, which {other} left for a moment only: {other} went on to write it again."
+            ),
+            Phenomenon::FutureRead => format!("{one} read {value} of {key}, which it only wrote later."),
             Phenomenon::LostUpdate => format!(
                 "Both read {} of {key} and then wrote it. The second of them should have read the other's write.",
                 self.value(anomaly.at)
             ),
-            _ => {
-                let at = anomaly.at as usize - table.span(first).start;
-                let mops = table.mops(first);
-                let mop = self.describe_mop(first, at);
-                match (0..at).rev().find(|before| mops[*before].key() == mops[at].key()) {
-                    Some(before) => format!(
-                        "{one}'s part {} ({mop}) disagrees with its part {} ({}): a transaction sees its own writes, and \
-                         no changes by others in between.",
-                        at + 1,
-                        before + 1,
-                        self.describe_mop(first, before)
-                    ),
-                    None => format!("{one}'s part {} ({mop}) disagrees with what it did before.", at + 1),
-                }
-            }
+            _ => disagreement(self, first, anomaly.at, "writes"),
         };
         direct_anomaly(self, key, anomaly.what, &what, [first, second])
     }
@@ -207,9 +185,9 @@ impl RegisterExplainer<'_> {
         let table = &self.recorded.table;
         let beginning = table.len() as u32;
         let mut steps = Vec::new();
-        for (place, &(from, kind)) in cycle.iter().enumerate() {
-            let (to, _) = cycle[(place + 1) % cycle.len()];
-            let forced = if kind == kind::RW { reason(forced, from, to) } else { None };
+        for (from, to, kind) in edges_of(cycle) {
+            let mut reasons = forced.iter().filter(|order| order.first == from && order.second == to);
+            let forced = if kind == kind::RW { reasons.next().copied() } else { None };
             let path = forced.map_or_else(Vec::new, |forced| self.causal_path(from, forced.reader));
             steps.push(CommitStep { from, to, kind, forced, path });
         }
@@ -267,12 +245,8 @@ impl RegisterExplainer<'_> {
         if cycle.iter().all(|(txn, _)| *txn != beginning) {
             explanation.push("So each would have committed before itself.".to_owned());
         }
-        explanation.push(rules_out(what));
         let key = steps.iter().find_map(|step| step.forced).map(|forced| table.key(forced.key));
-        let named =
-            txns.iter().map(|number| format!("{} is {}.", self.name(&txns, *number), txn(self, *number)));
-        let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));
-        Anomaly { circles: vec![links], ..anomaly }
+        Anomaly { circles: vec![links], ..anomaly(self, what, key, explanation, &txns) }
     }
 
     /// Returns the name of a vertex of a cycle of commits. `txns` are the sorted transactions of the
@@ -317,15 +291,12 @@ impl RegisterExplainer<'_> {
         for pair in path.windows(2) {
             let one = self.name(txns, pair[0]);
             let other = self.name(txns, pair[1]);
-            steps.push(
-                match self.read_from(
-                    NamedTxn { number: pair[0], name: &one },
-                    NamedTxn { number: pair[1], name: &other },
-                ) {
-                    Some((_, why)) => why,
-                    None => format!("{other} came after {one} in the same session"),
-                },
-            );
+            let from = NamedTxn { number: pair[0], name: &one };
+            let to = NamedTxn { number: pair[1], name: &other };
+            steps.push(match self.read_from(from, to) {
+                Some((_, why)) => why,
+                None => format!("{other} came after {one} in the same session"),
+            });
         }
         steps.join(", and ")
     }

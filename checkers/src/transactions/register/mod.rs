@@ -33,7 +33,7 @@ mod versions;
 mod weak;
 
 use super::Isolation;
-use super::cycle_analysis::CycleAnalysis;
+use super::cycle_analysis::{CycleAnalysis, is_committed};
 use super::direct_anomalies::{DirectAnomalies, NONE};
 use super::graph::fan_out::FanOut;
 use super::graph::order;
@@ -45,10 +45,10 @@ use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup
 use super::search::saturate::ExecutionKind;
 use super::search::version_index::VersionIndex;
 use super::timestamp_check::TimestampCheck;
-use super::txn_report::{ReportBuilder, checker_bug_message};
+use super::txn_report::{ReportBuilder, checker_bug, verified};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
 use super::{explainer, own_writes, visibility, weaker_level};
-use crate::explanation::hints;
+use crate::explanation::phrase;
 use crate::{Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
 use history::History;
@@ -116,40 +116,28 @@ impl TxnChecker for RwRegister {
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
 
         // If none of these is forbidden, the reported timestamps or a search must decide.
-        let mut anomalies = Vec::new();
-        let decided = if report_builder.is_violated() {
-            let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
-            let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(self.expect));
-            let cycles = cycles.map(|(what, cycle)| explainer::cycle(&explainer, *what, cycle));
-            anomalies.extend(direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles));
-            Ok(())
-        } else if let Some(unknown_reason) = unknown_reason(recorded) {
-            Err(Failure::Undecided(unknown_reason))
+        let mut report = if report_builder.is_violated() {
+            report_builder.report_violations(&explainer, &direct, &analysis, |anomaly| {
+                explainer.explain_direct(anomaly)
+            })
+        } else if let Some(why) = recorded.table.vacuity() {
+            report_builder.conclude(Err(Failure::Undecided(why)))
         } else if let Some(version) = versions.ambiguous.first() {
-            self.search_with_repeated_value(&explainer, *version, budget)
+            report_builder.conclude(self.search_with_repeated_value(&explainer, *version, budget))
+        } else if stamps.is_proof() {
+            report_builder.conclude(Ok(()))
         } else {
             drop(analysis);
-            if stamps.is_proof() { Ok(()) } else { self.search(&explainer, &known, budget) }
+            report_builder.conclude(self.search(&explainer, &known, budget))
         };
-        match decided {
-            Ok(()) => {}
-            Err(Failure::Undecided(why)) => {
-                return stamps.measure(report_builder.report(Vec::new(), Some(why)));
-            }
-            Err(Failure::Violated(what, found)) => {
-                report_builder.found.insert(what, found.len());
-                anomalies = found;
-            }
-        }
 
         if !report_builder.is_violated() {
-            return stamps.measure(report_builder.report(Vec::new(), None));
+            return stamps.measure(report);
         }
         // If the initial value of the registers was not given and seems to be missing, hints say so.
         if recorded.initial.is_none() {
-            anomalies = explainer.hinted(anomalies);
+            explainer.add_hints(&mut report.anomalies);
         }
-        let mut report = report_builder.report(anomalies, None);
         if versions.ambiguous.is_empty() {
             report =
                 weaker_level::add_to(report, self.expect, &report_builder.found, budget, |expect, budget| {
@@ -188,7 +176,7 @@ impl RwRegister {
             decided => return decided,
         };
         let (key, value) = explainer.recorded.versions[version as usize];
-        let value = value.map_or_else(|| "nil".to_owned(), |value| value.to_string());
+        let value = phrase::value(value);
         Err(Failure::Undecided(format!(
             "{value} was written to {} more than once, or is its initial value: {why}; write every value once at most to \
              each register",
@@ -210,28 +198,20 @@ impl RwRegister {
             own_writes::check(explainer, |read, write| read.arg == write.arg)?;
         }
 
-        let recorded = explainer.recorded;
-        let versions = explainer.versions;
-        match self.expect {
-            Isolation::MonotonicAtomicView => {
-                RwRegister::explain_weak(explainer, weak::check_atomic_view(recorded, versions), budget)
-            }
-            Isolation::RcAtomicVisibility => {
-                RwRegister::check_weak(explainer, Phenomenon::NonMonotonicRead, budget)
-            }
-            Isolation::ReadAtomic => RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget),
-            Isolation::Causal => RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget),
-            // A violation is reported as that of the weakest model that is violated.
-            Isolation::UpdateAtomic => {
-                RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget)?;
-                self.find_version_order(explainer, known, budget)
-            }
-            Isolation::PrefixConsistency => {
-                RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget)?;
-                self.find_version_order(explainer, known, budget)
-            }
-            _ => self.find_version_order(explainer, known, budget),
+        // The checks in polynomial time come first, so that a violation is reported as that of the weakest
+        // model that is violated. They decide all these models but two.
+        let until = match self.expect {
+            Isolation::MonotonicAtomicView => Phenomenon::VanishedTransaction,
+            Isolation::RcAtomicVisibility => Phenomenon::NonMonotonicRead,
+            Isolation::ReadAtomic | Isolation::UpdateAtomic => Phenomenon::FracturedRead,
+            Isolation::Causal | Isolation::PrefixConsistency => Phenomenon::CausalityViolation,
+            _ => return self.find_version_order(explainer, known, budget),
+        };
+        RwRegister::check_weak(explainer, until, budget)?;
+        if matches!(self.expect, Isolation::UpdateAtomic | Isolation::PrefixConsistency) {
+            self.find_version_order(explainer, known, budget)?;
         }
+        Ok(())
     }
 
     /// Runs the checks that take polynomial time, from the weakest to the one that finds `until`.
@@ -240,17 +220,7 @@ impl RwRegister {
         until: Phenomenon,
         budget: &Budget,
     ) -> Result<(), Failure> {
-        let result = weak::check_recorded(explainer.recorded, explainer.versions, until, budget);
-        RwRegister::explain_weak(explainer, result, budget)
-    }
-
-    /// Explains the result of one of the checks that take polynomial time.
-    fn explain_weak(
-        explainer: &RegisterExplainer<'_>,
-        result: WeakResult,
-        budget: &Budget,
-    ) -> Result<(), Failure> {
-        match result {
+        match weak::check_recorded(explainer.recorded, explainer.versions, until, budget) {
             WeakResult::Valid => Ok(()),
             WeakResult::Invalid(what, cycles, forced) => {
                 let anomalies =
@@ -300,26 +270,26 @@ impl RwRegister {
                 version.guessed_time = u64::from(places[version.writer as usize]);
             }
         }
-        let polygraph = Polygraph::new(known.vertices as usize, &known.edges, &groups, execution, respects);
+        let vertices = known.vertices as usize;
+        let polygraph =
+            Polygraph { vertices, edges: &known.edges, groups: &groups, execution, order: respects };
         match polygraph.solve(budget) {
             PolygraphResult::Serial(mut order) => {
-                order.retain(|vertex| is_committed_txn(recorded, versions, *vertex));
-                let explains = replay::explains(recorded, &order, respects);
-                if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
+                order.retain(|vertex| is_committed(&versions.committed, *vertex));
+                verified(replay::explains(recorded, &order, respects))
             }
             PolygraphResult::Snapshots(mut steps) => {
-                steps.retain(|step| is_committed_txn(recorded, versions, step.txn()));
-                let explains = replay::explains_snapshots(recorded, &steps, (execution, respects));
-                if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
+                steps.retain(|step| is_committed(&versions.committed, step.txn()));
+                verified(replay::explains_snapshots(recorded, &steps, (execution, respects)))
             }
-            PolygraphResult::CheckerBug => Err(Failure::Undecided(checker_bug_message())),
+            PolygraphResult::CheckerBug => Err(checker_bug()),
             PolygraphResult::NoVersionOrder(cycles) => {
                 let what = match execution {
                     ExecutionKind::Serial => Phenomenon::NoOrder(respects),
                     ExecutionKind::Snapshots => Phenomenon::NoSnapshots(respects),
                     ExecutionKind::Prefixes => Phenomenon::NoPrefixes,
                 };
-                Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles)]))
+                Err(Failure::Violated(what, vec![explainer::no_version_order(explainer, what, &cycles, &[])]))
             }
             PolygraphResult::LimitReached { choices } => Err(Failure::Undecided(format!(
                 "the search for an order of the versions was abandoned after {choices} choices between two versions; a \
@@ -327,11 +297,6 @@ impl RwRegister {
             ))),
         }
     }
-}
-
-/// Returns whether a vertex of the graph is a transaction that took effect, and not an auxiliary vertex.
-fn is_committed_txn(recorded: &RecordedRegisters, versions: &RegisterVersions, vertex: u32) -> bool {
-    (vertex as usize) < recorded.table.len() && versions.committed[vertex as usize]
 }
 
 /// Whether an execution with snapshots explains a history of registers.
@@ -354,16 +319,6 @@ pub(super) fn runs(history: &History, respects: Order) -> bool {
     serial_order::order(&recorded, &versions, &index, respects, &Budget::default()).is_some()
 }
 
-/// Returns why the verdict must be unknown, although no forbidden anomaly was found.
-fn unknown_reason(recorded: &RecordedRegisters) -> Option<String> {
-    let table = &recorded.table;
-    let is_vacuous = !(0..table.len() as u32).any(|txn| table.has_result(txn));
-    if !is_vacuous {
-        return None;
-    }
-    Some(hints::too_little("vacuous: no transaction that is known to have committed read anything"))
-}
-
 /// The dependencies that hold under read committed and every stronger model.
 struct KnownDependencies {
     edges: Vec<Edge>,
@@ -378,15 +333,10 @@ impl KnownDependencies {
         // `later` pairs each version with the transactions that are known to have replaced it: the writers
         // that had read it, or all writers of the register for the initial version.
         let mut later: Vec<(u32, u32)> = Vec::new();
-        let mut first = vec![NONE; table.keys()];
+        let initial = versions.initial_versions(recorded);
         for (version, (key, _)) in recorded.versions.iter().enumerate() {
-            if versions.is_initial[version] {
-                first[*key as usize] = version as u32;
-            }
-        }
-        for (version, (key, _)) in recorded.versions.iter().enumerate() {
-            if versions.counts(version as u32) && first[*key as usize] != NONE {
-                later.push((first[*key as usize], versions.writer[version]));
+            if versions.counts(version as u32) && initial[*key as usize] != NONE {
+                later.push((initial[*key as usize], versions.writer[version]));
             }
         }
         let updates = versions.updates.iter().filter(|update| !versions.is_initial[update.old as usize]);

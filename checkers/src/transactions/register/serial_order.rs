@@ -10,8 +10,9 @@ use super::versions::RegisterVersions;
 use crate::Budget;
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::phenomenon::Order;
-use crate::transactions::search::schedule;
-use crate::transactions::search::version_index::{Rows, VersionIndex};
+use crate::transactions::rows::Rows;
+use crate::transactions::search::schedule::{self, Due};
+use crate::transactions::search::version_index::VersionIndex;
 use crate::transactions::txn_table::TxnTable;
 
 /// Returns a serial order of the transactions that explains every read and respects `respects`, after
@@ -31,13 +32,13 @@ pub(crate) fn order(
     for &attempt in attempts {
         let mut dues = Vec::with_capacity(table.completions().len());
         for &txn in table.completions() {
-            let due = match &places {
+            let deadline = match &places {
                 Some(places) if attempt != Order::Realtime => places[txn as usize],
                 _ => table.completed(txn),
             };
-            dues.push((txn, due));
+            dues.push(Due { txn, deadline });
         }
-        dues.sort_by_key(|(_, due)| *due);
+        dues.sort_by_key(|due| due.deadline);
         if let Some(order) = schedule::order(table, &versions.committed, index, attempt, &dues, budget)
             && replay::explains(recorded, &order, respects)
         {
@@ -60,12 +61,6 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
             }
         }
     }
-    let mut held = vec![NONE; recorded.table.keys()];
-    for (version, (key, _)) in recorded.versions.iter().enumerate() {
-        if versions.is_initial[version] {
-            held[*key as usize] = version as u32;
-        }
-    }
     let writers =
         (0..count).map(|version| if versions.is_initial[version] { NONE } else { versions.writer[version] });
     let left = (0..count as u32).filter(|version| versions.counts(*version));
@@ -75,7 +70,7 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
         final_writes: Rows::of(txns, left.map(|version| (versions.writer[version as usize], version))),
         object: recorded.versions.iter().map(|(key, _)| *key).collect(),
         writer: writers.collect(),
-        initial_versions: held,
+        initial_versions: versions.initial_versions(recorded),
     }
 }
 

@@ -243,6 +243,17 @@ impl RegisterVersions {
         self.is_ambiguous[key as usize]
     }
 
+    /// Returns the initial version of each register, or [`NONE`] if no micro-operation has its value.
+    pub fn initial_versions(&self, recorded: &RecordedRegisters) -> Vec<u32> {
+        let mut initial = vec![NONE; recorded.table.keys()];
+        for (version, (key, _)) in recorded.versions.iter().enumerate() {
+            if self.is_initial[version] {
+                initial[*key as usize] = version as u32;
+            }
+        }
+        initial
+    }
+
     /// Returns whether a version counts when versions are ordered: a committed transaction wrote it, and did
     /// not overwrite it itself.
     pub fn counts(&self, version: u32) -> bool {

@@ -46,25 +46,31 @@ pub(crate) enum WeakResult {
 }
 
 /// Checks read committed, then read atomic, then causal consistency, and returns the first violation. `until`
-/// is the anomaly that the last model to check forbids. In cycles, the number after the last transaction
-/// stands for the initial state, which wrote every register.
+/// is the anomaly that the last model to check forbids. If it is a vanished transaction, only monotonic
+/// atomic view is checked, which is read committed without session order. In cycles, the number after the
+/// last transaction stands for the initial state, which wrote every register.
 pub(crate) fn check_recorded(
     recorded: &RecordedRegisters,
     versions: &RegisterVersions,
     until: Phenomenon,
     budget: &Budget,
 ) -> WeakResult {
-    let facts = Facts::of(recorded, versions);
-    for what in [Phenomenon::NonMonotonicRead, Phenomenon::FracturedRead, Phenomenon::CausalityViolation] {
+    let mut index = AccessIndex::of(recorded, versions);
+    let mut weakest = Phenomenon::NonMonotonicRead;
+    if until == Phenomenon::VanishedTransaction {
+        weakest = until;
+        index.previous.fill(index.initial);
+    }
+    for what in [weakest, Phenomenon::FracturedRead, Phenomenon::CausalityViolation] {
         let forced = match what {
-            Phenomenon::NonMonotonicRead => facts.monotonic(),
-            Phenomenon::FracturedRead => facts.atomic(),
-            _ => match facts.causal(budget) {
+            _ if what == weakest => index.monotonic(),
+            Phenomenon::FracturedRead => index.atomic(),
+            _ => match index.causal(budget) {
                 Some(forced) => forced,
                 None => return WeakResult::TooLarge,
             },
         };
-        let cycles = facts.cycles(&forced);
+        let cycles = index.cycles(&forced);
         if !cycles.is_empty() {
             return WeakResult::Invalid(what, cycles, forced);
         }
@@ -75,90 +81,77 @@ pub(crate) fn check_recorded(
     WeakResult::Valid
 }
 
-/// Checks monotonic atomic view, which is the read committed of Biswas and Enea without session order.
-pub(crate) fn check_atomic_view(recorded: &RecordedRegisters, versions: &RegisterVersions) -> WeakResult {
-    let mut facts = Facts::of(recorded, versions);
-    facts.previous.fill(facts.start);
-    let forced = facts.monotonic();
-    let cycles = facts.cycles(&forced);
-    if cycles.is_empty() {
-        WeakResult::Valid
-    } else {
-        WeakResult::Invalid(Phenomenon::VanishedTransaction, cycles, forced)
-    }
-}
-
-/// The sessions, reads and writes of a history.
-struct Facts<'h> {
+/// The reads and writes of a history, indexed by transaction, session and register.
+struct AccessIndex<'h> {
     recorded: &'h RecordedRegisters,
     versions: &'h RegisterVersions,
     /// The number that stands for the initial state, as a transaction that wrote every register. It is also
     /// the number of real transactions.
-    start: u32,
+    initial: u32,
     /// The reads of each transaction, in its order: register and writer.
     reads: Vec<Vec<(u32, u32)>>,
     /// The previous transaction in the session of each, or the initial state.
     previous: Vec<u32>,
-    /// The place of each transaction in its session.
-    place: Vec<u32>,
+    /// The position of each transaction in its session.
+    position: Vec<u32>,
     /// For each pair of a register and a session, the writers of the register, in the order of the session.
     writers: FxHashMap<(u32, u32), Vec<u32>>,
     /// The sessions in which each register was written.
     sessions: FxHashMap<u32, Vec<u32>>,
 }
 
-impl<'h> Facts<'h> {
-    fn of(recorded: &'h RecordedRegisters, versions: &'h RegisterVersions) -> Facts<'h> {
+impl<'h> AccessIndex<'h> {
+    fn of(recorded: &'h RecordedRegisters, versions: &'h RegisterVersions) -> AccessIndex<'h> {
         let table = &recorded.table;
         let count = table.len();
-        let start = table.len() as u32;
-        let mut facts = Facts {
+        let initial = table.len() as u32;
+        let mut index = AccessIndex {
             recorded,
             versions,
-            start,
+            initial,
             reads: vec![Vec::new(); count],
-            previous: vec![start; count],
-            place: vec![0; count],
+            previous: vec![initial; count],
+            position: vec![0; count],
             writers: FxHashMap::default(),
             sessions: FxHashMap::default(),
         };
         for (version, reader) in &versions.reads {
             let writer = if versions.is_initial[*version as usize] {
-                start
+                initial
             } else {
                 versions.writer[*version as usize]
             };
-            facts.reads[*reader as usize].push((recorded.key_of(*version), writer));
+            index.reads[*reader as usize].push((recorded.key_of(*version), writer));
         }
 
         // The last transaction of each session so far, and the number of its transactions.
-        let mut last = vec![start; table.processes()];
+        let mut last = vec![initial; table.processes()];
         let mut lengths = vec![0; table.processes()];
-        for txn in (0..start).filter(|txn| versions.committed[*txn as usize]) {
+        for txn in (0..initial).filter(|txn| versions.committed[*txn as usize]) {
             let session = table.process(txn);
-            facts.previous[txn as usize] = last[session as usize];
-            facts.place[txn as usize] = lengths[session as usize];
+            index.previous[txn as usize] = last[session as usize];
+            index.position[txn as usize] = lengths[session as usize];
             last[session as usize] = txn;
             lengths[session as usize] += 1;
             for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
-                let writers = facts.writers.entry((mop.key(), session)).or_default();
+                let writers = index.writers.entry((mop.key(), session)).or_default();
                 if writers.is_empty() {
-                    facts.sessions.entry(mop.key()).or_default().push(session);
+                    index.sessions.entry(mop.key()).or_default().push(session);
                 }
                 if writers.last() != Some(&txn) {
                     writers.push(txn);
                 }
             }
         }
-        facts
+        index
     }
 
     fn readers(&self) -> impl Iterator<Item = u32> + '_ {
-        (0..self.start).filter(|txn| !self.reads[*txn as usize].is_empty())
+        (0..self.initial).filter(|txn| !self.reads[*txn as usize].is_empty())
     }
 
     fn writes(&self, txn: u32, key: u32) -> bool {
-        txn == self.start
+        txn == self.initial
             || self.recorded.table.mops(txn).iter().any(|mop| mop.is_write() && mop.key() == key)
     }
 
@@ -215,11 +208,13 @@ impl<'h> Facts<'h> {
         // causal past, which includes the transaction itself.
         let mut clocks = vec![0u32; self.recorded.table.len() * sessions];
         let mut forced = Vec::new();
-        for txn in order.into_iter().filter(|txn| *txn < self.start && self.versions.committed[*txn as usize])
+        for txn in
+            order.into_iter().filter(|txn| *txn < self.initial && self.versions.committed[*txn as usize])
         {
             let row = txn as usize * sessions;
             let sources = self.reads[txn as usize].iter().map(|(_, writer)| *writer);
-            for before in sources.chain([self.previous[txn as usize]]).filter(|before| *before != self.start)
+            for before in
+                sources.chain([self.previous[txn as usize]]).filter(|before| *before != self.initial)
             {
                 for session in 0..sessions {
                     let theirs = clocks[before as usize * sessions + session];
@@ -231,7 +226,7 @@ impl<'h> Facts<'h> {
                 for session in self.sessions.get(key).into_iter().flatten() {
                     let known = clocks[row + *session as usize];
                     let writers = &self.writers[&(*key, *session)];
-                    let count = writers.partition_point(|writer| self.place[*writer as usize] < known);
+                    let count = writers.partition_point(|writer| self.position[*writer as usize] < known);
                     if let Some(first) = count.checked_sub(1).map(|last| writers[last])
                         && first != *second
                     {
@@ -239,7 +234,7 @@ impl<'h> Facts<'h> {
                     }
                 }
             }
-            clocks[row + self.recorded.table.process(txn) as usize] = self.place[txn as usize] + 1;
+            clocks[row + self.recorded.table.process(txn) as usize] = self.position[txn as usize] + 1;
         }
         Some(forced)
     }
@@ -248,16 +243,16 @@ impl<'h> Facts<'h> {
     /// are stored as edges of the kind `RW`.
     fn graph(&self, forced: &[ForcedOrder]) -> Graph {
         let mut edges = Vec::new();
-        for txn in (0..self.start).filter(|txn| self.versions.committed[*txn as usize]) {
+        for txn in (0..self.initial).filter(|txn| self.versions.committed[*txn as usize]) {
             edges.push(Edge::new(self.previous[txn as usize], txn, kind::PROCESS));
-            if self.previous[txn as usize] != self.start {
-                edges.push(Edge::new(self.start, txn, kind::PROCESS));
+            if self.previous[txn as usize] != self.initial {
+                edges.push(Edge::new(self.initial, txn, kind::PROCESS));
             }
-            let read = self.reads[txn as usize].iter().filter(|(_, writer)| *writer != self.start);
+            let read = self.reads[txn as usize].iter().filter(|(_, writer)| *writer != self.initial);
             edges.extend(read.map(|(_, writer)| Edge::new(*writer, txn, kind::WR)));
         }
         edges.extend(forced.iter().map(|forced| Edge::new(forced.first, forced.second, kind::RW)));
-        Graph::new(self.start as usize + 1, &edges)
+        Graph::new(self.initial as usize + 1, &edges)
     }
 
     /// Returns short cycles of that graph, if there are any.
@@ -277,10 +272,4 @@ impl<'h> Facts<'h> {
         }
         cycles
     }
-}
-
-/// Returns the reason in `forced` why `first` must have committed before `second`, or `None` if there is
-/// none.
-pub(crate) fn reason(forced: &[ForcedOrder], first: u32, second: u32) -> Option<ForcedOrder> {
-    forced.iter().copied().find(|one| one.first == first && one.second == second)
 }

@@ -15,8 +15,9 @@ use std::collections::BinaryHeap;
 /// edges as far as they form no cycle, and replaces a version after all its reads as far as possible. Of
 /// several candidates, the one with the least `rank` comes first.
 pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &VersionIndex) -> Vec<u32> {
-    let mut objects =
-        CurrentVersions { index, left: index.reader_counts(), held: index.initial_versions.clone() };
+    let readers_left = (0..index.object.len() as u32).map(|version| index.readers.row(version).len() as u32);
+    let current = index.initial_versions.clone();
+    let mut objects = CurrentVersions { index, readers_left: readers_left.collect(), current };
     let graph = Graph::new(vertices, edges);
     let mut waits = vec![0u32; vertices];
     for edge in edges {
@@ -92,9 +93,9 @@ pub(crate) fn deadlines(vertices: usize, edges: &[Edge], rank: &[u64]) -> Option
 struct CurrentVersions<'n> {
     index: &'n VersionIndex,
     /// The number of transactions that have still to read each version.
-    left: Vec<u32>,
+    readers_left: Vec<u32>,
     /// The version that each object holds.
-    held: Vec<u32>,
+    current: Vec<u32>,
 }
 
 impl CurrentVersions<'_> {
@@ -108,10 +109,10 @@ impl CurrentVersions<'_> {
             return None;
         }
         let reads = self.index.reads.row(txn);
-        let held = self.index.changes(txn).map(|(_, object)| self.held[object as usize]);
-        let mut held = held.filter(|version| *version != NONE);
+        let current = self.index.changes(txn).map(|(_, object)| self.current[object as usize]);
+        let mut current = current.filter(|version| *version != NONE);
         // If the transaction reads the version itself, it does not wait for that read.
-        held.find(|version| self.left[*version as usize] > u32::from(reads.contains(version)))
+        current.find(|version| self.readers_left[*version as usize] > u32::from(reads.contains(version)))
     }
 
     /// Runs a transaction. Returns the versions with at most one reader left.
@@ -121,14 +122,14 @@ impl CurrentVersions<'_> {
         }
         let mut read = Vec::new();
         for version in self.index.reads.row(txn) {
-            let left = &mut self.left[*version as usize];
+            let left = &mut self.readers_left[*version as usize];
             *left -= 1;
             if *left <= 1 {
                 read.push(*version);
             }
         }
         for (version, object) in self.index.changes(txn) {
-            self.held[object as usize] = version;
+            self.current[object as usize] = version;
         }
         read
     }

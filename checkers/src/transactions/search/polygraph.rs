@@ -19,7 +19,7 @@ use super::refutation;
 use super::saturate::{CycleRule, ExecutionKind, ForbiddenCycle, Saturated};
 use super::snapshots::{self, ExecutionStep};
 use crate::Budget;
-use crate::transactions::graph::cycle_finder::{Cycle, CycleFinder};
+use crate::transactions::graph::cycle_finder::{Cycle, CycleFinder, edges_of};
 use crate::transactions::graph::cycles::{CycleFinding, mask};
 use crate::transactions::graph::{Components, CyclicPart, Edge, Graph, kind};
 use crate::transactions::phenomenon::{Class, Order};
@@ -43,6 +43,18 @@ pub(crate) struct VersionGroup {
     pub certain: Vec<(u32, u32)>,
 }
 
+impl VersionGroup {
+    /// Returns the dependencies that follow if the version at the position `earlier` comes before that at
+    /// `later`: the writer of the later version comes after the writer and the readers of the earlier one.
+    pub fn edges(&self, earlier: u32, later: u32) -> impl Iterator<Item = Edge> + '_ {
+        let old = &self.versions[earlier as usize];
+        let new = self.versions[later as usize].writer;
+        let readers = old.readers.iter().filter(move |reader| **reader != new);
+        let readers = readers.map(move |reader| Edge::new(*reader, new, kind::RW));
+        std::iter::once(Edge::new(old.writer, new, kind::WW)).chain(readers)
+    }
+}
+
 /// A version of an object, with its writer, its presumed time and its readers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Version {
@@ -58,12 +70,15 @@ pub(crate) struct Version {
 /// The search for an order of versions that explains a history: the known dependencies, and the pairs of
 /// versions for which an order has to be chosen.
 pub(crate) struct Polygraph<'p> {
-    vertices: usize,
+    /// The number of vertices of the dependency graph.
+    pub vertices: usize,
     /// The known dependencies.
-    edges: &'p [Edge],
-    groups: &'p [VersionGroup],
-    execution: ExecutionKind,
-    order: Order,
+    pub edges: &'p [Edge],
+    /// The versions to be ordered.
+    pub groups: &'p [VersionGroup],
+    /// The expected model requires an execution of this kind that respects `order`.
+    pub execution: ExecutionKind,
+    pub order: Order,
 }
 
 /// The result of the search for an order of versions that explains a history.
@@ -86,20 +101,7 @@ pub(crate) enum PolygraphResult {
     LimitReached { choices: usize },
 }
 
-impl<'p> Polygraph<'p> {
-    /// Prepares the search in a dependency graph with `vertices` vertices and the known `edges`. `groups`
-    /// contains the versions to be ordered. The expected consistency model requires an execution of the kind
-    /// `execution` that respects `order`.
-    pub fn new(
-        vertices: usize,
-        edges: &'p [Edge],
-        groups: &'p [VersionGroup],
-        execution: ExecutionKind,
-        order: Order,
-    ) -> Self {
-        Polygraph { vertices, edges, groups, execution, order }
-    }
-
+impl Polygraph<'_> {
     /// Returns the rule by which the expected model forbids cycles.
     fn cycle_rule(&self) -> CycleRule {
         CycleRule { mask: mask(Class::G2Item, self.order), execution: self.execution }
@@ -140,7 +142,10 @@ impl<'p> Polygraph<'p> {
             let edge_choices = self.edge_choices(orders);
             let mut conflicts = Vec::with_capacity(cycles.len());
             for cycle in cycles {
-                let choices = self.choices(&edge_choices, &cycle);
+                let mut choices: Vec<Choice> =
+                    edges_of(&cycle).filter_map(|edge| edge_choices.get(&edge).copied()).collect();
+                choices.sort_unstable();
+                choices.dedup();
                 conflicts.push(choices.clone());
                 refuted.push(ForbiddenCycle { cycle, choices });
             }
@@ -194,11 +199,7 @@ impl<'p> Polygraph<'p> {
         let mut edges = self.edges.to_vec();
         for (group, order) in self.groups.iter().zip(orders) {
             for pair in order.windows(2) {
-                let one = &group.versions[pair[0] as usize];
-                let next = &group.versions[pair[1] as usize];
-                edges.push(Edge::new(one.writer, next.writer, kind::WW));
-                let readers = one.readers.iter().filter(|reader| **reader != next.writer);
-                edges.extend(readers.map(|reader| Edge::new(*reader, next.writer, kind::RW)));
+                edges.extend(group.edges(pair[0], pair[1]));
             }
         }
         edges
@@ -247,20 +248,6 @@ impl<'p> Polygraph<'p> {
             .map(PolygraphResult::Snapshots)
     }
 
-    /// Returns the choices on which the edges of a cycle depend.
-    fn choices(&self, edge_choices: &EdgeChoices, cycle: &Cycle) -> Vec<Choice> {
-        let mut choices = Vec::new();
-        for (place, &(from, kind)) in cycle.iter().enumerate() {
-            let (to, _) = cycle[(place + 1) % cycle.len()];
-            if let Some(choice) = edge_choices.get(&(from, to, kind)) {
-                choices.push(*choice);
-            }
-        }
-        choices.sort_unstable();
-        choices.dedup();
-        choices
-    }
-
     /// Returns, for each edge that is not known, the pair of versions that must be in order for it.
     fn edge_choices(&self, orders: &[Vec<u32>]) -> EdgeChoices {
         let mut edge_choices = EdgeChoices::default();
@@ -273,10 +260,7 @@ impl<'p> Polygraph<'p> {
                         continue;
                     }
                     let choice = Choice { group: number as u32, earlier: pair[0], later: pair[1] };
-                    let one = &group.versions[pair[0] as usize];
-                    let next = &group.versions[pair[1] as usize];
-                    let readers = one.readers.iter().map(|reader| (*reader, next.writer, kind::RW));
-                    for edge in readers.chain([(one.writer, next.writer, kind::WW)]) {
+                    for edge in group.edges(pair[0], pair[1]).map(Edge::ends) {
                         if known {
                             edge_choices.remove(&edge);
                         } else {

@@ -50,10 +50,7 @@ pub(crate) fn core(
         needed(groups, all, MAX_TRANSITIVE)?.iter().map(|at| all[*at].clone()).collect();
     // There may be many cycles, and the path for one edge of real time can be long, so only the needed cycles
     // are checked.
-    if !core.iter().all(|one| is_forbidden(&edges, groups, rule, one)) {
-        return None;
-    }
-    Some(core)
+    core.iter().all(|one| is_forbidden(&edges, groups, rule, one)).then_some(core)
 }
 
 /// Returns the positions in `all` of cycles whose choices together leave no order of the versions, or `None`
@@ -203,7 +200,6 @@ impl OrderSolver {
 
 /// Returns the versions that certainly come after a version.
 fn later(certain: &DiGraphMap<u32, ()>, version: u32) -> impl Iterator<Item = u32> + '_ {
-    let reached =
-        if certain.contains_node(version) { Some(Dfs::new(certain, version).iter(certain)) } else { None };
+    let reached = certain.contains_node(version).then(|| Dfs::new(certain, version).iter(certain));
     reached.into_iter().flatten().filter(move |other| *other != version)
 }

@@ -15,10 +15,9 @@
 //! for each vertex (see [`CycleRule::next_node`]): `node / 2` is the vertex, and `node & 1` is the *layer*.
 
 use super::polygraph::{Choice, VersionGroup};
-use crate::transactions::graph::cycle_finder::Cycle;
+use crate::transactions::graph::cycle_finder::{Cycle, edges_of, shortest_cycle};
 use crate::transactions::graph::{Edge, Graph, kind};
 use rustc_hash::FxHashMap;
-use std::collections::VecDeque;
 
 /// The most pairs of versions that are examined.
 const MAX_PAIRS: usize = 4_000_000;
@@ -133,11 +132,11 @@ impl<'g> Saturated<'g> {
         let graph = Graph::new(vertices, known);
         // If the known dependencies already contain a cycle, the search will find it.
         let Some(nodes) = reverse_topological_order(&graph, rule) else { return Some(saturated) };
-        // `order` lists the vertices in topological order, and `place` is the position of each in it.
+        // `order` lists the vertices in topological order, and `position` is the position of each in it.
         let order: Vec<u32> = nodes.iter().rev().filter(|node| *node % 2 == 0).map(|node| node / 2).collect();
-        let mut place = vec![0; vertices];
+        let mut position = vec![0; vertices];
         for (vertex, at) in order.iter().zip(0..) {
-            place[*vertex as usize] = at;
+            position[*vertex as usize] = at;
         }
 
         // Shrink the window until its matrix fits. Each window starts half a window after the previous one.
@@ -146,12 +145,12 @@ impl<'g> Saturated<'g> {
             size = WINDOW.min(size / 2);
         }
         let half = if size == vertices { vertices } else { size / 2 }.max(1);
-        let mut open = open_choices(groups, &place, half)?;
+        let mut open = open_choices(groups, &position, half)?;
 
         let mut round = 0;
         let mut added_before_previous = 0;
         for number in 0..open.len() {
-            let window = Window { place: &place, begin: number * half, len: 2 * half };
+            let window = Window { position: &position, begin: number * half, len: 2 * half };
             let mut choices = std::mem::take(&mut open[number]);
             if let Some(next) = open.get_mut(number + 1) {
                 choices.extend(std::mem::take(next));
@@ -178,7 +177,7 @@ impl<'g> Saturated<'g> {
             }
             // The open choices of the second half are tested again in the next window.
             if let Some(next) = open.get_mut(number + 1) {
-                choices.retain(|choice| first_place(groups, &place, *choice) >= window.begin + half);
+                choices.retain(|choice| first_position(groups, &position, *choice) >= window.begin + half);
                 *next = choices;
             }
         }
@@ -217,12 +216,7 @@ impl<'g> Saturated<'g> {
 
     /// Returns the edges that a choice adds.
     fn edges(&self, choice: Choice) -> impl Iterator<Item = Edge> + '_ {
-        let versions = &self.groups[choice.group as usize].versions;
-        let old = &versions[choice.earlier as usize];
-        let new = versions[choice.later as usize].writer;
-        let readers = old.readers.iter().filter(move |reader| **reader != new);
-        let readers = readers.map(move |reader| Edge::new(*reader, new, kind::RW));
-        std::iter::once(Edge::new(old.writer, new, kind::WW)).chain(readers)
+        self.groups[choice.group as usize].edges(choice.earlier, choice.later)
     }
 
     /// Returns the evidence for derived orders of versions: for each in `wanted`, and for each on which it
@@ -268,15 +262,9 @@ impl<'g> Saturated<'g> {
                 else {
                     continue;
                 };
-                let mut choices: Vec<Choice> = Vec::new();
                 // Edge 0 comes from the opposite order itself. The other edges may depend on derived orders.
-                for place in 1..cycle.len() {
-                    let (from, kind) = cycle[place];
-                    let (to, _) = cycle[(place + 1) % cycle.len()];
-                    if let Some(choice) = choice_of_edge.get(&(from, to, kind)) {
-                        choices.push(*choice);
-                    }
-                }
+                let mut choices: Vec<Choice> =
+                    edges_of(&cycle).skip(1).filter_map(|edge| choice_of_edge.get(&edge).copied()).collect();
                 wanted.extend(choices.iter().map(|choice| (*choice, self.derived_orders[choice])));
                 choices.push(opposite);
                 choices.sort_unstable();
@@ -291,56 +279,32 @@ impl<'g> Saturated<'g> {
     fn shortest_cycle(&self, graph: &Graph, edge: Edge) -> Option<Cycle> {
         let (from, to, first) = edge.ends();
         let start = self.rule.next_node(from << 1, (to, first))?;
-        let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
-        let mut queue = VecDeque::from([start]);
-        while let Some(at) = queue.pop_front() {
-            if self.rule.ends(at, from, first) {
-                let mut cycle = Vec::new();
-                let mut at = at;
-                while at != start {
-                    let (previous, kind) = before[&at];
-                    cycle.push((previous / 2, kind));
-                    at = previous;
-                }
-                cycle.push((from, first));
-                cycle.reverse();
-                cycle.retain(|(_, kind)| *kind != kind::CONTINUATION);
-                return Some(cycle);
-            }
-            for (next, kind) in self.rule.out(graph, at) {
-                if next != start && !before.contains_key(&next) {
-                    before.insert(next, (at, kind));
-                    queue.push_back(next);
-                }
-            }
-        }
-        None
+        let rule = self.rule;
+        shortest_cycle(from, first, start, |node| rule.out(graph, node), |node| closes_at(node, from, first))
     }
 }
 
-impl CycleRule {
-    /// Returns whether a path that has reached `node` closes a cycle that began with an edge of this `kind`
-    /// from the vertex `from`. An `rw` edge cannot leave layer 1.
-    fn ends(self, node: u32, from: u32, kind: u32) -> bool {
-        node / 2 == from && (node & 1 == 0 || kind != kind::RW)
-    }
+/// Returns whether a path that has reached `node` closes a cycle that began with an edge of this `kind` from
+/// the vertex `from`. An `rw` edge cannot leave layer 1.
+fn closes_at(node: u32, from: u32, kind: u32) -> bool {
+    node / 2 == from && (node & 1 == 0 || kind != kind::RW)
 }
 
 /// Returns the pairs of versions that fit into one window. The topological order is cut into blocks of `half`
 /// vertices, and the writers of a pair must be in the same block or in neighbouring blocks. The result has a
 /// list for each block, with the pairs whose first writer is in it. Returns `None` if there are too many
 /// pairs.
-fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<Vec<Vec<Choice>>> {
-    let mut open = vec![Vec::new(); place.len().div_ceil(half)];
+fn open_choices(groups: &[VersionGroup], position: &[u32], half: usize) -> Option<Vec<Vec<Choice>>> {
+    let mut open = vec![Vec::new(); position.len().div_ceil(half)];
     let mut count = 0;
     for (number, group) in (0..).zip(groups) {
         let mut versions: Vec<u32> = (0..group.versions.len() as u32).collect();
-        versions.sort_by_key(|at| writer_place(group, place, *at));
+        versions.sort_by_key(|at| writer_position(group, position, *at));
         for (at, one) in versions.iter().enumerate() {
-            let first = writer_place(group, place, *one) / half;
+            let first = writer_position(group, position, *one) / half;
             let near = versions[at + 1..]
                 .iter()
-                .take_while(|other| writer_place(group, place, **other) / half <= first + 1);
+                .take_while(|other| writer_position(group, position, **other) / half <= first + 1);
             let before = open[first].len();
             open[first].extend(near.map(|other| Choice {
                 group: number,
@@ -356,22 +320,22 @@ fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<V
     Some(open)
 }
 
-/// Returns the place of the writer of a version in the topological order.
-fn writer_place(group: &VersionGroup, place: &[u32], version: u32) -> usize {
-    place[group.versions[version as usize].writer as usize] as usize
+/// Returns the position of the writer of a version in the topological order.
+fn writer_position(group: &VersionGroup, position: &[u32], version: u32) -> usize {
+    position[group.versions[version as usize].writer as usize] as usize
 }
 
-/// Returns the place of the first writer of the two versions.
-fn first_place(groups: &[VersionGroup], place: &[u32], choice: Choice) -> usize {
+/// Returns the position of the first writer of the two versions.
+fn first_position(groups: &[VersionGroup], position: &[u32], choice: Choice) -> usize {
     let group = &groups[choice.group as usize];
-    writer_place(group, place, choice.earlier).min(writer_place(group, place, choice.later))
+    writer_position(group, position, choice.earlier).min(writer_position(group, position, choice.later))
 }
 
 /// Some consecutive vertices of a topological order of the known dependencies.
 #[derive(Debug, Clone, Copy)]
 struct Window<'p> {
-    /// The place of each vertex in that order.
-    place: &'p [u32],
+    /// The position of each vertex in that order.
+    position: &'p [u32],
     begin: usize,
     len: usize,
 }
@@ -379,8 +343,8 @@ struct Window<'p> {
 impl Window<'_> {
     /// Returns the number of a vertex in the window, if it is inside.
     fn number(self, vertex: u32) -> Option<u32> {
-        let number = (self.place[vertex as usize] as usize).checked_sub(self.begin)?;
-        if number < self.len { Some(number as u32) } else { None }
+        let number = (self.position[vertex as usize] as usize).checked_sub(self.begin)?;
+        (number < self.len).then_some(number as u32)
     }
 
     /// Returns the number of a node of the doubled graph in the window, if its vertex is inside.
@@ -457,7 +421,7 @@ impl<'p> Reachability<'p> {
     fn closes(&self, edge: Edge, rule: CycleRule) -> bool {
         let (from, to, kind) = edge.ends();
         let Some(start) = rule.next_node(from << 1, (to, kind)) else { return false };
-        (0..2).any(|layer| rule.ends(from << 1 | layer, from, kind) && self.has(start, from << 1 | layer))
+        (0..2).any(|layer| closes_at(from << 1 | layer, from, kind) && self.has(start, from << 1 | layer))
     }
 
     /// Whether an edge adds no new path.
@@ -491,7 +455,7 @@ fn reverse_topological_order(graph: &Graph, rule: CycleRule) -> Option<Vec<u32>>
         }
     }
     order.reverse();
-    if order.len() == nodes as usize { Some(order) } else { None }
+    (order.len() == nodes as usize).then_some(order)
 }
 
 #[cfg(test)]

@@ -14,39 +14,62 @@
 //! writer of an object before another, and a [`Nogood`] is a rule that was learned from a conflict. A nogood
 //! becomes *void* when a choice on which it depends is undone.
 
-use super::version_index::{Rows, VersionIndex};
+use super::version_index::VersionIndex;
 use crate::Budget;
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::phenomenon::Order;
+use crate::transactions::rows::Rows;
 use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
 use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::iter::Peekable;
+use std::ops::{Index, IndexMut};
 
 /// The most transactions that may be undone: this many for each transaction, plus [`EXTRA_UNDONE`].
 const UNDONE_PER_TXN: usize = 8;
 const EXTRA_UNDONE: usize = 10_000;
+
+/// An `ok` transaction, which must be part of the order.
+pub(crate) struct Due {
+    /// The number of the transaction.
+    pub txn: u32,
+    /// The event of its completion, or its position in its session if events are not in the order of time.
+    pub deadline: u32,
+}
+
+/// The number of a transaction in the [`TxnTable`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Txn(u32);
 
 /// Why one transaction waits for another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WaitReason {
     /// The other transaction comes first in real time or in the session, or the waiting one reads from it.
     Known,
-    /// The other transaction has still to read the version with this number, which the waiting one replaces.
-    Reader(u32),
+    /// The other transaction has still to read this version, which the waiting one replaces.
+    Reader { version: u32 },
     /// Both write the same object, and the other transaction must do so first: the version of the waiting one
     /// is still read after the deadline by which the other must have run.
     Outlived,
-    /// Running the waiting transaction before the other one led to a conflict. The number is the index of the
+    /// Running the waiting transaction before the other one led to a conflict. `index` selects the
     /// [`Nogood`] that records this, among those of the waiting transaction.
-    Nogood(usize),
+    Nogood { index: usize },
+}
+
+/// A transaction that cannot run before `other`.
+#[derive(Clone, Copy)]
+struct Wait {
+    txn: Txn,
+    other: Txn,
+    reason: WaitReason,
 }
 
 /// The choice to run a transaction before another one that is to replace one of its versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Choice {
-    writer: u32,
-    replacer: u32,
+    writer: Txn,
+    replacer: Txn,
     moment: Moment,
 }
 
@@ -64,7 +87,7 @@ struct Moment {
 /// in `because`.
 #[derive(Debug, Clone)]
 struct Nogood {
-    other: u32,
+    other: Txn,
     because: Vec<Choice>,
 }
 
@@ -77,40 +100,89 @@ impl Nogood {
 }
 
 /// Returns a serial order of the `committed` transactions that explains every read and respects `respects`,
-/// or `None` if none is found. `dues` contains each `ok` transaction with its deadline, sorted by the
-/// deadline: the event of its completion, or its place in its session if events are not in the order of time.
+/// or `None` if none is found. `dues` contains all `ok` transactions, sorted by their deadlines.
 pub(crate) fn order(
     table: &TxnTable,
     committed: &[bool],
     index: &VersionIndex,
     respects: Order,
-    dues: &[(u32, u32)],
+    dues: &[Due],
     budget: &Budget,
 ) -> Option<Vec<u32>> {
     let mut run = Execution::new(table, index, respects, dues);
-    let mut waiting = (0..table.len() as u32).filter(|txn| committed[*txn as usize]).peekable();
+    let mut upcoming = (0..table.len() as u32).filter(|txn| committed[*txn as usize]).map(Txn).peekable();
     loop {
-        run.ready(&mut waiting);
+        run.admit(&mut upcoming);
         while let Some(Reverse((_, txn))) = run.ready.pop() {
-            if run.has_run(txn) || run.parked_on[txn as usize] != NONE {
+            if run.has_run(txn) || run.txns[txn].parked_on.is_some() {
                 continue;
             }
             match run.waits_for(txn) {
-                Some((other, _)) => run.park(txn, other),
+                Some(wait) => run.park(txn, wait.other),
                 None => {
                     run.run(txn);
-                    run.ready(&mut waiting);
+                    run.admit(&mut upcoming);
                 }
             }
         }
-        if run.due() == NONE {
-            return Some(run.order);
-        }
+        let Some(due) = run.due() else { return Some(run.order.into_iter().map(|txn| txn.0).collect()) };
         let given_up = run.undone > UNDONE_PER_TXN * table.len() + EXTRA_UNDONE || budget.is_over();
-        if given_up || !run.resolve_conflict() {
+        if given_up || !run.resolve_conflict(due) {
             return None;
         }
     }
+}
+
+/// The state of one transaction during the execution.
+#[derive(Clone, Default)]
+struct TxnState {
+    /// The earliest deadline of this transaction and of all that read from it, directly or through other
+    /// transactions. [`NEVER`] if none of these is `ok`.
+    deadline: u32,
+    /// Its index in [`Execution::dues`], if it is `ok`.
+    due_index: Option<u32>,
+    /// The previous `ok` transaction of its session, if sessions are respected.
+    previous: Option<Txn>,
+    /// Its index in [`Execution::order`], if it has run.
+    position: Option<u32>,
+    /// The transaction for which it waits.
+    parked_on: Option<Txn>,
+    /// The head of the linked list of the transactions that are parked on this one.
+    first_waiter: Option<Txn>,
+    /// While it is parked, the next transaction in the same list.
+    next_waiter: Option<Txn>,
+}
+
+impl Index<Txn> for Vec<TxnState> {
+    type Output = TxnState;
+
+    fn index(&self, txn: Txn) -> &TxnState {
+        &self.as_slice()[txn.0 as usize]
+    }
+}
+
+impl IndexMut<Txn> for Vec<TxnState> {
+    fn index_mut(&mut self, txn: Txn) -> &mut TxnState {
+        &mut self.as_mut_slice()[txn.0 as usize]
+    }
+}
+
+/// The state of one version during the execution.
+struct VersionState {
+    /// The event that invoked its last reader.
+    last_read: u32,
+    /// The number of transactions that have still to read it.
+    readers_left: u32,
+    /// The version that it replaced when its writer ran, or [`NONE`].
+    replaced: u32,
+}
+
+/// The state of one object during the execution.
+struct ObjectState {
+    /// Its current version, or [`NONE`] for an initial version that is never read.
+    version: u32,
+    /// The length of a prefix of its [`Execution::writers`] in which all have run.
+    writers_done: usize,
 }
 
 /// The state of the execution: which transactions have run, and for what the others wait.
@@ -118,93 +190,54 @@ struct Execution<'r> {
     table: &'r TxnTable,
     index: &'r VersionIndex,
     respects: Order,
-    dues: &'r [(u32, u32)],
-    /// The deadline of each transaction.
-    deadline: Vec<u32>,
-    /// The place of each transaction in `dues`.
-    due_place: Vec<u32>,
+    dues: &'r [Due],
     /// The length of the longest prefix of `dues` in which all transactions have run.
     dues_done: usize,
-    /// The previous transaction in the session of each, if sessions are respected.
-    previous: Vec<u32>,
     /// For each object, its writers by their deadlines.
     writers: Rows,
-    /// For each object, the length of a prefix of its `writers` in which all have run.
-    replaced: Vec<u32>,
-    /// For each version, the invocation of its last reader.
-    last_read: Vec<u32>,
+    txns: Vec<TxnState>,
+    versions: Vec<VersionState>,
+    objects: Vec<ObjectState>,
     /// The transactions that ran.
-    order: Vec<u32>,
-    /// The place of each transaction in `order`, or [`NONE`].
-    place: Vec<u32>,
-    /// The current version of each object.
-    held: Vec<u32>,
-    /// For each version, the version that its object held before.
-    before: Vec<u32>,
-    /// The number of transactions that have still to read each version.
-    readers_left: Vec<u32>,
-    /// Transactions that may be able to run, by deadline.
-    ready: BinaryHeap<Reverse<(u32, u32)>>,
-    /// The transaction for which each one waits.
-    parked_on: Vec<u32>,
+    order: Vec<Txn>,
+    /// Transactions that may be able to run, each after its deadline, by which the heap is ordered.
+    ready: BinaryHeap<Reverse<(u32, Txn)>>,
     /// The waiting transactions, and some that no longer wait.
-    parked: Vec<u32>,
-    /// For each transaction, the head of the linked list of the transactions that are parked on it.
-    first_waiter: Vec<u32>,
-    /// For each parked transaction, the next one in the same list, or [`NONE`].
-    next_waiter: Vec<u32>,
+    parked: Vec<Txn>,
     /// The nogoods of each transaction.
-    nogoods: FxHashMap<u32, Vec<Nogood>>,
+    nogoods: FxHashMap<Txn, Vec<Nogood>>,
     /// The transactions with nogoods that become void when a choice is undone.
-    voidable: BinaryHeap<(Moment, u32)>,
+    voidable: BinaryHeap<(Moment, Txn)>,
     nogood_count: u32,
     /// The number of transactions that were undone.
     undone: usize,
 }
 
 impl<'r> Execution<'r> {
-    fn new(
-        table: &'r TxnTable,
-        index: &'r VersionIndex,
-        respects: Order,
-        dues: &'r [(u32, u32)],
-    ) -> Execution<'r> {
-        let txns = table.len();
-        let versions = index.object.len();
-        let objects = index.initial_versions.len();
-        let deadline = deadlines(txns, index, dues);
-        let last_read = (0..versions as u32).map(|version| {
-            index.readers.row(version).iter().map(|reader| table.invoked(*reader)).max().unwrap_or(0)
+    fn new(table: &'r TxnTable, index: &'r VersionIndex, respects: Order, dues: &'r [Due]) -> Execution<'r> {
+        let txns = txn_states(table, index, respects, dues);
+        let versions = (0..index.object.len() as u32).map(|version| {
+            let readers = index.readers.row(version);
+            let last_read = readers.iter().map(|reader| table.invoked(*reader)).max().unwrap_or(0);
+            VersionState { last_read, readers_left: readers.len() as u32, replaced: NONE }
         });
-        let mut by_deadline: Vec<u32> = (0..txns as u32).collect();
-        by_deadline.sort_unstable_by_key(|txn| deadline[*txn as usize]);
+        let objects = index.initial_versions.iter().map(|&version| ObjectState { version, writers_done: 0 });
+        let mut by_deadline: Vec<u32> = (0..table.len() as u32).collect();
+        by_deadline.sort_unstable_by_key(|txn| txns[Txn(*txn)].deadline);
         let writes = by_deadline.iter().flat_map(|txn| index.changes(*txn).map(|(_, object)| (object, *txn)));
-        let mut due_place = vec![NONE; txns];
-        for ((txn, _), place) in dues.iter().zip(0..) {
-            due_place[*txn as usize] = place;
-        }
         Execution {
             table,
             index,
             respects,
             dues,
-            due_place,
             dues_done: 0,
-            previous: if respects == Order::Process { previous(table) } else { vec![NONE; txns] },
-            writers: Rows::of(objects, writes),
-            replaced: vec![0; objects],
-            last_read: last_read.collect(),
-            deadline,
-            order: Vec::with_capacity(txns),
-            place: vec![NONE; txns],
-            held: index.initial_versions.clone(),
-            before: vec![NONE; versions],
-            readers_left: index.reader_counts(),
+            writers: Rows::of(index.initial_versions.len(), writes),
+            txns,
+            versions: versions.collect(),
+            objects: objects.collect(),
+            order: Vec::with_capacity(table.len()),
             ready: BinaryHeap::new(),
-            parked_on: vec![NONE; txns],
             parked: Vec::new(),
-            first_waiter: vec![NONE; txns],
-            next_waiter: vec![NONE; txns],
             nogoods: FxHashMap::default(),
             voidable: BinaryHeap::new(),
             nogood_count: 0,
@@ -212,42 +245,42 @@ impl<'r> Execution<'r> {
         }
     }
 
-    fn has_run(&self, txn: u32) -> bool {
-        self.place[txn as usize] != NONE
+    fn has_run(&self, txn: Txn) -> bool {
+        self.txns[txn].position.is_some()
     }
 
-    /// Returns the first transaction of `dues` that has not run, or [`NONE`].
-    fn due(&self) -> u32 {
-        self.dues.get(self.dues_done).map_or(NONE, |(txn, _)| *txn)
+    /// Returns the first transaction of `dues` that has not run.
+    fn due(&self) -> Option<Txn> {
+        self.dues.get(self.dues_done).map(|due| Txn(due.txn))
     }
 
-    /// Returns whether real time forbids `txn` to run yet: the transaction that is due completed before `txn`
-    /// was invoked.
-    fn is_early(&self, txn: u32) -> bool {
-        let due = self.due();
-        self.respects == Order::Realtime && due != NONE && self.table.completed(due) < self.table.invoked(txn)
+    /// Returns the transaction that is due, if real time forbids `txn` to run before it.
+    fn due_before(&self, txn: Txn) -> Option<Txn> {
+        let due = self.due()?;
+        (self.respects == Order::Realtime && self.table.completed(due.0) < self.table.invoked(txn.0))
+            .then_some(due)
     }
 
-    /// Moves transactions from `waiting` to the heap `ready`, up to the first that real time forbids to run.
-    fn ready(&mut self, waiting: &mut std::iter::Peekable<impl Iterator<Item = u32>>) {
-        while let Some(txn) = waiting.next_if(|txn| !self.is_early(*txn)) {
+    /// Moves transactions from `upcoming` to the heap `ready`, up to the first that real time forbids to run.
+    fn admit(&mut self, upcoming: &mut Peekable<impl Iterator<Item = Txn>>) {
+        while let Some(txn) = upcoming.next_if(|txn| self.due_before(*txn).is_none()) {
             self.push(txn);
         }
     }
 
-    fn push(&mut self, txn: u32) {
-        self.ready.push(Reverse((self.deadline[txn as usize], txn)));
+    fn push(&mut self, txn: Txn) {
+        self.ready.push(Reverse((self.txns[txn].deadline, txn)));
     }
 
     /// Makes `txn` wait until `other` has run.
-    fn park(&mut self, txn: u32, other: u32) {
-        self.parked_on[txn as usize] = other;
+    fn park(&mut self, txn: Txn, other: Txn) {
+        self.txns[txn].parked_on = Some(other);
         self.parked.push(txn);
-        self.next_waiter[txn as usize] = std::mem::replace(&mut self.first_waiter[other as usize], txn);
+        self.txns[txn].next_waiter = self.txns[other].first_waiter.replace(txn);
     }
 
     /// Returns whether `other` is not `txn`, and has still to run.
-    fn can_wait_for(&self, txn: u32, other: u32) -> bool {
+    fn can_wait_for(&self, txn: Txn, other: Txn) -> bool {
         other != txn && !self.has_run(other)
     }
 
@@ -256,43 +289,46 @@ impl<'r> Execution<'r> {
         !self.has_run(choice.writer) && self.has_run(choice.replacer)
     }
 
+    /// Returns the writers of an object by their deadlines, without the first ones if these have run.
+    fn remaining_writers(&self, object: u32) -> impl Iterator<Item = Txn> + '_ {
+        let done = self.objects[object as usize].writers_done;
+        self.writers.row(object)[done..].iter().copied().map(Txn)
+    }
+
     /// Returns the transaction for which this one has to wait, and why.
-    fn waits_for(&self, txn: u32) -> Option<(u32, WaitReason)> {
-        if self.is_early(txn) {
-            return Some((self.due(), WaitReason::Known));
+    fn waits_for(&self, txn: Txn) -> Option<Wait> {
+        if let Some(other) = self.due_before(txn) {
+            return Some(Wait { txn, other, reason: WaitReason::Known });
         }
-        let previous = self.previous[txn as usize];
-        if previous != NONE && self.can_wait_for(txn, previous) {
-            return Some((previous, WaitReason::Known));
+        let mut earlier = self.txns[txn].previous.into_iter().chain(self.index.sources(txn.0).map(Txn));
+        if let Some(other) = earlier.find(|other| self.can_wait_for(txn, *other)) {
+            return Some(Wait { txn, other, reason: WaitReason::Known });
         }
-        if let Some(other) = self.index.sources(txn).find(|other| self.can_wait_for(txn, *other)) {
-            return Some((other, WaitReason::Known));
-        }
-        for (at, nogood) in self.nogoods.get(&txn).into_iter().flatten().enumerate() {
+        for (index, nogood) in self.nogoods.get(&txn).into_iter().flatten().enumerate() {
             if self.can_wait_for(txn, nogood.other)
                 && !nogood.because.iter().any(|choice| self.is_reversed(choice))
             {
-                return Some((nogood.other, WaitReason::Nogood(at)));
+                return Some(Wait { txn, other: nogood.other, reason: WaitReason::Nogood { index } });
             }
         }
 
         // A write waits for the readers of the version that it replaces. With real time, it also waits for
         // the writers that must run before the last reader of the new version is invoked.
-        for (version, object) in self.index.changes(txn) {
-            let old = self.held[object as usize];
-            if old != NONE && self.readers_left[old as usize] > 0 {
-                let readers = self.index.readers.row(old).iter().rev();
-                if let Some(reader) = readers.copied().find(|reader| self.can_wait_for(txn, *reader)) {
-                    return Some((reader, WaitReason::Reader(old)));
+        for (version, object) in self.index.changes(txn.0) {
+            let old = self.objects[object as usize].version;
+            if old != NONE && self.versions[old as usize].readers_left > 0 {
+                let mut readers = self.index.readers.row(old).iter().copied().map(Txn);
+                if let Some(other) = readers.rfind(|reader| self.can_wait_for(txn, *reader)) {
+                    return Some(Wait { txn, other, reason: WaitReason::Reader { version: old } });
                 }
             }
-            let last_read = self.last_read[version as usize];
-            if self.respects == Order::Realtime && last_read > self.table.invoked(txn) {
-                let writers = self.writers.row(object)[self.replaced[object as usize] as usize..].iter();
+            let last_read = self.versions[version as usize].last_read;
+            if self.respects == Order::Realtime && last_read > self.table.invoked(txn.0) {
+                let writers = self.remaining_writers(object);
                 let mut earlier_writers =
-                    writers.copied().take_while(|writer| self.deadline[*writer as usize] < last_read);
-                if let Some(writer) = earlier_writers.find(|writer| self.can_wait_for(txn, *writer)) {
-                    return Some((writer, WaitReason::Outlived));
+                    writers.take_while(|writer| self.txns[*writer].deadline < last_read);
+                if let Some(other) = earlier_writers.find(|writer| self.can_wait_for(txn, *writer)) {
+                    return Some(Wait { txn, other, reason: WaitReason::Outlived });
                 }
             }
         }
@@ -300,47 +336,47 @@ impl<'r> Execution<'r> {
     }
 
     /// Appends a transaction to the order, applies its writes, and wakes the transactions that wait for it.
-    fn run(&mut self, txn: u32) {
-        self.place[txn as usize] = self.order.len() as u32;
+    fn run(&mut self, txn: Txn) {
+        self.txns[txn].position = Some(self.order.len() as u32);
         self.order.push(txn);
-        for (version, object) in self.index.changes(txn) {
-            let object = object as usize;
-            self.before[version as usize] = std::mem::replace(&mut self.held[object], version);
-            let writers = self.writers.row(object as u32)[self.replaced[object] as usize..].iter();
-            self.replaced[object] += writers.take_while(|writer| self.has_run(**writer)).count() as u32;
+        for (version, object) in self.index.changes(txn.0) {
+            let done = self.remaining_writers(object).take_while(|writer| self.has_run(*writer)).count();
+            let object = &mut self.objects[object as usize];
+            object.writers_done += done;
+            self.versions[version as usize].replaced = std::mem::replace(&mut object.version, version);
         }
-        for version in self.index.reads.row(txn) {
-            self.readers_left[*version as usize] -= 1;
+        for version in self.index.reads.row(txn.0) {
+            self.versions[*version as usize].readers_left -= 1;
         }
-        let mut waiting = std::mem::replace(&mut self.first_waiter[txn as usize], NONE);
-        while waiting != NONE {
-            self.parked_on[waiting as usize] = NONE;
-            self.push(waiting);
-            waiting = self.next_waiter[waiting as usize];
+        let mut next = self.txns[txn].first_waiter.take();
+        while let Some(waiter) = next {
+            self.txns[waiter].parked_on = None;
+            self.push(waiter);
+            next = self.txns[waiter].next_waiter;
         }
         let dues = self.dues[self.dues_done..].iter();
-        self.dues_done += dues.take_while(|(due, _)| self.has_run(*due)).count();
+        self.dues_done += dues.take_while(|due| self.has_run(Txn(due.txn))).count();
     }
 
     /// Finds the transaction that ran too early, and backtracks to it. Returns false if there is none.
-    fn resolve_conflict(&mut self) -> bool {
+    fn resolve_conflict(&mut self, due: Txn) -> bool {
         // Follow the waits from the transaction that is due until one repeats, which gives a cycle.
-        let mut path: Vec<(u32, WaitReason)> = Vec::new();
-        let mut visited: FxHashMap<u32, usize> = FxHashMap::default();
-        let mut at = self.due();
+        let mut path: Vec<Wait> = Vec::new();
+        let mut visited: FxHashMap<Txn, usize> = FxHashMap::default();
+        let mut at = due;
         let begin = loop {
             if let Some(begin) = visited.get(&at) {
                 break *begin;
             }
-            let Some((other, why)) = self.waits_for(at) else {
+            let Some(wait) = self.waits_for(at) else {
                 // The nogood for which this transaction waited has become void. Undoing to a moment in the
                 // future undoes no transaction, and only wakes the parked ones.
                 self.undo(Moment { half_steps: u32::MAX, serial: 0 });
                 return true;
             };
             visited.insert(at, path.len());
-            path.push((at, why));
-            at = other;
+            path.push(wait);
+            at = wait.other;
         };
 
         // Reverse the latest choice on the cycle. The other choices become the reason of the new nogood.
@@ -366,19 +402,21 @@ impl<'r> Execution<'r> {
     }
 
     /// Returns the choices on which a cycle of waiting transactions depends.
-    fn choices(&self, cycle: &[(u32, WaitReason)]) -> Vec<Choice> {
+    fn choices(&self, cycle: &[Wait]) -> Vec<Choice> {
         let mut choices: Vec<Choice> = Vec::new();
-        for (txn, why) in cycle {
-            match why {
-                WaitReason::Reader(version) => {
-                    let writer = self.index.writer[*version as usize];
+        for wait in cycle {
+            match wait.reason {
+                WaitReason::Reader { version } => {
+                    let writer = Txn(self.index.writer[version as usize]);
                     // The initial version was not chosen.
-                    if writer != NONE {
-                        let moment = Moment { half_steps: self.place[writer as usize] * 2 + 1, serial: 0 };
-                        choices.push(Choice { writer, replacer: *txn, moment });
+                    if writer.0 != NONE
+                        && let Some(position) = self.txns[writer].position
+                    {
+                        let moment = Moment { half_steps: position * 2 + 1, serial: 0 };
+                        choices.push(Choice { writer, replacer: wait.txn, moment });
                     }
                 }
-                WaitReason::Nogood(at) => choices.extend(&self.nogoods[txn][*at].because),
+                WaitReason::Nogood { index } => choices.extend(&self.nogoods[&wait.txn][index].because),
                 WaitReason::Known | WaitReason::Outlived => {}
             }
         }
@@ -391,9 +429,8 @@ impl<'r> Execution<'r> {
     /// drops the nogoods that depend on a choice from `moment` on.
     fn undo(&mut self, moment: Moment) {
         for txn in std::mem::take(&mut self.parked) {
-            let other = std::mem::replace(&mut self.parked_on[txn as usize], NONE);
-            if other != NONE {
-                self.first_waiter[other as usize] = NONE;
+            if let Some(other) = self.txns[txn].parked_on.take() {
+                self.txns[other].first_waiter = None;
                 self.push(txn);
             }
         }
@@ -401,19 +438,21 @@ impl<'r> Execution<'r> {
         let undone = self.order.split_off(self.order.len().min(moment.half_steps as usize / 2));
         self.undone += undone.len() + 1;
         for txn in undone.into_iter().rev() {
-            self.place[txn as usize] = NONE;
-            for (version, object) in self.index.changes(txn).rev() {
-                self.held[object as usize] = self.before[version as usize];
-                let deadline = self.deadline[txn as usize];
+            self.txns[txn].position = None;
+            let deadline = self.txns[txn].deadline;
+            for (version, object) in self.index.changes(txn.0).rev() {
                 let writers = self.writers.row(object);
-                let sooner = writers.partition_point(|writer| self.deadline[*writer as usize] < deadline);
-                let replaced = &mut self.replaced[object as usize];
-                *replaced = sooner.min(*replaced as usize) as u32;
+                let sooner = writers.partition_point(|writer| self.txns[Txn(*writer)].deadline < deadline);
+                let object = &mut self.objects[object as usize];
+                object.version = self.versions[version as usize].replaced;
+                object.writers_done = object.writers_done.min(sooner);
             }
-            for version in self.index.reads.row(txn) {
-                self.readers_left[*version as usize] += 1;
+            for version in self.index.reads.row(txn.0) {
+                self.versions[*version as usize].readers_left += 1;
             }
-            self.dues_done = self.dues_done.min(self.due_place[txn as usize] as usize);
+            if let Some(due_index) = self.txns[txn].due_index {
+                self.dues_done = self.dues_done.min(due_index as usize);
+            }
             self.push(txn);
         }
 
@@ -430,14 +469,12 @@ impl<'r> Execution<'r> {
 
 /// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version:
 /// both wait for all of them.
-fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
+fn shortened(mut cycle: Vec<Wait>) -> Vec<Wait> {
     let mut at = 0;
     while at < cycle.len() {
-        let (_, why) = cycle[at];
-        let again = match why {
-            WaitReason::Reader(_) => {
-                (at + 1..cycle.len()).rfind(|again| matches!(cycle[*again], (_, other) if other == why))
-            }
+        let reason = cycle[at].reason;
+        let again = match reason {
+            WaitReason::Reader { .. } => (at + 1..cycle.len()).rfind(|again| cycle[*again].reason == reason),
             _ => None,
         };
         match again {
@@ -454,33 +491,31 @@ fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
     cycle
 }
 
-/// Returns the deadline of each transaction: the earliest in `dues` of the transaction itself and of all that
-/// read from it, directly or through other transactions.
-fn deadlines(txns: usize, index: &VersionIndex, dues: &[(u32, u32)]) -> Vec<u32> {
-    let mut deadlines = vec![NEVER; txns];
+/// Returns the state of each transaction before any has run.
+fn txn_states(table: &TxnTable, index: &VersionIndex, respects: Order, dues: &[Due]) -> Vec<TxnState> {
+    let mut txns = vec![TxnState { deadline: NEVER, ..TxnState::default() }; table.len()];
+    // The dues are sorted, so the first deadline that reaches a transaction is its earliest.
     let mut stack = Vec::new();
-    for (txn, due) in dues {
-        stack.push(*txn);
-        while let Some(at) = stack.pop() {
-            if deadlines[at as usize] == NEVER {
-                deadlines[at as usize] = *due;
-                stack.extend(index.sources(at));
+    for (due_index, due) in (0..).zip(dues) {
+        txns[Txn(due.txn)].due_index = Some(due_index);
+        stack.push(Txn(due.txn));
+        while let Some(txn) = stack.pop() {
+            if txns[txn].deadline == NEVER {
+                txns[txn].deadline = due.deadline;
+                stack.extend(index.sources(txn.0).map(Txn));
             }
         }
     }
-    deadlines
-}
 
-/// Returns the previous `ok` transaction in the session of each one, or [`NONE`].
-fn previous(table: &TxnTable) -> Vec<u32> {
-    let mut last = vec![NONE; table.processes()];
-    let mut previous = vec![NONE; table.len()];
-    for txn in 0..table.len() as u32 {
-        let last = &mut last[table.process(txn) as usize];
-        previous[txn as usize] = *last;
-        if table.outcome_of(txn) == TxnOutcome::Ok {
-            *last = txn;
+    if respects == Order::Process {
+        let mut last_of_process = vec![None; table.processes()];
+        for txn in 0..table.len() as u32 {
+            let last = &mut last_of_process[table.process(txn) as usize];
+            txns[Txn(txn)].previous = *last;
+            if table.outcome_of(txn) == TxnOutcome::Ok {
+                *last = Some(Txn(txn));
+            }
         }
     }
-    previous
+    txns
 }

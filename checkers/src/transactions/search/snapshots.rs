@@ -6,12 +6,10 @@
 //! [`explains`] runs it: each transaction reads at its beginning, and writes at its commit.
 
 use super::saturate::{CycleRule, ExecutionKind};
-use crate::transactions::graph::cycle_finder::Cycle;
+use crate::transactions::graph::cycle_finder::{Cycle, shortest_cycle};
 use crate::transactions::graph::{Edge, Graph, kind};
 use crate::transactions::phenomenon::Order;
 use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
-use rustc_hash::FxHashMap;
-use std::collections::VecDeque;
 
 /// A step of an execution in which transactions read from snapshots. It contains the number of the
 /// transaction.
@@ -81,7 +79,9 @@ pub(crate) fn find_execution(
             if cycles.len() == limit || !inside || taken[from as usize / 2] || taken[to as usize / 2] {
                 continue;
             }
-            if let Some(cycle) = shortest_cycle(&graph, from, to, kind) {
+            if let Some(cycle) =
+                shortest_cycle(from / 2, kind, to, |node| graph.out(node), |node| node == from)
+            {
                 for (vertex, _) in &cycle {
                     taken[*vertex as usize] = true;
                 }
@@ -90,34 +90,6 @@ pub(crate) fn find_execution(
         }
     }
     Err(cycles)
-}
-
-/// Returns the shortest cycle through an edge of the kind `first`, as vertices.
-fn shortest_cycle(graph: &Graph, from: u32, to: u32, first: u32) -> Option<Cycle> {
-    let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
-    let mut queue = VecDeque::from([to]);
-    while let Some(at) = queue.pop_front() {
-        if at == from {
-            let mut cycle = Vec::new();
-            let mut at = at;
-            while at != to {
-                let (previous, kind) = before[&at];
-                cycle.push((previous / 2, kind));
-                at = previous;
-            }
-            cycle.push((from / 2, first));
-            cycle.reverse();
-            cycle.retain(|(_, kind)| *kind != kind::CONTINUATION);
-            return Some(cycle);
-        }
-        for (next, kind) in graph.out(at) {
-            if next != to && !before.contains_key(&next) {
-                before.insert(next, (at, kind));
-                queue.push_back(next);
-            }
-        }
-    }
-    None
 }
 
 /// The contents of all objects while an execution is verified. Lists and registers each have an

@@ -145,7 +145,13 @@ fn an_order_is_found_if_and_only_if_one_exists() {
     let counts = tally(cases(10_000), 7, |case, rng| {
         let problem = problem(rng);
         let Problem { txns, edges, groups, execution } = &problem;
-        let polygraph = Polygraph::new(*txns as usize, edges, groups, *execution, Order::Realtime);
+        let polygraph = Polygraph {
+            vertices: *txns as usize,
+            edges,
+            groups,
+            execution: *execution,
+            order: Order::Realtime,
+        };
         // With little memory, consequences are derived in windows of a few transactions.
         let bytes = [Budget::default().bytes, 4 * 64, 4 * 32][case as usize % 3];
         let answer = polygraph.solve(&Budget::default().with_bytes(bytes));

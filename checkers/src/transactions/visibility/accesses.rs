@@ -3,8 +3,17 @@
 //!
 //! An *object* is one list or register. The versions of all objects are numbered in one sequence, object
 //! after object. Within an object, the versions of known order come first, followed by the versions of
-//! unknown order. A [`VersionOrder`] permutes the latter. The *place* of a version is its number after that
-//! permutation.
+//! unknown order. A [`VersionOrder`] chooses an order for the latter. The *rank* of a version is its position
+//! in the sequence after that reordering, so the ranks of an object have the same range as its versions.
+//!
+//! For example, a read of the first list returns `[a b]`, and no read returns the appends `c` and `d`:
+//!
+//! ```text
+//! append                 a  b  c  d
+//! version                0  1  2  3     first_version[0] = 0, first_unordered[0] = 2, first_version[1] = 4
+//! rank if d precedes c   0  1  3  2
+//! index in the group           0  1     the search gets only `c` and `d`, as one `VersionGroup`
+//! ```
 
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::search::polygraph::{Choice, Version, VersionGroup};
@@ -44,11 +53,11 @@ pub(crate) struct Accesses<'h> {
     pub starts: Vec<u32>,
     /// The writer of each version, one object after another.
     pub writers: Vec<u32>,
-    /// The versions of object `k` have the numbers `base[k]..base[k + 1]`.
-    pub base: Vec<u32>,
+    /// The versions of object `k` have the numbers `first_version[k]..first_version[k + 1]`.
+    pub first_version: Vec<u32>,
     /// For each object, the number of its first version of unknown order. The versions before that one are
     /// numbered in the order in which they were written.
-    pub unordered: Vec<u32>,
+    pub first_unordered: Vec<u32>,
     /// Pairs among the versions of unknown order of which the first is known to be the earlier. Sorted.
     pub certain: Vec<(u32, u32)>,
 }
@@ -59,14 +68,14 @@ impl Accesses<'_> {
         self.starts[txn as usize] as usize..self.starts[txn as usize + 1] as usize
     }
 
-    /// Returns the objects with several versions of unknown order, and these versions of each. `guess`
-    /// returns the presumed place of a writer.
+    /// Returns the objects with several versions of unknown order, and a group of these versions for each.
+    /// `guess` returns the presumed position of a writer among all commits.
     pub(super) fn groups(&self, guess: &dyn Fn(u32) -> u64) -> (Vec<u32>, Vec<VersionGroup>) {
         let mut keys = Vec::new();
         let mut groups = Vec::new();
         for key in 0..self.table.keys() {
-            let begin = self.unordered[key];
-            let end = self.base[key + 1];
+            let begin = self.first_unordered[key];
+            let end = self.first_version[key + 1];
             if end - begin < 2 {
                 continue;
             }
@@ -86,12 +95,11 @@ impl Accesses<'_> {
     }
 }
 
-/// An order of the versions of each object. The places of an object have the same range of numbers as its
-/// versions.
+/// An order of the versions of each object.
 pub(super) struct VersionOrder {
-    /// The place of each version.
-    pub place: Vec<u32>,
-    /// The writer of the version at each place.
+    /// The rank of each version.
+    pub rank: Vec<u32>,
+    /// The writer of the version at each rank.
     pub writer: Vec<u32>,
     /// For each object, its group in the search; [`NONE`] if no order was chosen for its versions of unknown
     /// order.
@@ -99,46 +107,48 @@ pub(super) struct VersionOrder {
 }
 
 impl VersionOrder {
-    /// Combines the known order with the `orders` that were chosen for the groups of these `keys`.
+    /// Combines the known order with a chosen one. `keys[g]` is the object of group `g`, and `orders[g]`
+    /// lists the indexes of that group's versions in their chosen order.
     pub fn new(accesses: &Accesses<'_>, keys: &[u32], orders: &[Vec<u32>]) -> VersionOrder {
         let mut order = VersionOrder {
-            place: (0..accesses.writers.len() as u32).collect(),
+            rank: (0..accesses.writers.len() as u32).collect(),
             writer: accesses.writers.clone(),
             group: vec![NONE; accesses.table.keys()],
         };
         for (group, (key, chosen)) in (0..).zip(keys.iter().zip(orders)) {
-            let begin = accesses.unordered[*key as usize];
+            let begin = accesses.first_unordered[*key as usize];
             order.group[*key as usize] = group;
-            for (place, version) in (begin..).zip(chosen) {
-                order.place[(begin + version) as usize] = place;
-                order.writer[place as usize] = accesses.writers[(begin + version) as usize];
+            for (rank, index_in_group) in (begin..).zip(chosen) {
+                let version = (begin + index_in_group) as usize;
+                order.rank[version] = rank;
+                order.writer[rank as usize] = accesses.writers[version];
             }
         }
         order
     }
 
-    /// Returns the exclusive end of the places that come before the version of `write`. If no order was
+    /// Returns the exclusive end of the ranks that come before the version of `write`. If no order was
     /// chosen for the object, only the versions of known order count as earlier.
     pub fn end_before(&self, accesses: &Accesses<'_>, write: Access) -> u32 {
-        let place = self.place[write.version as usize];
+        let rank = self.rank[write.version as usize];
         let is_chosen = self.group[write.key as usize] != NONE;
-        if is_chosen { place } else { place.min(accesses.unordered[write.key as usize]) }
+        if is_chosen { rank } else { rank.min(accesses.first_unordered[write.key as usize]) }
     }
 
-    /// Returns the first place after the version of an access.
+    /// Returns the first rank after the version of an access.
     pub fn after(&self, accesses: &Accesses<'_>, access: Access) -> u32 {
         match access.version {
-            INITIAL => accesses.base[access.key as usize],
-            version => self.place[version as usize] + 1,
+            INITIAL => accesses.first_version[access.key as usize],
+            version => self.rank[version as usize] + 1,
         }
     }
 
-    /// Returns the choice by which the version of `earlier` comes before that of `later`; `None` if that is
-    /// known.
+    /// Returns the choice by which the version of `earlier` comes before that of `later`. Returns `None` if
+    /// the history shows this order, so that nothing had to be chosen.
     pub fn choice(&self, accesses: &Accesses<'_>, earlier: Access, later: Access) -> Option<Choice> {
         let old = earlier.version;
         let new = later.version;
-        let begin = accesses.unordered[earlier.key as usize];
+        let begin = accesses.first_unordered[earlier.key as usize];
         let is_known = old == INITIAL || old < begin || accesses.certain.binary_search(&(old, new)).is_ok();
         if is_known {
             return None;

@@ -200,7 +200,7 @@ impl Explainer for EvidenceExplainer<'_> {
         let first = self.describe_mop(earlier.txn, earlier.at as usize);
         let second = self.describe_mop(later.txn, later.at as usize);
         let is_unread =
-            self.accesses.are_lists && later.version >= self.accesses.unordered[later.key as usize];
+            self.accesses.are_lists && later.version >= self.accesses.first_unordered[later.key as usize];
 
         let why = match (kind, dependency.choice) {
             (kind::WR, _) => format!("{other} saw {one}'s {first} in its part {}, {second}", later.at + 1),

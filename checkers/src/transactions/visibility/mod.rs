@@ -21,7 +21,7 @@ use super::phenomenon::Failure;
 use super::search::order_chooser::{OrderChooser, Searched};
 use super::search::refutation;
 use super::search::saturate::ForbiddenCycle;
-use super::txn_report::checker_bug_message;
+use super::txn_report::checker_bug;
 use crate::{Anomaly, Budget};
 use accesses::{Accesses, VersionOrder};
 use evidence::{Evidence, EvidenceExplainer};
@@ -101,16 +101,14 @@ fn check(
             let forbidden =
                 all.iter().map(|one| ForbiddenCycle { cycle: one.cycle(), choices: one.choices.clone() });
             let cycles: Vec<ForbiddenCycle> = forbidden.chain(chooser.version_cycles).collect();
-            let Some(needed) = refutation::needed(&groups, &cycles, 0) else {
-                return Err(Failure::Undecided(checker_bug_message()));
-            };
+            let needed = refutation::needed(&groups, &cycles, 0).ok_or_else(checker_bug)?;
             let needed_evidence = needed.iter().filter_map(|at| all.get(*at));
             let explainers: Vec<_> =
                 needed_evidence.map(|evidence| EvidenceExplainer { explainer, accesses, evidence }).collect();
             let explainers: Vec<&dyn Explainer> =
                 explainers.iter().map(|one| one as &dyn Explainer).collect();
             let cycles: Vec<_> = needed.iter().map(|at| cycles[*at].cycle.clone()).collect();
-            let anomaly = explainer::no_version_order_by(explainer, rule.finding, &cycles, &explainers);
+            let anomaly = explainer::no_version_order(explainer, rule.finding, &cycles, &explainers);
             Err(Failure::Violated(rule.finding, vec![anomaly]))
         }
     }
@@ -142,7 +140,7 @@ fn evaluate(
         certain < EXPLAINED && found.len() < PER_ROUND
     });
     debug_assert!(!is_unexplained, "a walk in the graph has no evidence in the history");
-    if !found.is_empty() || (is_complete && !is_unexplained) { Some(found) } else { None }
+    (!found.is_empty() || (is_complete && !is_unexplained)).then_some(found)
 }
 
 fn limit_message(accesses: &Accesses<'_>, choices: usize) -> String {

@@ -39,10 +39,10 @@ struct Layout {
     /// The views: one for each access if the rule is gradual, else one for each transaction. A rule that is
     /// not gradual and has no chains needs none, because the commit serves as the view.
     views: u32,
-    /// Vertex `up_to + p` is reached from the writer at place `p` of the version order, and from all earlier
+    /// Vertex `up_to + p` is reached from the writer at rank `p` of the version order, and from all earlier
     /// writers of the same object.
     up_to: u32,
-    /// Vertex `from + p` leads to the writer at place `p`, and to all later writers of the same object.
+    /// Vertex `from + p` leads to the writer at rank `p`, and to all later writers of the same object.
     from: u32,
     /// Vertex `sessions + t` is reached from transaction `t` and the earlier ones of its process.
     sessions: u32,
@@ -113,7 +113,7 @@ impl<'g> ViewGraph<'g> {
     /// Returns the index of the access if a vertex is the view of a single one.
     pub fn access_of(&self, vertex: u32) -> Option<usize> {
         let is_step = self.rule.gradual && self.layout.views <= vertex && vertex < self.layout.up_to;
-        if is_step { Some((vertex - self.layout.views) as usize) } else { None }
+        is_step.then(|| (vertex - self.layout.views) as usize)
     }
 
     /// Returns whether the read with this index must come before the commits that it missed.
@@ -145,14 +145,14 @@ impl<'g> ViewGraph<'g> {
     /// Adds the edges of the chains `up_to` and `from` of each object (see [`Layout`]).
     fn link_chains(&self, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let Layout { up_to, from, .. } = self.layout;
-        for places in self.accesses.base.windows(2) {
-            for place in places[0]..places[1] {
-                let writer = order.writer[place as usize];
-                link(edges, writer, up_to + place, kind::CONTINUATION);
-                link(edges, from + place, writer, kind::CONTINUATION);
-                if place > places[0] {
-                    link(edges, up_to + place - 1, up_to + place, kind::CONTINUATION);
-                    link(edges, from + place - 1, from + place, kind::CONTINUATION);
+        for ranks in self.accesses.first_version.windows(2) {
+            for rank in ranks[0]..ranks[1] {
+                let writer = order.writer[rank as usize];
+                link(edges, writer, up_to + rank, kind::CONTINUATION);
+                link(edges, from + rank, writer, kind::CONTINUATION);
+                if rank > ranks[0] {
+                    link(edges, up_to + rank - 1, up_to + rank, kind::CONTINUATION);
+                    link(edges, from + rank - 1, from + rank, kind::CONTINUATION);
                 }
             }
         }
@@ -213,7 +213,7 @@ impl<'g> ViewGraph<'g> {
     fn link_write(&self, index: usize, view: u32, order: &VersionOrder, edges: &mut Vec<Edge>) {
         let write = self.accesses.all[index];
         let end = order.end_before(self.accesses, write);
-        if end == self.accesses.base[write.key as usize] {
+        if end == self.accesses.first_version[write.key as usize] {
             return;
         }
 
@@ -238,7 +238,7 @@ impl<'g> ViewGraph<'g> {
             let seen = if shows_all { up_to + next - 1 } else { order.writer[next as usize - 1] };
             link(edges, seen, view, kind::WR);
         }
-        if next == self.accesses.base[read.key as usize + 1] {
+        if next == self.accesses.first_version[read.key as usize + 1] {
             return;
         }
 
