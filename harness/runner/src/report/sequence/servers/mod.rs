@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use traffic::{Medium, Piece};
-use values::{CLOCK_ERROR, Encoding, Place, Trail, Write};
+use values::{CLOCK_ERROR, Encoding, Occurrence, Trail, Write};
 
 /// The largest number of values that are followed.
 const MAX_VALUES: usize = 4;
@@ -99,10 +99,10 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
                 continue;
             }
             let trail = values::follow(write, &all, traffic, subject.end);
-            is_found |= !trail.places.is_empty();
+            is_found |= !trail.occurrences.is_empty();
             drawing.add_trail(write, &trail);
             let value = write.value;
-            if trail.places.is_empty() {
+            if trail.occurrences.is_empty() {
                 omitted.push(format!("the way of {value}, which was not found in the bytes of any node"));
             } else if !trail.is_confirmed {
                 omitted.push(format!(
@@ -154,8 +154,8 @@ impl Drawing<'_> {
     /// that arrived, and on each node the first write and the first synced write.
     fn add_trail(&mut self, write: Write, trail: &Trail) {
         let mut seen = BTreeSet::new();
-        for place in &trail.places {
-            let piece = &self.traffic.pieces[place.piece];
+        for occurrence in &trail.occurrences {
+            let piece = &self.traffic.pieces[occurrence.piece];
             let (receiver, has_succeeded) = match &piece.medium {
                 Medium::Message(message) => (Some(&message.to), message.arrives.is_some()),
                 Medium::File(file) => (None, file.synced.is_some()),
@@ -165,9 +165,9 @@ impl Drawing<'_> {
             {
                 continue;
             }
-            self.texts.insert(place.piece, with_value(piece, place, write, trail.is_confirmed));
+            self.texts.insert(occurrence.piece, with_value(piece, occurrence, write, trail.is_confirmed));
             if receiver.is_some() {
-                self.add_replies(place.piece, trail);
+                self.add_replies(occurrence.piece, trail);
             }
         }
     }
@@ -202,7 +202,7 @@ impl Drawing<'_> {
             }
         }
 
-        let stored = trail.places.iter().map(|place| &self.traffic.pieces[place.piece]);
+        let stored = trail.occurrences.iter().map(|occurrence| &self.traffic.pieces[occurrence.piece]);
         let synced =
             stored.filter(|stored| stored.node == message.to).find_map(|stored| stored.file()?.synced);
         let latest = synced.unwrap_or(arrival).max(arrival) + SLOWEST_REACTION;
@@ -216,7 +216,7 @@ impl Drawing<'_> {
         let end = self.subject.end;
         let mut reached = BTreeSet::new();
         let mut last_removed = BTreeMap::new();
-        for piece in trail.places.iter().map(|place| &self.traffic.pieces[place.piece]) {
+        for piece in trail.occurrences.iter().map(|occurrence| &self.traffic.pieces[occurrence.piece]) {
             reached.insert(&piece.node);
             match &piece.medium {
                 Medium::Message(message) if message.arrives.is_some_and(|time| time <= end) => {
@@ -253,7 +253,7 @@ impl Drawing<'_> {
     }
 
     fn add_first_messages(&mut self, served: &Served<'_>) {
-        let no_trail = Trail { places: Vec::new(), is_confirmed: false };
+        let no_trail = Trail { occurrences: Vec::new(), is_confirmed: false };
         let mut sent = self.sent_during(served);
         let has_names = sent.iter().all(|index| {
             self.traffic.pieces[*index].message().is_some_and(|message| message.request.is_some())
@@ -338,10 +338,15 @@ impl Drawing<'_> {
 }
 
 /// Describes a piece by the value in it.
-fn with_value(piece: &Piece, place: &Place, Write { value, .. }: Write, is_confirmed: bool) -> String {
+fn with_value(
+    piece: &Piece,
+    occurrence: &Occurrence,
+    Write { value, .. }: Write,
+    is_confirmed: bool,
+) -> String {
     let binary = format!("‹{value}›");
-    let shown = if place.encoding == Encoding::Decimal { None } else { Some(binary.as_str()) };
-    let quoted = text::around(&piece.bytes, &place.bytes, shown);
+    let shown = if occurrence.encoding == Encoding::Decimal { None } else { Some(binary.as_str()) };
+    let quoted = text::around(&piece.bytes, &occurrence.bytes, shown);
     let doubt = if is_confirmed { "" } else { "possibly " };
     let what = if quoted == binary { "binary data".to_owned() } else { format!("“{quoted}”") };
     format!("{doubt}value {value} in {}", named(piece, what))

@@ -1,12 +1,16 @@
 //! Follows the unique value of a write through bytes whose format is not known.
 //!
-//! Values are small numbers, so their bytes also occur as lengths, log indexes and parts of timestamps. The
-//! other writes of the run, the *controls*, tell these apart. A place in a message or a record holds written
-//! values if the values of most controls first appear in such a place while their control is in
-//! progress. A place is known by its *surroundings*: the bytes before and after it.
+//! A [`Piece`] is what a node has sent or written at once, and an [`Occurrence`] is a part of a piece that equals
+//! the value in some [`Encoding`]. Values are small numbers, so most occurrences are lengths, log indexes or
+//! parts of timestamps. An occurrence is recognised by its *context*: the bytes before and after it.
 //!
-//! A short run has too few controls. A value is then only *possibly* in the pieces that have its bytes and
-//! are unlike what nodes often send or write while no write was in progress.
+//! As in an experiment, other writes of the run serve as *controls*. Suppose that the value 17 occurs in
+//! `SET k3 17` and in `term=17`. If the controls have written 15, 16 and 18, then `SET k1 15` first appears
+//! while the write of 15 is in progress, but `term=15` appears at an unrelated time. Most controls agree on
+//! that, so they *confirm* the first occurrence and not the second.
+//!
+//! If nothing is confirmed, as in a short run with too few controls, the value is only *possibly* in the pieces
+//! that have it soon after the write, and whose lengths are rare while no write is under way.
 
 use super::traffic::{Piece, Traffic};
 use history::{CallKind, Time, Value};
@@ -15,25 +19,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-/// The number of bytes before a place that belong to its surroundings, and the number of all these bytes.
+/// A context consists of `BEFORE` bytes before an occurrence, and then the bytes after it up to this length.
+const CONTEXT_LENGTH: usize = 32;
 const BEFORE: usize = 24;
-const SURROUNDINGS: usize = 32;
-/// Stands for a byte beyond the ends of a piece.
+/// Stands in a context for a byte beyond the ends of its piece.
 const NO_BYTE: u16 = 256;
-/// Surroundings count as equally similar if their numbers of matching bytes differ by at most this.
-const SLACK: usize = 2;
-/// In how many more bytes a place may differ from the places of the controls than these differ from each
-/// other.
-const TOLERANCE: usize = 3;
+/// An occurrence counts as a best match if it has at most this many fewer equal bytes than the best one.
+const BEST_MATCH_SLACK: usize = 2;
+/// By how many bytes an occurrence may be less similar to those of the controls than these are to each other.
+const CONFIRMATION_SLACK: usize = 3;
 
 /// The smallest and the largest number of controls.
 const FEWEST_CONTROLS: usize = 3;
 const MOST_CONTROLS: usize = 8;
 /// How long before and after a control its value is searched.
 const AROUND_CONTROL: Duration = Duration::from_secs(3);
-/// How many places of each encoding are examined: those of the followed value, and those of each control.
-const MOST_PLACES: usize = 300;
-const MOST_PLACES_OF_CONTROL: usize = 2_000;
+/// The limits of the search in each encoding: occurrences in one piece, groups of occurrences of the followed
+/// value, and occurrences of the value of one control.
+const MOST_IN_PIECE: usize = 300;
+const MOST_GROUPS: usize = 300;
+const MOST_OF_CONTROL: usize = 2_000;
 /// How much the clock of the clients may differ from that of the recording.
 pub const CLOCK_ERROR: Duration = Duration::from_micros(100);
 /// How long after its reply a node may pass a write on.
@@ -41,8 +46,8 @@ const AFTER_REPLY: Duration = Duration::from_millis(2);
 /// How long after a write a value that no controls confirm may first appear.
 const UNCONFIRMED_DELAY: Duration = Duration::from_millis(500);
 
-/// From how many pieces of one length on such pieces are routine. The empty entry of a new leader may be as
-/// long as a write, but is rarer.
+/// Pieces of one length are routine, like heartbeats, if there are this many. The empty entry of a new leader
+/// may be as long as a write, but is rarer.
 const ROUTINE: usize = 12;
 
 /// A value, and the operation that has written it.
@@ -84,32 +89,35 @@ const ENCODINGS: [Encoding; 8] = [
 
 /// Where a piece has the bytes of a value.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct Occurrence {
+    /// The index in [`Traffic::pieces`].
     pub piece: usize,
     pub bytes: Range<usize>,
     pub encoding: Encoding,
     time: Time,
-    surroundings: [u16; SURROUNDINGS],
+    context: [u16; CONTEXT_LENGTH],
 }
 
-/// The places of a value, at most one in each piece, the oldest first.
+/// The occurrences of a value, at most one in each piece, the oldest first.
 pub struct Trail {
-    pub places: Vec<Place>,
-    /// Whether the controls have confirmed the places. Otherwise each may be a match by chance.
+    pub occurrences: Vec<Occurrence>,
+    /// Whether the controls have confirmed the occurrences. Otherwise each may be a match by chance.
     pub is_confirmed: bool,
 }
 
-/// Another write, with the places of its value in one encoding.
+/// Another write, with the occurrences of its value in one encoding.
 struct Control {
     write: Write,
-    places: Vec<Place>,
+    occurrences: Vec<Occurrence>,
 }
 
 impl Write {
+    /// Returns whether this write can have brought its value into a piece of this time directly.
     fn is_in_progress(&self, time: Time) -> bool {
         (self.invoked - CLOCK_ERROR..=self.completed + AFTER_REPLY).contains(&time)
     }
 
+    /// Like [`Write::is_in_progress`], but allows for slow replication after the reply.
     fn may_be_under_way(&self, time: Time) -> bool {
         (self.invoked - CLOCK_ERROR..=self.completed + UNCONFIRMED_DELAY).contains(&time)
     }
@@ -152,72 +160,88 @@ fn varint(mut number: u64) -> Vec<u8> {
     bytes
 }
 
-impl Place {
-    /// Returns the number of bytes in which the surroundings of two places are equal.
-    fn similarity(&self, other: &Place) -> usize {
-        self.surroundings.iter().zip(&other.surroundings).filter(|(own, other)| own == other).count()
+impl Occurrence {
+    /// Returns the number of bytes in which the contexts of two occurrences are equal.
+    fn similarity(&self, other: &Occurrence) -> usize {
+        self.context.iter().zip(&other.context).filter(|(own, other)| own == other).count()
     }
 }
 
-/// Finds the value of a write in what nodes have sent and written up to the time `end`. `all` are the writes
-/// of the run.
-pub fn follow(write: Write, all: &[Write], traffic: &Traffic, end: Time) -> Trail {
+/// Chooses the controls for a write among `all` writes: the successful ones that are nearest to it in time.
+fn choose_controls(write: Write, all: &[Write], traffic: &Traffic) -> Vec<Write> {
     let recorded = traffic.pieces.first().map_or(Time::NEVER, |piece| piece.time)
         ..traffic.pieces.last().map_or(Time::ZERO, |piece| piece.time);
     let mut others: Vec<Write> = all.to_vec();
     others.retain(|other| other.is_ok && other.value != write.value && recorded.contains(&other.invoked));
-    // A compare-and-set has its value at another place than a write.
+    // A compare-and-set has its value in another context than a write.
     if others.iter().filter(|other| other.kind == write.kind).count() >= FEWEST_CONTROLS {
         others.retain(|other| other.kind == write.kind);
     }
     others.sort_by_key(|other| other.invoked.0.abs_diff(write.invoked.0));
     others.dedup_by_key(|other| other.value);
     others.truncate(MOST_CONTROLS);
+    others
+}
 
-    let candidates = ENCODINGS.map(|encoding| new_places(write, encoding, traffic, end));
-    let mut places = Vec::new();
+/// Finds the value of a write in what nodes have sent and written up to the time `end`. `all` are the writes
+/// of the run.
+pub fn follow(write: Write, all: &[Write], traffic: &Traffic, end: Time) -> Trail {
+    let others = choose_controls(write, all, traffic);
+    let candidates = ENCODINGS.map(|encoding| new_groups(write, encoding, traffic, end));
+    let mut occurrences = Vec::new();
     for (encoding, groups) in ENCODINGS.into_iter().zip(&candidates) {
         if others.len() < FEWEST_CONTROLS || groups.is_empty() {
             continue;
         }
         let controls: Vec<Control> =
             others.iter().map(|other| Control::new(*other, encoding, traffic)).collect();
-        places.extend(groups.iter().filter(|group| is_confirmed(&group[0], &controls)).flatten().cloned());
-    }
-
-    let is_confirmed = !places.is_empty();
-    if !is_confirmed {
-        places = in_unusual_pieces(write, &candidates, all, traffic);
-    }
-    places.sort_by_key(|place| place.piece);
-    places.dedup_by_key(|place| place.piece);
-    Trail { places, is_confirmed }
-}
-
-/// Returns all places in a period at which nodes have sent or written the bytes of a value.
-fn places_of(value: Value, encoding: Encoding, traffic: &Traffic, from: Time, to: Time) -> Vec<Place> {
-    let Some(needle) = encoding.encode(value) else { return Vec::new() };
-    let finder = memmem::Finder::new(&needle);
-    let mut places = Vec::new();
-    for (index, piece) in traffic.between(from, to).filter(|(_, piece)| !piece.is_of_clients()) {
-        // A page of a database can have one byte thousands of times.
-        for start in finder.find_iter(&piece.bytes).take(MOST_PLACES) {
-            let bytes = start..start + needle.len();
-            let surroundings = surroundings(&piece.bytes, &bytes);
-            let neighbours = &surroundings[BEFORE - 1..=BEFORE];
-            let is_in_number =
-                neighbours.iter().any(|byte| u8::try_from(*byte).is_ok_and(|byte| byte.is_ascii_digit()));
-            if encoding != Encoding::Decimal || !is_in_number {
-                places.push(Place { piece: index, bytes, encoding, time: piece.time, surroundings });
+        for group in groups {
+            if is_confirmed(&group[0], &controls) {
+                occurrences.extend_from_slice(group);
             }
         }
     }
-    places
+
+    let is_confirmed = !occurrences.is_empty();
+    if !is_confirmed {
+        occurrences = in_unusual_pieces(write, &candidates, all, traffic);
+    }
+    occurrences.sort_by_key(|occurrence| occurrence.piece);
+    occurrences.dedup_by_key(|occurrence| occurrence.piece);
+    Trail { occurrences, is_confirmed }
 }
 
-fn surroundings(bytes: &[u8], place: &Range<usize>) -> [u16; SURROUNDINGS] {
+/// Returns the occurrences of a value in what nodes have sent to each other or written in a period.
+fn occurrences_of(
+    value: Value,
+    encoding: Encoding,
+    traffic: &Traffic,
+    from: Time,
+    to: Time,
+) -> Vec<Occurrence> {
+    let Some(needle) = encoding.encode(value) else { return Vec::new() };
+    let finder = memmem::Finder::new(&needle);
+    let mut occurrences = Vec::new();
+    for (index, piece) in traffic.between(from, to).filter(|(_, piece)| !piece.is_of_clients()) {
+        // A page of a database can have one byte thousands of times.
+        for start in finder.find_iter(&piece.bytes).take(MOST_IN_PIECE) {
+            let bytes = start..start + needle.len();
+            let context = context_of(&piece.bytes, &bytes);
+            // The digits `17` in `170` are not the value 17.
+            let neighbours = &context[BEFORE - 1..=BEFORE];
+            let is_in_number =
+                neighbours.iter().any(|byte| u8::try_from(*byte).is_ok_and(|byte| byte.is_ascii_digit()));
+            if encoding != Encoding::Decimal || !is_in_number {
+                occurrences.push(Occurrence { piece: index, bytes, encoding, time: piece.time, context });
+            }
+        }
+    }
+    occurrences
+}
+
+fn context_of(bytes: &[u8], range: &Range<usize>) -> [u16; CONTEXT_LENGTH] {
     std::array::from_fn(|index| {
-        let offset = if index < BEFORE { place.start + index } else { place.end + index };
+        let offset = if index < BEFORE { range.start + index } else { range.end + index };
         offset
             .checked_sub(BEFORE)
             .and_then(|offset| bytes.get(offset))
@@ -225,53 +249,59 @@ fn surroundings(bytes: &[u8], place: &Range<usize>) -> [u16; SURROUNDINGS] {
     })
 }
 
-/// Returns the places of a value in groups with the same preceding bytes, such as the copies of a log entry.
-/// The groups that began before the write are left out.
-fn new_places(write: Write, encoding: Encoding, traffic: &Traffic, end: Time) -> Vec<Vec<Place>> {
-    let mut by_preceding = BTreeMap::<Vec<u16>, Vec<Place>>::new();
-    for place in places_of(write.value, encoding, traffic, Time::ZERO, end) {
-        by_preceding.entry(place.surroundings[..BEFORE].to_vec()).or_default().push(place);
+/// Returns the occurrences of a value in groups with the same preceding bytes, such as the copies of a log entry.
+/// Each group has its oldest occurrence first. A group that began before the write cannot stem from it, and is
+/// left out.
+fn new_groups(write: Write, encoding: Encoding, traffic: &Traffic, end: Time) -> Vec<Vec<Occurrence>> {
+    let mut by_preceding = BTreeMap::<Vec<u16>, Vec<Occurrence>>::new();
+    for occurrence in occurrences_of(write.value, encoding, traffic, Time::ZERO, end) {
+        by_preceding.entry(occurrence.context[..BEFORE].to_vec()).or_default().push(occurrence);
     }
     let mut groups: Vec<_> = by_preceding.into_values().collect();
     groups.retain(|group| group[0].time >= write.invoked - CLOCK_ERROR);
     groups.sort_by_key(|group| group[0].piece);
-    groups.truncate(MOST_PLACES);
+    groups.truncate(MOST_GROUPS);
     groups
 }
 
 impl Control {
     fn new(write: Write, encoding: Encoding, traffic: &Traffic) -> Control {
         let from = write.invoked - AROUND_CONTROL;
-        let mut places = places_of(write.value, encoding, traffic, from, write.completed + AROUND_CONTROL);
+        let mut occurrences =
+            occurrences_of(write.value, encoding, traffic, from, write.completed + AROUND_CONTROL);
         let mut seen = BTreeSet::new();
-        places.retain(|place| seen.insert(place.surroundings));
-        places.sort_by_key(|place| place.time.0.abs_diff(write.invoked.0));
-        places.truncate(MOST_PLACES_OF_CONTROL);
-        Control { write, places }
+        occurrences.retain(|occurrence| seen.insert(occurrence.context));
+        occurrences.sort_by_key(|occurrence| occurrence.time.0.abs_diff(write.invoked.0));
+        occurrences.truncate(MOST_OF_CONTROL);
+        Control { write, occurrences }
     }
 
-    /// Returns the place of this control that is most like another, if the control was in progress when its
-    /// value first appeared in such a place.
-    fn counterpart(&self, other: &Place) -> Option<&Place> {
-        let best = self.places.iter().max_by_key(|place| place.similarity(other))?;
-        let similarity = best.similarity(other);
-        let alike = self.places.iter().filter(|place| place.similarity(other) + SLACK >= similarity);
-        let first = alike.map(|place| place.time).min()?;
-        if 2 * similarity > SURROUNDINGS && self.write.is_in_progress(first) { Some(best) } else { None }
+    /// Returns the occurrence of this control's value whose context best matches that of `candidate`. Returns
+    /// `None` if the match is poor, or if the value first appeared in such a context while this control was not
+    /// in progress: that context then holds a counter or the like.
+    fn counterpart(&self, candidate: &Occurrence) -> Option<&Occurrence> {
+        let best = self.occurrences.iter().max_by_key(|own| own.similarity(candidate))?;
+        let similarity = best.similarity(candidate);
+        let best_matches =
+            self.occurrences.iter().filter(|own| own.similarity(candidate) + BEST_MATCH_SLACK >= similarity);
+        let first_seen = best_matches.map(|own| own.time).min()?;
+        let is_good_match = 2 * similarity > CONTEXT_LENGTH;
+        (is_good_match && self.write.is_in_progress(first_seen)).then_some(best)
     }
 }
 
-/// Returns whether most controls have their values in places like this one.
-fn is_confirmed(place: &Place, controls: &[Control]) -> bool {
-    let counterparts: Vec<&Place> =
-        controls.iter().filter_map(|control| control.counterpart(place)).collect();
+/// Returns whether most controls have their values in contexts like that of this occurrence.
+fn is_confirmed(occurrence: &Occurrence, controls: &[Control]) -> bool {
+    let counterparts: Vec<&Occurrence> =
+        controls.iter().filter_map(|control| control.counterpart(occurrence)).collect();
     if counterparts.len() < FEWEST_CONTROLS || 2 * counterparts.len() <= controls.len() {
         return false;
     }
-    // Binary records are mostly zeros, so any place in one is somewhat like the place of the values.
-    let to_place = counterparts.iter().map(|counterpart| counterpart.similarity(place));
+    // Binary records are mostly zeros, so all contexts in them are somewhat alike. The occurrence must match the
+    // counterparts almost as well as these match each other.
+    let to_occurrence = counterparts.iter().map(|counterpart| counterpart.similarity(occurrence));
     let to_each_other = counterparts.windows(2).map(|pair| pair[0].similarity(pair[1]));
-    median(to_place.collect()) + TOLERANCE >= median(to_each_other.collect())
+    median(to_occurrence.collect()) + CONFIRMATION_SLACK >= median(to_each_other.collect())
 }
 
 fn median(mut numbers: Vec<usize>) -> usize {
@@ -280,39 +310,41 @@ fn median(mut numbers: Vec<usize>) -> usize {
 }
 
 /// Returns the candidates that appear soon after a write, in pieces of a length that heartbeats and the like
-/// do not have. For messages and for files, only the first encoding that has such places counts.
+/// do not have. For messages and for files, only the first encoding that has such occurrences counts. `candidates`
+/// has the result of [`new_groups`] for each of the [`ENCODINGS`].
 fn in_unusual_pieces(
     write: Write,
-    candidates: &[Vec<Vec<Place>>],
+    candidates: &[Vec<Vec<Occurrence>>],
     all: &[Write],
     traffic: &Traffic,
-) -> Vec<Place> {
+) -> Vec<Occurrence> {
+    // Count the pieces of each shape that nodes have sent or written earlier without any write as a cause.
     let earlier = traffic.between(Time::ZERO, write.invoked - CLOCK_ERROR).map(|(_, piece)| piece);
     let mut counts = BTreeMap::<_, usize>::new();
     for piece in earlier.filter(|piece| !all.iter().any(|other| other.may_be_under_way(piece.time))) {
         *counts.entry(shape(piece)).or_default() += 1;
     }
 
-    let mut places = Vec::new();
+    let mut occurrences = Vec::new();
     for is_file in [false, true] {
         for groups in candidates {
             let soon = groups.iter().filter(|group| group[0].time <= write.completed + UNCONFIRMED_DELAY);
-            let unusual = soon.flatten().filter(|place| {
-                let piece = &traffic.pieces[place.piece];
+            let unusual = soon.flatten().filter(|occurrence| {
+                let piece = &traffic.pieces[occurrence.piece];
                 piece.file().is_some() == is_file
                     && counts.get(&shape(piece)).is_none_or(|count| *count < ROUTINE)
             });
-            let before = places.len();
-            places.extend(unusual.cloned());
-            if places.len() > before {
+            let before = occurrences.len();
+            occurrences.extend(unusual.cloned());
+            if occurrences.len() > before {
                 break;
             }
         }
     }
-    places
+    occurrences
 }
 
-/// Returns whether a piece was written to a file, and its length.
+/// Returns the *shape* of a piece: whether it was written to a file, and its length.
 fn shape(piece: &Piece) -> (bool, usize) {
     (piece.file().is_some(), piece.bytes.len())
 }
@@ -373,13 +405,14 @@ mod tests {
             let (writes, traffic) = run(20..60, encoding, seed);
             for write in &writes {
                 let trail = follow(*write, &writes, &traffic, Time::NEVER);
-                let found: Vec<_> = trail.places.iter().map(|place| &traffic.pieces[place.piece]).collect();
+                let found: Vec<_> =
+                    trail.occurrences.iter().map(|occurrence| &traffic.pieces[occurrence.piece]).collect();
                 let is_right =
                     matches!(found[..], [piece] if piece.bytes[0] == ENTRY && piece.time == write.invoked);
                 assert!(
                     trail.is_confirmed && is_right,
                     "{encoding:?}, seed {seed}: {write:?} {:?}",
-                    trail.places
+                    trail.occurrences
                 );
             }
         }
@@ -393,6 +426,6 @@ mod tests {
 
         let (writes, traffic) = run(20..22, Encoding::LittleEndian32, 1);
         let trail = follow(writes[0], &writes, &traffic, Time::NEVER);
-        assert!(!trail.is_confirmed && trail.places.len() == 1, "{:?}", trail.places);
+        assert!(!trail.is_confirmed && trail.occurrences.len() == 1, "{:?}", trail.occurrences);
     }
 }
