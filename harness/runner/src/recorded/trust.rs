@@ -125,12 +125,12 @@ pub fn confirm_written(doing: &str, test: &TestSpec, consent: &dyn Consent) -> R
 
 /// Returns the command of a test and the text of its definition and of the scripts that came with it, as
 /// indented lines.
-fn describe(args: &TestSpec) -> String {
-    let command = command::quote_for_shell(&passwords::hide(&command::words(args)));
+fn describe(spec: &TestSpec) -> String {
+    let command = command::quote_for_shell(&passwords::hide(&command::words(spec)));
     let mut text = format!("    tribunal {command}\n");
     // Another file of this machine must not be printed, and could not be run.
-    let file = Path::new(&args.system);
-    if is_path(&args.system)
+    let file = Path::new(&spec.system);
+    if is_path(&spec.system)
         && may_be_definition(file)
         && let Ok(definition) = Definition::read(file)
     {
@@ -138,9 +138,9 @@ fn describe(args: &TestSpec) -> String {
         // A copy has no secrets of the user, and all that it would run must be visible.
         let mut source = definition.source.clone();
         if !scripts::is_copy(file) {
-            source = Secrets::of(args, &SystemSpec::Defined(Arc::new(definition))).hidden(&source);
+            source = Secrets::of(spec, &SystemSpec::Defined(Arc::new(definition))).hidden(&source);
         }
-        for (name, source) in [(&args.system, &source)].into_iter().chain(&scripts) {
+        for (name, source) in [(&spec.system, &source)].into_iter().chain(&scripts) {
             let _ = writeln!(text, "  {name} is:");
             for line in source.lines().filter(|line| !line.trim().is_empty()) {
                 let _ = writeln!(text, "    {line}");

@@ -4,24 +4,22 @@
 //! value. The order of the options must not change: a stored test is accepted only if it still produces the
 //! command line that was stored with it.
 
+use super::faults::DEFAULT_INTERVAL;
 use super::{
-    Branch, ChosenDefaults, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Input, Operations,
-    Target, TestSpec,
+    Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_BUDGET, DEFAULT_TIME_LIMIT, DEFAULT_TIMEOUT,
+    Faults, Input, STORE, Setting, Target, TestSpec,
 };
 use crate::backends::interface::Words;
 use std::path::Path;
 use std::time::Duration;
 
-// The defaults of options, in milliseconds.
-const DEFAULT_LEASE_MS: u128 = 500;
-const DEFAULT_NEMESIS_INTERVAL_MS: u128 = 5_000;
-const DEFAULT_TIMEOUT_MS: u128 = 1_000;
-const DEFAULT_TIME_BUDGET_MS: u128 = 60_000;
+/// The default of `--lease`.
+const DEFAULT_LEASE: Duration = Duration::from_millis(500);
 
 /// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default,
 /// except `--password`. Other options may contain passwords too: `passwords::hide` must be called before the
 /// arguments are stored or printed.
-pub fn words(args: &TestSpec) -> Vec<String> {
+pub fn words(spec: &TestSpec) -> Vec<String> {
     // Destructured completely, so that the compiler reports a missing option.
     #[rustfmt::skip]
     let TestSpec {
@@ -29,45 +27,69 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         swarm, delay_threads, allow_missing, operations, nodes, concurrency, rate, time_limit, chosen_defaults, nemesis_interval,
         disk_model, processors, first_start, strikes, steps, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
         store, time_budget, keep_data, services, suite, scenario, environment, reads,
-    } = args;
+    } = spec;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
-    words.settings([("--set", set), ("--client-option", client_option)]);
+    for (name, settings) in [("--set", set), ("--client-option", client_option)] {
+        for Setting(text) in settings {
+            words.if_some(name, Some(text));
+        }
+    }
     words.unless("--on", on.name(), Target::Auto.name());
     words.if_some("--seed", *seed);
-    words.texts([("--workload", workload), ("--expect", expect)]);
+    words.if_some("--workload", workload.as_deref());
+    words.if_some("--expect", expect.as_deref());
     words.if_some("--keys", *keys);
     words.if_some("--key-dist", *key_dist);
     words.if_some("--ops-per-key", *ops_per_key);
     words.if_some("--txn-length", *txn_length);
     words.if_some("--reads", reads.map(|permille| format!("{}%", f64::from(permille) / 10.0)));
     words.if_some("--environment", environment.as_deref());
-    words.span("--lease", *lease, usual(DEFAULT_LEASE_MS, *swarm));
+    words.span("--lease", *lease, implied(DEFAULT_LEASE, *swarm));
     words.if_some("--nodes", *nodes);
     let drawn = *swarm || chosen_defaults.others;
     // The zones of an environment can raise the default number of clients.
     if drawn || environment.is_some() || concurrency.as_deref() != Some(DEFAULT_CONCURRENCY) {
         words.if_some("--concurrency", concurrency.as_deref());
     }
-    words.pace(*rate, *time_limit, *chosen_defaults);
-    words.span("--nemesis-interval", *nemesis_interval, usual(DEFAULT_NEMESIS_INTERVAL_MS, drawn));
-    words.span("--timeout", *timeout, usual(DEFAULT_TIMEOUT_MS, drawn));
-    words.span("--late-answers", *late_answers, usual(0, *swarm));
-    words.files(faults, operations.as_ref());
+    if chosen_defaults.rate || *rate != DEFAULT_RATE {
+        words.if_some("--rate", Some(rate));
+    }
+    words.span("--time-limit", Some(*time_limit), implied(DEFAULT_TIME_LIMIT, chosen_defaults.time_limit));
+    words.span("--nemesis-interval", *nemesis_interval, implied(DEFAULT_INTERVAL, drawn));
+    words.span("--timeout", *timeout, implied(DEFAULT_TIMEOUT, drawn));
+    words.span("--late-answers", *late_answers, implied(Duration::ZERO, *swarm));
+    if let Faults::Plan(plan) = faults {
+        words.if_some("--plan", plan.file().map(Path::display));
+    }
+    words.if_some("--operations", operations.as_ref().and_then(Input::file).map(Path::display));
+    if let Faults::File { file, .. } = faults {
+        words.path("--nemesis-file", Some(file));
+    }
     words.if_some("--scenario", scenario.as_ref().map(|source| source.file.display()));
     words.if_some("--nemesis", faults.list());
     words.if_some("--disk-model", *disk_model);
     words.if_some("--first-start", *first_start);
     words.if_some("--bug", bug.as_deref());
-    words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
+    words.flag("--retry", *retry);
+    words.flag("--swarm", *swarm);
+    words.flag("--allow-missing", *allow_missing);
 
-    words.with_target(on, |words| {
-        words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
-        if let Some(yes) = fail_fast {
-            words.0.push(format!("--fail-fast={yes}"));
-        }
-    });
+    // In stored command lines, the options of the simulator precede the next three, and those of any other
+    // target follow them.
+    let is_simulated = on.properties().is_simulated;
+    if is_simulated {
+        on.backend().add_words(&mut words);
+    }
+    words.flag("--no-heal", *no_heal);
+    words.flag("--keep-data", *keep_data);
+    if let Some(yes) = fail_fast {
+        words.0.push(format!("--fail-fast={yes}"));
+    }
+    if !is_simulated {
+        on.backend().add_words(&mut words);
+    }
 
-    words.branches(branch);
+    words.list("--branch", &branch.iter().map(Branch::to_string).collect::<Vec<_>>());
     words.list("--services", services);
     if let Some(interval) = suite.interval {
         let is_implied = interval == super::suite::INTERVAL && !faults.is_written();
@@ -78,17 +100,21 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--suite-baseline", suite.baseline.as_ref());
     words.list("--step", steps);
     words.list("--strike", strikes);
-    if processors.is_some() && *processors != args.drawn_processors() {
+    if processors.is_some() && *processors != spec.drawn_processors() {
         words.if_some("--processors", *processors);
     }
     words.flag("--delay-threads", *delay_threads);
-    words.with_results(store, *time_budget).ending_with(command)
+    words.unless("--store", store.display().to_string(), STORE.to_owned());
+    words.span("--time-budget", Some(*time_budget), Some(DEFAULT_TIME_BUDGET));
+    words.flag("--", !command.is_empty());
+    words.0.extend_from_slice(command);
+    words.0
 }
 
-/// Returns the value in milliseconds at which an option can be left out: its default `ms`. Returns `None` if
-/// the option must always be written, because a swarm or a scenario could replace a missing one.
-fn usual(ms: u128, could_be_replaced: bool) -> Option<u128> {
-    if could_be_replaced { None } else { Some(ms) }
+/// Returns the value that a missing option implies: its `default`. Returns `None` if the option must always be
+/// written, because a swarm or a scenario could replace a missing one.
+fn implied(default: Duration, could_be_replaced: bool) -> Option<Duration> {
+    if could_be_replaced { None } else { Some(default) }
 }
 
 /// Writes a duration exactly, in the largest of the units `s`, `ms` and `ns` that allows it.
@@ -155,88 +181,16 @@ pub fn quote_for_shell(words: &[String]) -> String {
 
 // The kinds of values that only the options of a test have.
 impl Words {
-    /// Adds the options of the target, and those of `add_others`. The simulator's options come first, and the
-    /// options of any other target come last.
-    ///
-    /// A stored test counts only if it still gives its stored words, so each option must keep its place.
-    fn with_target(&mut self, on: &Target, add_others: impl FnOnce(&mut Words)) {
-        if on.properties().is_simulated {
-            on.backend().add_words(self);
-            add_others(self);
-        } else {
-            add_others(self);
-            on.backend().add_words(self);
-        }
-    }
-
-    /// Returns all words, followed by `--` and the user's command if there is one.
-    fn ending_with(mut self, command: &[String]) -> Vec<String> {
-        self.flag("--", !command.is_empty());
-        self.0.extend_from_slice(command);
-        self.0
-    }
-
-    /// Adds `--rate` and `--time-limit`, unless they have their defaults and were not chosen explicitly.
-    fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {
-        if chosen.rate || rate != DEFAULT_RATE {
-            self.if_some("--rate", Some(rate));
-        }
-        self.span("--time-limit", Some(time_limit), usual(DEFAULT_TIME_LIMIT.as_millis(), chosen.time_limit));
-    }
-
-    fn settings(&mut self, options: [(&str, &[super::Setting]); 2]) {
-        for (name, settings) in options {
-            for super::Setting(text) in settings {
-                self.if_some(name, Some(text));
-            }
-        }
-    }
-
-    fn with_results(mut self, store: &std::path::Path, time_budget: Duration) -> Words {
-        self.unless("--store", store.display().to_string(), "store".to_owned());
-        self.span("--time-budget", Some(time_budget), Some(DEFAULT_TIME_BUDGET_MS));
-        self
-    }
-
-    fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
-        for (name, is_set) in flags {
-            self.flag(name, is_set);
-        }
-    }
-
-    fn texts<const N: usize>(&mut self, texts: [(&str, &Option<String>); N]) {
-        for (name, text) in texts {
-            self.if_some(name, text.as_deref());
-        }
-    }
-
-    /// Adds a duration, unless it is the usual one.
-    fn span(&mut self, name: &str, value: Option<Duration>, usual_ms: Option<u128>) {
-        let Some(span) = value else { return };
-        let is_usual = usual_ms.is_some_and(|ms| span.as_nanos() == ms * 1_000_000);
-        if !is_usual {
-            self.if_some(name, Some(exact_duration(span)));
+    /// Adds a duration, unless it is the `implied` one.
+    fn span(&mut self, name: &str, value: Option<Duration>, implied: Option<Duration>) {
+        if value != implied {
+            self.if_some(name, value.map(exact_duration));
         }
     }
 
     /// Adds a list with commas, unless it is empty.
     fn list(&mut self, name: &str, items: &[String]) {
         self.unless(name, items.join(","), String::new());
-    }
-
-    fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>) {
-        if let Faults::Plan(plan) = faults {
-            self.if_some("--plan", plan.file().map(Path::display));
-        }
-        self.if_some("--operations", operations.and_then(Input::file).map(Path::display));
-        if let Faults::File { file, .. } = faults {
-            self.path("--nemesis-file", Some(file));
-        }
-    }
-
-    fn branches(&mut self, branches: &[Branch]) {
-        let branches: Vec<String> = branches.iter().map(Branch::to_string).collect();
-        self.list("--branch", &branches);
     }
 }
 

@@ -166,13 +166,20 @@ pub fn read(path: &Path) -> Result<String, HarnessError> {
         return Err(unreadable(path, "it is a directory").advise(advice));
     }
 
+    read_text(path, MAX_FAULT_BYTES).map_err(|why| unreadable(path, why))
+}
+
+/// Reads a text that a user has written, unless it has more than `max_bytes`.
+pub(super) fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
     let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|why| unreadable(path, why))?;
-    file.take(MAX_FAULT_BYTES + 1).read_to_end(&mut bytes).map_err(|why| unreadable(path, why))?;
-    if bytes.len() as u64 > MAX_FAULT_BYTES {
-        return Err(unreadable(path, format!("it is larger than {} MiB", MAX_FAULT_BYTES >> 20)));
+    let file = File::open(path).map_err(|why| why.to_string())?;
+    file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|why| why.to_string())?;
+    if bytes.len() as u64 > max_bytes {
+        let (limit, unit) =
+            if max_bytes < 1 << 20 { (max_bytes >> 10, "KiB") } else { (max_bytes >> 20, "MiB") };
+        return Err(format!("it is larger than {limit} {unit}"));
     }
-    decode_text(&bytes).map_err(|why| unreadable(path, why))
+    decode_text(&bytes)
 }
 
 fn unreadable(path: &Path, why: impl std::fmt::Display) -> HarnessError {

@@ -70,6 +70,9 @@ pub const DEFAULT_RATE: f64 = 200.0;
 /// The default duration of the main phase.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 
+/// The default time limit for checking.
+const DEFAULT_TIME_BUDGET: Duration = Duration::from_secs(60);
+
 /// The default directory in which each run gets a directory of its own.
 pub const STORE: &str = "store";
 
@@ -251,7 +254,7 @@ impl TestSpec {
             swarm: false,
             branch: Vec::new(),
             fail_fast: None,
-            time_budget: Duration::from_secs(60),
+            time_budget: DEFAULT_TIME_BUDGET,
             store: store.map_or_else(|| PathBuf::from(STORE), PathBuf::from),
             keep_data: false,
         }

@@ -40,17 +40,17 @@ const LEVELS_WITHOUT_SESSIONS: [&str; 4] =
     ["linearizable", "strict-serializable", "serializable", "all-or-nothing"];
 
 /// Returns the settings of the workload of a test.
-pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
+pub fn settings(spec: &TestSpec, system: &SystemSpec) -> Settings {
     Settings {
-        rate: args.rate_limit(),
+        rate: spec.rate_limit(),
         // The harness ends the main phase, so the generator must not run out before that.
-        time_limit: args.time_limit.saturating_add(RESERVE),
+        time_limit: spec.time_limit.saturating_add(RESERVE),
         ops: None,
-        keys: args.keys,
-        key_distribution: args.key_dist,
-        calls_per_key: args.ops_per_key,
-        txn_length: args.txn_length.map(|TxnLength(least, most)| (least, most)),
-        lease: args.lease,
+        keys: spec.keys,
+        key_distribution: spec.key_dist,
+        calls_per_key: spec.ops_per_key,
+        txn_length: spec.txn_length.map(|TxnLength(least, most)| (least, most)),
+        lease: spec.lease,
         all_edges: system.supports_all_edges(),
     }
 }
@@ -60,13 +60,13 @@ pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
 ///
 /// # Errors
 /// If the workload does not exist, or does not support a setting or the consistency model.
-pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
+pub fn workload(spec: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
     let rules =
         Rules::of_system(system).map_err(|why| HarnessError::new(format!("test {}", system.name()), why))?;
-    let name = args.workload.clone().unwrap_or_else(|| default_workload(args, system, &rules));
-    let (mut workload, level) = named_workload(&name, args, system, rules, rng)
+    let name = spec.workload.clone().unwrap_or_else(|| default_workload(spec, system, &rules));
+    let (mut workload, level) = named_workload(&name, spec, system, rules, rng)
         .map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))?;
-    if let Some(permille) = args.reads {
+    if let Some(permille) = spec.reads {
         if !WITH_SHARE_OF_READS.contains(&workload.name) || programs::definition(system).is_some() {
             let why = format!(
                 "it applies to the workloads {}, except for Maelstrom nodes",
@@ -80,28 +80,28 @@ pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workl
 }
 
 /// Returns whether the workload of a test exists, and accepts the test's options.
-pub(super) fn is_workload_valid(args: &TestSpec, system: &SystemSpec) -> bool {
-    workload(args, system, Rng::new(0)).is_ok()
+pub(super) fn is_workload_valid(spec: &TestSpec, system: &SystemSpec) -> bool {
+    workload(spec, system, Rng::new(0)).is_ok()
 }
 
 /// Like [`workload`], for the workload with this name.
 fn named_workload(
     name: &str,
-    args: &TestSpec,
+    spec: &TestSpec,
     system: &SystemSpec,
     rules: Rules,
     rng: Rng,
 ) -> Result<(Workload, &'static str), String> {
-    let settings = settings(args, system);
+    let settings = settings(spec, system);
     if let (Some(api), SystemSpec::Defined(definition)) = (rules.api(name), system) {
-        return Ok((super::api::workload(api, args, definition, rng)?, SINGLE_LEVEL));
+        return Ok((super::api::workload(api, spec, definition, rng)?, SINGLE_LEVEL));
     }
     if rules.workload(name).is_some() || history::typed::name(name) == own::NONE {
-        return Ok((custom_workload(args, name, rules, &settings, &rng)?, SINGLE_LEVEL));
+        return Ok((custom_workload(spec, name, rules, &settings, &rng)?, SINGLE_LEVEL));
     }
     if programs::definition(system).is_some() {
-        let entry = programs::workload(args)?;
-        let level = entry.level(args.expect.as_deref().unwrap_or(entry.levels()[0]))?;
+        let entry = programs::workload(spec)?;
+        let level = entry.level(spec.expect.as_deref().unwrap_or(entry.levels()[0]))?;
         return Ok((entry.workload(&settings, Some(level), rng)?, level));
     }
 
@@ -109,9 +109,9 @@ fn named_workload(
         let known = workloads::WORKLOADS.iter().map(|entry| entry.name).chain(rules.names());
         format!("{why}{}", suggest::hint(name, known))
     })?;
-    let level = match &args.expect {
+    let level = match &spec.expect {
         Some(expected) => entry.level(expected)?,
-        None => entry.level(claimed_level(args, system, entry)?)?,
+        None => entry.level(claimed_level(spec, system, entry)?)?,
     };
     Ok((entry.workload(&settings, Some(level), rng)?, level))
 }
@@ -119,13 +119,13 @@ fn named_workload(
 /// Returns the documented consistency model, or a weaker one that allows aborts if the settings make messages
 /// late. A late message is a failure, although the history has no fault for it.
 fn claimed_level<'a>(
-    args: &TestSpec,
+    spec: &TestSpec,
     system: &'a SystemSpec,
     workload: &WorkloadInfo,
 ) -> Result<&'a str, String> {
-    let is_slow = Environment::of(args).ok().flatten().is_some_and(|stated| stated.is_slow(args.rate));
+    let is_slow = Environment::of(spec).ok().flatten().is_some_and(|stated| stated.is_slow(spec.rate));
     let may_be_late =
-        is_slow || ProtocolSettings::of(args, system).is_ok_and(|settings| settings.may_miss_timeouts());
+        is_slow || ProtocolSettings::of(spec, system).is_ok_and(|settings| settings.may_miss_timeouts());
     Ok(match documented_level(system, workload)? {
         "atomic" if may_be_late => "atomic-may-abort",
         "atomic-nonblocking" if may_be_late => "atomic-nonblocking-may-abort",
@@ -135,29 +135,29 @@ fn claimed_level<'a>(
 
 /// Returns a workload of the definition, or the one without operations.
 fn custom_workload(
-    args: &TestSpec,
+    spec: &TestSpec,
     name: &str,
     rules: Rules,
     settings: &Settings,
     rng: &Rng,
 ) -> Result<Workload, String> {
-    let runs_suite = !args.command.is_empty()
+    let runs_suite = !spec.command.is_empty()
         || rules.checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
-    if args.expect.as_deref().is_some_and(|level| level != SINGLE_LEVEL)
-        && !(runs_suite && args.expects_recovery())
+    if spec.expect.as_deref().is_some_and(|level| level != SINGLE_LEVEL)
+        && !(runs_suite && spec.expects_recovery())
     {
         return Err("it has no consistency models for --expect; the checks of the definition are its rules, and a test suite allows --expect recovery".to_owned());
     }
     if let Some((name, workload)) = rules.workload(name) {
         return workload.workload(name, settings, rng);
     }
-    let has_suite = rules.checks_of(args, name).iter().any(|check| check.is_load() || check.awaits_setup());
+    let has_suite = rules.checks_of(spec, name).iter().any(|check| check.is_load() || check.awaits_setup());
     // `tribunal up` leaves a plan.
-    if !has_suite && !args.faults.is_plan() {
+    if !has_suite && !spec.faults.is_plan() {
         let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
         return Err(format!("nothing would work with the system: {remedy}"));
     }
-    if args.shapes_operations() {
+    if spec.shapes_operations() {
         let why = "it has no operations, so options for them do not apply; choose another with --workload";
         return Err(why.to_owned());
     }
@@ -168,27 +168,27 @@ fn custom_workload(
 ///
 /// # Errors
 /// If there is no system of that name, or it cannot run on the target.
-pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
-    let system = compose::of_test(args).map_err(|error| {
-        let hint = suggest::hint(&args.system, systems::names());
+pub fn system(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
+    let system = compose::of_test(spec).map_err(|error| {
+        let hint = suggest::hint(&spec.system, systems::names());
         HarnessError { why: error.why + &hint, ..error }
     })?;
     let system = with_hidden_secrets(system)?;
-    secrets::remember(&Secrets::of(args, &system));
+    secrets::remember(&Secrets::of(spec, &system));
 
-    ProtocolSettings::of(args, &system)?;
+    ProtocolSettings::of(spec, &system)?;
     let set = if matches!(system, SystemSpec::Protocol(_)) {
         Vec::new()
     } else {
-        revealed(&args.set, passwords::setting)?
+        revealed(&spec.set, passwords::setting)?
     };
-    let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
+    let system = system.with_options(&set, &revealed(&spec.client_option, passwords::client_option)?)?;
 
     match programs::definition(&system) {
-        Some(definition) => programs::check(args, definition)?,
-        None => check_system(args, &system)?,
+        Some(definition) => programs::check(spec, definition)?,
+        None => check_system(spec, &system)?,
     }
-    args.on.clone().for_system(&system).backend().refuse(&system)?;
+    spec.on.clone().for_system(&system).backend().refuse(&system)?;
     Ok(system)
 }
 
@@ -214,26 +214,26 @@ fn revealed(
 }
 
 /// Refuses a system whose guarantees are invalid, or that does not suit the command or the target of a test.
-fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
+fn check_system(spec: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
     match system {
         SystemSpec::Defined(definition)
             if definition.checks.iter().any(|check| check.test_commands)
-                && args.command.is_empty()
-                && args.on.engine().is_some() =>
+                && spec.command.is_empty()
+                && spec.on.engine().is_some() =>
         {
             return Err(HarnessError::new("run `test_commands`", "they need --on sim"));
         }
         SystemSpec::Defined(definition) => {
             guarantees::check(definition)
-                .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;
+                .map_err(|error| HarnessError { doing: format!("test {}", spec.system), ..error })?;
         }
-        SystemSpec::Protocol(_) if !args.command.is_empty() => {
+        SystemSpec::Protocol(_) if !spec.command.is_empty() => {
             return Err(HarnessError::new("use a command after --", "it needs a system with a definition"));
         }
         SystemSpec::Protocol(_) => {}
     }
 
-    let has_files_elsewhere = matches!(args.on.properties().disks, Disks::Remote | Disks::Foreign);
+    let has_files_elsewhere = matches!(spec.on.properties().disks, Disks::Remote | Disks::Foreign);
     if system.application().has_assertions() && has_files_elsewhere {
         let why = "the files with assertions are not collected from other hosts or existing containers";
         return Err(
@@ -244,11 +244,11 @@ fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError
 }
 
 /// Returns the workload that is run if none is chosen.
-pub fn default_workload(args: &TestSpec, system: &SystemSpec, rules: &Rules) -> String {
+pub fn default_workload(spec: &TestSpec, system: &SystemSpec, rules: &Rules) -> String {
     let first = match system {
         SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
         SystemSpec::Defined(definition)
-            if !args.command.is_empty() || !definition.application().has_client =>
+            if !spec.command.is_empty() || !definition.application().has_client =>
         {
             Some(own::NONE)
         }
@@ -310,17 +310,17 @@ pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
 ///
 /// # Errors
 /// If they contradict each other, or the target cannot count its hosts.
-pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, HarnessError> {
-    let backend = args.on.backend();
-    let required = backend.required_nodes(system, args.nodes)?;
-    if let Some(nodes) = required.or(nodes_of_roles(system, args.nodes)?).or(args.nodes) {
+pub fn given_nodes(spec: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, HarnessError> {
+    let backend = spec.on.backend();
+    let required = backend.required_nodes(system, spec.nodes)?;
+    if let Some(nodes) = required.or(nodes_of_roles(system, spec.nodes)?).or(spec.nodes) {
         return Ok(Some(nodes));
     }
 
     // With `--swarm`, the seed chooses three nodes or more. A definition with fewer nodes keeps its number:
     // the system may not replicate at all, and additional nodes would then seem to lose data.
     let of_definition = match system {
-        SystemSpec::Defined(definition) if !args.swarm || definition.nodes < FEWEST_REPLICAS => {
+        SystemSpec::Defined(definition) if !spec.swarm || definition.nodes < FEWEST_REPLICAS => {
             Some(definition.nodes)
         }
         _ => None,
@@ -329,8 +329,8 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
     if matches!(system, SystemSpec::Defined(definition) if definition.nodes < FEWEST_REPLICAS) {
         return Ok(usual);
     }
-    let fewest = usual.unwrap_or(if args.swarm { FEWEST_REPLICAS } else { super::faults::DEFAULT_NODES });
-    Ok(nodes_in_place_of(args, fewest).or(usual))
+    let fewest = usual.unwrap_or(if spec.swarm { FEWEST_REPLICAS } else { super::faults::DEFAULT_NODES });
+    Ok(nodes_in_place_of(spec, fewest).or(usual))
 }
 
 /// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of
@@ -358,12 +358,12 @@ pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<
 /// # Errors
 /// If the target has no room for that many nodes.
 pub fn spares(
-    args: &TestSpec,
+    spec: &TestSpec,
     system: &SystemSpec,
     nodes: u16,
     faults: &RequestedFaults,
 ) -> Result<u16, HarnessError> {
-    let room = args.on.backend().spares(nodes)?;
+    let room = spec.on.backend().spares(nodes)?;
     let has_roles = !system.application().roles.is_empty();
     Ok(if faults.needs(Need::Spares) && !has_roles { room } else { 0 })
 }
@@ -376,18 +376,18 @@ fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> Harness
 ///
 /// # Errors
 /// If it was given for such nodes.
-pub fn check_retry(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
-    if args.retry && programs::definition(system).is_some() {
+pub fn check_retry(spec: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
+    if spec.retry && programs::definition(system).is_some() {
         return Err(HarnessError::new("use --retry", "the clients of Maelstrom nodes cannot retry"));
     }
     Ok(())
 }
 
 /// Returns which calls the clients of a test send again. `level` is the consistency model to check.
-pub fn retry(args: &TestSpec, system: &SystemSpec, level: Option<&str>) -> Retry {
+pub fn retry(spec: &TestSpec, system: &SystemSpec, level: Option<&str>) -> Retry {
     let may_change_node =
         level.is_some_and(|level| LEVELS_WITHOUT_SESSIONS.contains(&level) || level.starts_with("atomic"));
-    if !args.retry {
+    if !spec.retry {
         Retry::Never
     } else if system.detects_retries() {
         Retry::All
@@ -433,29 +433,29 @@ pub fn check_nodes(nodes: u16) -> Result<(), HarnessError> {
 ///
 /// # Errors
 /// If one of them is out of range.
-pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
+pub fn check_numbers(spec: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
     check_nodes(nodes)?;
-    if !(args.rate >= 0.0 && args.rate.is_finite()) {
+    if !(spec.rate >= 0.0 && spec.rate.is_finite()) {
         return Err(invalid_flag(
             "--rate",
-            args.rate,
+            spec.rate,
             "use a number of operations per second, or 0 for no limit",
         ));
     }
-    if args.timeout().is_zero() {
+    if spec.timeout().is_zero() {
         return Err(invalid_flag("--timeout", "0s", "the timeout must be longer than 0s"));
     }
-    if let Some(late) = args.late_answers.filter(|late| *late > LATEST_ANSWER) {
+    if let Some(late) = spec.late_answers.filter(|late| *late > LATEST_ANSWER) {
         let why = "the final reads wait for late answers, so use at most 10m";
         return Err(invalid_flag("--late-answers", format!("{}s", late.as_secs()), why));
     }
-    if let Some(keys) = args.keys {
+    if let Some(keys) = spec.keys {
         check_range("--keys", keys, 10_000)?;
     }
-    if let Some(ops) = args.ops_per_key {
+    if let Some(ops) = spec.ops_per_key {
         check_range("--ops-per-key", ops, u32::MAX)?;
     }
-    if let Some(TxnLength(least, most)) = args.txn_length {
+    if let Some(TxnLength(least, most)) = spec.txn_length {
         check_range("--txn-length", least, most)?;
         check_range("--txn-length", most, 100)?;
     }

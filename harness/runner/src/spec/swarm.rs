@@ -50,12 +50,12 @@ const REAL_SETTINGS: [(&str, &[&str]); 1] = [("election_timeout", &["", "120ms"]
 
 /// With `--swarm`, chooses random values for the options of clients and operations that were not given.
 /// `seed` determines them. They become part of the command that repeats the run.
-pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
-    if !args.swarm || args.operations.is_some() {
-        return args;
+pub fn draw(spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    if !spec.swarm || spec.operations.is_some() {
+        return spec;
     }
-    let args = with_theme(for_strikes(args, system, seed), system, seed);
-    let args = with_settings(args, system, seed);
+    let spec = with_theme(for_strikes(spec, system, seed), system, seed);
+    let spec = with_settings(spec, system, seed);
     let mut rng = Rng::new(seed).split("swarm options");
     let rules = Rules::of_system(system).unwrap_or_default();
     let built_in =
@@ -72,26 +72,26 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         if concurrency == "3" && super::programs::definition(system).is_some() { "n" } else { concurrency };
     let timeout = Duration::from_millis(rng.pick(&TIMEOUTS_MS).copied().unwrap_or(1_000));
     // On a busy machine, a sound system would miss a shorter one.
-    let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
+    let timeout = if spec.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
     let keys = rng.pick(&KEYS).copied().flatten();
     let length = rng.pick(&LENGTHS).copied().flatten();
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
     // Of the runs of each workload, one in three has retries, and three in four have frequent snapshots.
     let retry = visit % 3 == 1 && system.detects_retries();
-    let is_storm = short_election(&args, system).is_some();
+    let is_storm = short_election(&spec, system).is_some();
     let frequent = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied();
     let snapshots = if visit % 4 != 1 { frequent } else { None };
     // Where delays of threads do not repeat exactly, they may not even be permitted.
-    let on = args.on.properties();
+    let on = spec.on.properties();
     let delay_threads = rng.coin(0.5) && on.delays_threads && on.replays_exactly;
 
-    let workload = if has_open_workload(&args) { workload.map(str::to_owned) } else { None };
+    let workload = if has_open_workload(&spec) { workload.map(str::to_owned) } else { None };
     let mut drawn = TestSpec {
-        workload: args.workload.clone().or(workload),
-        concurrency: args.concurrency.clone().or_else(|| Some(concurrency.to_owned())),
-        timeout: args.timeout.or(Some(timeout)),
-        retry: args.retry || retry,
-        delay_threads: args.delay_threads || delay_threads,
+        workload: spec.workload.clone().or(workload),
+        concurrency: spec.concurrency.clone().or_else(|| Some(concurrency.to_owned())),
+        timeout: spec.timeout.or(Some(timeout)),
+        retry: spec.retry || retry,
+        delay_threads: spec.delay_threads || delay_threads,
         ..args
     };
     if let (Target::Sim(options), SystemSpec::Protocol(_)) = (&mut drawn.on, system) {
@@ -119,29 +119,29 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
 /// Adapts a test with strikes (faults that wait for a thread to reach a place in a server): shorter runs and
 /// mostly a lighter load, unless the user has chosen these. Few requests suffice to overtake a thread that a
 /// strike has stopped.
-fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+fn for_strikes(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     const RATES: [f64; 4] = [30.0, 60.0, 60.0, DEFAULT_RATE];
-    let strikes_servers = !args.strikes.is_empty() && !args.on.properties().is_simulated;
+    let strikes_servers = !spec.strikes.is_empty() && !spec.on.properties().is_simulated;
     if !strikes_servers {
-        return args;
+        return spec;
     }
 
-    if !args.faults.is_written() && (args.nodes == Some(1) || !is_blind(seed)) {
-        args.nemesis_interval.get_or_insert(Duration::from_secs(3));
+    if !spec.faults.is_written() && (spec.nodes == Some(1) || !is_blind(seed)) {
+        spec.nemesis_interval.get_or_insert(Duration::from_secs(3));
     }
     // With the usual, longer time, most runs would wait all of it at their end, because so many threads are
     // held.
-    args.late_answers.get_or_insert(Duration::from_secs(2));
+    spec.late_answers.get_or_insert(Duration::from_secs(2));
 
-    let is_rate_chosen = args.rate != DEFAULT_RATE || args.chosen_defaults.rate;
+    let is_rate_chosen = spec.rate != DEFAULT_RATE || spec.chosen_defaults.rate;
     if !is_rate_chosen && !scenario_sets(system, "rate") {
-        args.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
+        spec.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
     }
-    let is_time_limit_chosen = args.time_limit != DEFAULT_TIME_LIMIT || args.chosen_defaults.time_limit;
+    let is_time_limit_chosen = spec.time_limit != DEFAULT_TIME_LIMIT || spec.chosen_defaults.time_limit;
     if !is_time_limit_chosen && !scenario_sets(system, "time-limit") {
-        args.time_limit /= if args.nodes == Some(1) { 3 } else { 2 };
+        spec.time_limit /= if spec.nodes == Some(1) { 3 } else { 2 };
     }
-    args
+    spec
 }
 
 /// Returns whether the system has a scenario that draws this option.
@@ -172,7 +172,7 @@ fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
 }
 
 /// Draws the settings of the system, by name.
-fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, String)> {
+fn settings(spec: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, String)> {
     let SystemSpec::Protocol(info) = system else {
         let ranges = system.application().swarm.iter();
         return ranges
@@ -180,11 +180,11 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
             .collect();
     };
     // The other protocols rely on a network that delivers in time.
-    if args.faults.is_written() || !info.tolerates.contains(&"packets") {
+    if spec.faults.is_written() || !info.tolerates.contains(&"packets") {
         return Vec::new();
     }
     let choices: &[(&str, &[&str])] =
-        if args.on.properties().is_simulated { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
+        if spec.on.properties().is_simulated { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
     let mut drawn = Vec::new();
     for &(name, values) in choices {
         if let Some(&value) = stream_of_setting(name, seed).pick(values)
@@ -203,9 +203,9 @@ fn stream_of_setting(name: &str, seed: u64) -> Rng {
 }
 
 /// Returns the election timeout of a simulated protocol if it is shorter than usual.
-fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
-    let election = ProtocolSettings::of(args, system).unwrap_or_default().timing.election;
-    if args.on.properties().is_simulated && election < Timing::default().election {
+fn short_election(spec: &TestSpec, system: &SystemSpec) -> Option<Duration> {
+    let election = ProtocolSettings::of(spec, system).unwrap_or_default().timing.election;
+    if spec.on.properties().is_simulated && election < Timing::default().election {
         Some(election)
     } else {
         None
@@ -213,10 +213,10 @@ fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
 }
 
 /// Adds those of these settings that were not given.
-fn add_settings(args: &mut TestSpec, system: &SystemSpec, mut settings: Vec<(String, String)>) {
-    settings.retain(|(name, _)| !args.set.iter().any(|given| is_named(given, name, system)));
+fn add_settings(spec: &mut TestSpec, system: &SystemSpec, mut settings: Vec<(String, String)>) {
+    settings.retain(|(name, _)| !spec.set.iter().any(|given| is_named(given, name, system)));
     for (name, value) in settings {
-        args.set.push(Setting::new(format!("{name}={value}")));
+        spec.set.push(Setting::new(format!("{name}={value}")));
     }
 }
 
@@ -230,9 +230,9 @@ fn is_named(setting: &Setting, name: &str, system: &SystemSpec) -> bool {
 
 /// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from
 /// the seed when they are planned.
-fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+fn with_theme(spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let mut themed = TestSpec { seed: Some(seed), ..args.clone() };
-    let Some(theme) = Theme::of(&themed, system) else { return args };
+    let Some(theme) = Theme::of(&themed, system) else { return spec };
 
     let mut rng = Rng::new(seed).split("swarm theme");
     let mut settings = Vec::new();
@@ -245,7 +245,7 @@ fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     // The workload is drawn even if it is not used, so that the later draws stay the same.
     if let Some(&name) = rng.pick(theme.workloads)
         && workloads::lookup(name).is_ok_and(|workload| setup::supports(system, workload))
-        && has_open_workload(&args)
+        && has_open_workload(&spec)
     {
         themed.workload.get_or_insert_with(|| name.to_owned());
     }
@@ -260,29 +260,29 @@ fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
 
 /// Returns whether the seed may choose the workload. It may not with `--expect` or a client command, because
 /// each of these fits only some workloads.
-fn has_open_workload(args: &TestSpec) -> bool {
-    args.expect.is_none() && args.command.is_empty()
+fn has_open_workload(spec: &TestSpec) -> bool {
+    spec.expect.is_none() && spec.command.is_empty()
 }
 
 /// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and
 /// timeouts of clients on its scale.
-fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
-    let drawn = settings(&args, system, seed);
-    add_settings(&mut args, system, drawn);
+fn with_settings(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    let drawn = settings(&spec, system, seed);
+    add_settings(&mut spec, system, drawn);
     // A nemesis file has its own times.
-    if args.faults.is_written() {
-        return args;
+    if spec.faults.is_written() {
+        return spec;
     }
-    if let Some(election) = short_election(&args, system) {
+    if let Some(election) = short_election(&spec, system) {
         let mut rng = Rng::new(seed).split("swarm scale");
         // Both are multiples of half the election timeout.
         let interval = rng.pick(&[4, 6, 6, 10]).map(|halves| election * *halves / 2);
         let timeout = rng.pick(&[1, 2, 6, 20]).map(|halves| election * *halves / 2);
-        args.nemesis_interval = args.nemesis_interval.or(interval);
-        args.timeout = args.timeout.or(timeout);
+        spec.nemesis_interval = spec.nemesis_interval.or(interval);
+        spec.timeout = spec.timeout.or(timeout);
     }
-    let late = Duration::from_secs(if args.on.properties().is_simulated { 3 } else { 10 });
-    TestSpec { late_answers: args.late_answers.or(Some(late)), ..args }
+    let late = Duration::from_secs(if spec.on.properties().is_simulated { 3 } else { 10 });
+    TestSpec { late_answers: spec.late_answers.or(Some(late)), ..args }
 }
 
 #[cfg(test)]
@@ -304,15 +304,15 @@ mod tests {
     fn seeds_differ_in_everything_that_was_left_open() {
         let all: Vec<TestSpec> = (0..200).map(|seed| drawn(swarm(Target::sim()), seed)).collect();
         let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
-        assert!(different(|args| format!("{:?}", args.workload)) > 10);
-        assert_eq!(different(|args| args.concurrency().to_owned()), 4);
-        assert!(different(|args| format!("{:?}", args.timeout)) >= 13);
-        assert!(different(|args| format!("{:?}", args.set)) >= 40);
-        assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
-        assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
-        assert_eq!(different(|args| args.retry.to_string()), 2);
-        assert_eq!(different(|args| format!("{:?}", args.on)), 6);
-        assert_eq!(different(|args| args.delay_threads.to_string()), 1, "not in the simulator");
+        assert!(different(|spec| format!("{:?}", spec.workload)) > 10);
+        assert_eq!(different(|spec| spec.concurrency().to_owned()), 4);
+        assert!(different(|spec| format!("{:?}", spec.timeout)) >= 13);
+        assert!(different(|spec| format!("{:?}", spec.set)) >= 40);
+        assert_eq!(different(|spec| format!("{:?}", spec.keys)), 4);
+        assert!(different(|spec| format!("{:?}", spec.txn_length)) >= 3);
+        assert_eq!(different(|spec| spec.retry.to_string()), 2);
+        assert_eq!(different(|spec| format!("{:?}", spec.on)), 6);
+        assert_eq!(different(|spec| spec.delay_threads.to_string()), 1, "not in the simulator");
         assert_eq!(drawn(swarm(Target::sim()), 7), drawn(swarm(Target::sim()), 7));
         let delays: BTreeSet<bool> =
             (0..20).map(|seed| drawn(swarm(Target::Vm(VmOptions::default())), seed).delay_threads).collect();
@@ -332,9 +332,9 @@ mod tests {
                 ..swarm(Target::sim())
             };
             for seed in 0..50 {
-                let args = drawn(given.clone(), seed);
-                assert_eq!((args.workload.as_deref(), args.keys), (Some("append"), Some(5)));
-                assert_eq!((args.concurrency(), args.timeout()), (clients, timeout));
+                let spec = drawn(given.clone(), seed);
+                assert_eq!((spec.workload.as_deref(), spec.keys), (Some("append"), Some(5)));
+                assert_eq!((spec.concurrency(), spec.timeout()), (clients, timeout));
             }
         }
         let plain = TestSpec { on: Target::sim(), ..TestSpec::new("raft") };

@@ -13,7 +13,7 @@ pub mod steps;
 pub mod strikes;
 mod tolerated;
 
-pub use planned::{FaultPlanner, PlannedFaults, has_outside_load};
+pub use planned::{DEFAULT_INTERVAL, FaultPlanner, PlannedFaults, has_outside_load};
 pub use requested::{RequestedFaults, with_hint};
 pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
 
@@ -35,8 +35,8 @@ pub const PLAN_FILE: &str = "plan.json";
 pub(super) const DEFAULT_NODES: u16 = 5;
 
 /// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
-pub fn number_of_nodes(args: &TestSpec, rng: &Rng) -> u16 {
-    args.nodes.unwrap_or_else(|| if args.swarm { nemesis::swarm_size(rng) } else { DEFAULT_NODES })
+pub fn number_of_nodes(spec: &TestSpec, rng: &Rng) -> u16 {
+    spec.nodes.unwrap_or_else(|| if spec.swarm { nemesis::swarm_size(rng) } else { DEFAULT_NODES })
 }
 
 /// Returns the registry that parses and prints the faults of a system, with its custom faults, triggers and

@@ -27,7 +27,7 @@ use std::time::Duration;
 use systems::SystemSpec;
 
 /// The default average duration of a fault.
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 /// The average duration of a fault in a run in which only network requests fail.
 const REQUESTS_INTERVAL: Duration = Duration::from_secs(1);
 /// The share of a swarm's runs that get all faults of their scenario.

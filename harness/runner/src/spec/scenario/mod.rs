@@ -18,10 +18,7 @@ pub use faults::{connection_faults, fault_step, with_nodes_and_times};
 pub use parse::is_free_name;
 
 use cluster::HarnessError;
-use formats::decode_text;
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -48,7 +45,7 @@ impl Source {
         {
             return Ok(classic);
         }
-        match read_text(file) {
+        match super::input::read_text(file, MAX_BYTES) {
             Ok(text) => Ok(Source { file: file.to_owned(), text }),
             Err(why) => {
                 let typed = file.to_string_lossy();
@@ -73,16 +70,6 @@ impl Source {
         HarnessError::new(format!("follow the scenario {}", self.file.display()), why)
             .advise("See docs/reference/scenarios.md for the steps.")
     }
-}
-
-fn read_text(path: &Path) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|why| why.to_string())?;
-    file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|why| why.to_string())?;
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(format!("it is larger than {} KiB", MAX_BYTES >> 10));
-    }
-    decode_text(&bytes)
 }
 
 /// What is wrong with a line of a scenario.
