@@ -179,7 +179,7 @@ fn panic_during_partition(directory: &Path) {
 
     impl Reporter for Panics {
         fn progress(&mut self, _: history::Time, tally: &tribunal::Tally) {
-            assert!(tally.faults.is_empty(), "a planted panic");
+            assert!(!tally.has_faults, "a planted panic");
         }
     }
 

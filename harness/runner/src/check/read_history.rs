@@ -258,15 +258,11 @@ pub fn read_run(
 /// Returns a note for the user if the last line of a history was cut off, for example because the run was
 /// killed.
 pub fn truncation_note(scanned: &Scanned, format: Format) -> Option<String> {
-    let torn = scanned.torn?;
-    if format == Format::Log {
-        let line = torn.line;
-        return Some(format!(
-            "line {line} has no newline and may have been cut off, so it was left out; add a newline if it is whole"
-        ));
-    }
-    let Torn { line, bytes } = torn;
+    let Torn { line, bytes } = scanned.torn?;
     Some(match (format, bytes) {
+        (Format::Log, _) => format!(
+            "line {line} has no newline and may have been cut off, so it was left out; add a newline if it is whole"
+        ),
         (_, 0) => {
             format!("the file ends on line {line} without its closing bracket; everything in it was checked")
         }

@@ -117,7 +117,6 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
             format!("the run ended after {} of {} steps", course.taken, course.steps)
         }
         None if course.steps == 1 => "the only step happened".to_owned(),
-        None if course.steps == 1 => "its only step happened".to_owned(),
         None => format!("all {} steps happened", course.steps),
     };
     let names: Vec<String> = course.names.iter().map(|(name, nodes)| format!("{name} = {nodes}")).collect();

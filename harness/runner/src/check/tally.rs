@@ -18,8 +18,8 @@ pub struct Tally {
     pub phase: Option<Phase>,
     /// The description of the active faults, by kind.
     pub active_faults: BTreeMap<FaultKind, String>,
-    /// The number of installed, skipped and doubtful faults by kind, without repairs.
-    pub faults: BTreeMap<FaultKind, [u64; 3]>,
+    /// Whether any fault has a result, even if it was skipped. Repairs do not count.
+    pub has_faults: bool,
 }
 
 impl Tally {
@@ -53,15 +53,13 @@ impl Tally {
             return;
         }
 
-        let (index, words) = match result {
-            Injection::Installed(_) => (0, Some(fault.brief())),
-            Injection::Skipped(_) => (1, None),
-            Injection::Doubtful(_) => (2, Some(format!("{} (doubtful)", fault.brief()))),
+        self.has_faults = true;
+        let words = match result {
+            Injection::Installed(_) => fault.brief(),
+            Injection::Skipped(_) => return,
+            Injection::Doubtful(_) => format!("{} (doubtful)", fault.brief()),
         };
-        self.faults.entry(kind).or_default()[index] += 1;
-        if let Some(words) = words {
-            self.active_faults.insert(kind, words);
-        }
+        self.active_faults.insert(kind, words);
     }
 }
 

@@ -53,7 +53,7 @@ fn todays_checks(
     trusted: bool,
 ) -> Result<(Arc<Definition>, Vec<Check>), String> {
     let spec = test.spec().ok_or("its test.json does not describe it")?;
-    if !trusted && !seal::is_own(&run.path.join("."), test) {
+    if !trusted && !seal::is_own(run, test) {
         return Err(
             "it was copied or changed after it was recorded; if you trust its author, add --trust".to_owned()
         );

@@ -243,7 +243,7 @@ impl RecordedRun {
 
     /// Returns whether the run is unchanged, and still in the directory in which it was recorded.
     pub fn is_own(&self) -> bool {
-        self.unpacked.is_none() && seal::is_own(&self.run_directory.path.join("."), &self.test)
+        self.unpacked.is_none() && seal::is_own(&self.run_directory, &self.test)
     }
 }
 
@@ -257,7 +257,7 @@ fn are_allowed(given: &[Setting], own: &[Setting], system: &SystemSpec) -> bool 
 /// was made.
 fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
     let Ok(beside) = RunFiles::open(&path.with_file_name(".")) else { return false };
-    if !seal::is_own(&beside.run_directory.path.join("."), &beside.test) {
+    if !seal::is_own(&beside.run_directory, &beside.test) {
         return false;
     }
     // The sealed arguments begin with `test SYSTEM`.

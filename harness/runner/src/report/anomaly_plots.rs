@@ -10,9 +10,18 @@ use std::path::Path;
 /// The maximum number of plots of one check; all anomalies are described in text.
 const MAX_PLOTS: usize = 24;
 
+/// The file with the plot of an anomaly.
+pub struct Plot {
+    /// The index of the report.
+    pub report: usize,
+    /// The index of the anomaly in that report.
+    pub anomaly: usize,
+    /// The name of the file.
+    pub file: String,
+}
+
 /// Plots anomalies as SVG files in `directory`, with names that start with `name`: the first `MAX_PLOTS` that
-/// refer to events. Returns for each plot the index of the report, the index of the anomaly in that report,
-/// and the file name.
+/// refer to events.
 ///
 /// # Errors
 /// If a file cannot be written.
@@ -21,7 +30,7 @@ pub fn draw(
     history: &History,
     directory: &Path,
     name: &str,
-) -> Result<Vec<(usize, usize, String)>, HarnessError> {
+) -> Result<Vec<Plot>, HarnessError> {
     let mut drawn = Vec::new();
     for (report_index, report) in reports.iter().enumerate() {
         for (anomaly_index, anomaly) in report.anomalies.iter().enumerate() {
@@ -38,7 +47,7 @@ pub fn draw(
             write_plot(anomaly, history, directory, &file).map_err(|error| {
                 HarnessError::new(format!("draw {}", directory.join(&file).display()), error)
             })?;
-            drawn.push((report_index, anomaly_index, file));
+            drawn.push(Plot { report: report_index, anomaly: anomaly_index, file });
         }
     }
     Ok(drawn)

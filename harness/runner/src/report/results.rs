@@ -199,16 +199,13 @@ fn format_start_time(started: &str) -> String {
 /// # Errors
 /// If a directory cannot be deleted.
 pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
+    let mut names = Vec::new();
     for node in files::list(&run.path, "nodes").into_iter().flatten() {
         let trace = node.join(live::TRACE_FILE);
         if files::metadata(&run.path, &trace).is_ok() {
             // A trace file that cannot be deleted only wastes space.
             let _ignored = fs::remove_file(run.path.join(trace));
         }
-    }
-
-    let mut names = Vec::new();
-    for node in files::list(&run.path, "nodes").into_iter().flatten() {
         names.push(node.join("data"));
         names.extend(agent::DataDirectory::SNAPSHOTS.into_iter().map(|snapshot| node.join(snapshot)));
     }

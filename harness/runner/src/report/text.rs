@@ -5,6 +5,7 @@ use crate::check::check_file::CheckedFile;
 use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
 use crate::check::scenario::split_likely_mistake;
+use crate::report::anomaly_plots::Plot;
 use crate::report::cause_in_words::CauseInWords;
 use crate::report::count::counted;
 use crate::report::course::Sources;
@@ -153,9 +154,7 @@ fn result_of_run(analysis: &Analysis, file: &TestFile, panics: &str) -> String {
     let suffix = fault_coverage::verdict_suffix(analysis, file);
     let mut page = summary_text(analysis, panics, &suffix, has_fixed_operations);
     page += &fault_coverage::reasons(analysis, file);
-    if let Some(line) = extension(analysis, file) {
-        page += &line;
-    }
+    page.extend(extension(analysis, file));
     for (kind, why) in &file.missing {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
@@ -171,18 +170,14 @@ fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
     let took = analysis.numbers.main_seconds;
     let limit = file.time_limit_ms as f64 / 1e3;
     // No round of an extension is shorter than a second, whereas any real run ends a moment after its limit.
-    if took >= limit + 1.0 {
-        Some(format!(
-            "extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n"
-        ))
-    } else {
-        None
-    }
+    (took >= limit + 1.0).then(|| format!(
+        "extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n"
+    ))
 }
 
 /// Returns a line with the name of a file and its verdict.
 pub fn headline(name: &str, analysis: &Analysis) -> String {
-    format!("{name}: {}\n", colored(analysis.verdict, &analysis.verdict.to_string().to_uppercase()))
+    format!("{name}: {}\n", colored(analysis.verdict))
 }
 
 /// Returns the result of `tribunal check --workload` for a history without a `test.json`.
@@ -195,7 +190,7 @@ pub fn analysis(analysis: &Analysis) -> String {
 pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
     let analysis = &checked.analysis;
     let guessed = if checked.guessed { ", guessed from its operations" } else { "" };
-    let verdict = colored(analysis.verdict, &analysis.verdict.to_string().to_uppercase());
+    let verdict = colored(analysis.verdict);
     let mut page = format!(
         "{name}: {verdict} — {} ({}{guessed}), {} events\n",
         checked.models.join(" and "),
@@ -220,9 +215,8 @@ pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
     page
 }
 
-/// Returns the full explanation of a check's result, with every anomaly. `drawn` lists the plots by index of
-/// report, index of anomaly and file name.
-pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> String {
+/// Returns the full explanation of a check's result, with every anomaly.
+pub fn explanation(analysis: &Analysis, drawn: &[Plot]) -> String {
     let mut page = format!("{}\n\n", analysis.verdict);
     for report in &analysis.reports {
         push_wrapped(&mut page, &format!("{}: {}: {}", report.checker, report.verdict, report.summary));
@@ -232,12 +226,7 @@ pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> Str
     }
     page.push('\n');
     for (index, report) in analysis.reports.iter().enumerate() {
-        let mut plots = Vec::new();
-        for (report_index, anomaly, file) in drawn {
-            if *report_index == index {
-                plots.push(Plot { anomaly: *anomaly, file });
-            }
-        }
+        let plots: Vec<&Plot> = drawn.iter().filter(|plot| plot.report == index).collect();
         push_anomalies(&mut page, report, analysis, usize::MAX, &plots);
     }
     page
@@ -320,8 +309,7 @@ fn summary_text(
     if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
         let _ = writeln!(page, "Likely mistake: {mistake}.\n");
     }
-    let verdict = analysis.verdict.to_string().to_uppercase();
-    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
+    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict));
     page
 }
 
@@ -389,15 +377,8 @@ fn fault_summary(page: &mut String, analysis: &Analysis) {
     }
 }
 
-/// The file with the plot of an anomaly.
-struct Plot<'f> {
-    /// The index of the anomaly in its report.
-    anomaly: usize,
-    file: &'f str,
-}
-
 /// Adds the explanations of the first anomalies of a report, at most `limit`.
-fn push_anomalies(page: &mut String, report: &Report, analysis: &Analysis, limit: usize, plots: &[Plot<'_>]) {
+fn push_anomalies(page: &mut String, report: &Report, analysis: &Analysis, limit: usize, plots: &[&Plot]) {
     for (number, anomaly) in report.anomalies.iter().enumerate().take(limit) {
         let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
         let _ = writeln!(page, "{}{key}\n", anomaly.name);
@@ -499,9 +480,11 @@ fn with_separators(number: u64) -> String {
     text
 }
 
-fn colored(verdict: Verdict, text: &str) -> String {
+/// Returns a verdict in capitals, and in colour on a terminal.
+fn colored(verdict: Verdict) -> String {
+    let text = verdict.to_string().to_uppercase();
     if !stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty()) {
-        return text.to_owned();
+        return text;
     }
     const RED: u8 = 31;
     const GREEN: u8 = 32;

@@ -275,7 +275,7 @@ fn with_password(text: &str, prefix: &str) -> Result<String, String> {
 }
 
 /// Returns the name of the environment variable for a key, with a prefix unless that is empty.
-pub(super) fn variable(prefix: &str, key: &str) -> String {
+pub fn variable(prefix: &str, key: &str) -> String {
     let name = key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     if prefix.is_empty() { name } else { format!("{prefix}_{name}") }
 }

@@ -177,7 +177,7 @@ fn hidden(name: &str, file: &NamedFile) -> String {
 
 /// Returns one placeholder for the text of a file. The line end stays, because `$(cat FILE)` removes it.
 fn hidden_as_a_whole(name: &str, text: &str) -> String {
-    let name = name.to_ascii_uppercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+    let name = crate::spec::passwords::variable("", name);
     let content = text.trim_end_matches('\n');
     if content.is_empty() {
         return text.to_owned();

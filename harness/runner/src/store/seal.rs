@@ -6,7 +6,7 @@
 //! `sudo`, `chown` and `mv`.
 
 use super::files;
-use super::run_directory::{DEFINITION_FILE, TestFile};
+use super::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
 use crate::stored;
 use serde::Deserialize;
 use serde_json::Value;
@@ -37,7 +37,9 @@ pub fn seal_of_run(directory: &Path, arguments: &[String], definition: &str) -> 
 
 /// Returns whether Tribunal has recorded this run in this directory, with these arguments and this
 /// definition.
-pub fn is_own(directory: &Path, test: &TestFile) -> bool {
+pub fn is_own(run: &RunDirectory, test: &TestFile) -> bool {
+    // The path is empty for a run in the current directory.
+    let directory = &run.path.join(".");
     let Some(seal) = &test.seal else {
         return stored::was_created_at_start(directory, test).unwrap_or(false);
     };
@@ -56,7 +58,6 @@ fn sealed_arguments(directory: &Path) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::run_directory::RunDirectory;
 
     #[test]
     fn the_seal_covers_the_arguments_as_they_are_stored() {
@@ -69,11 +70,11 @@ mod tests {
         run.write_json("test.json", &file).unwrap();
 
         let test = run.read_test_file().unwrap().unwrap();
-        assert!(test.reproduce != arguments && is_own(&run.path, &test));
+        assert!(test.reproduce != arguments && is_own(&run, &test));
 
         arguments.push("--retry".to_owned());
         file["again"] = arguments.into();
         run.write_json("test.json", &file).unwrap();
-        assert!(!is_own(&run.path, &run.read_test_file().unwrap().unwrap()));
+        assert!(!is_own(&run, &run.read_test_file().unwrap().unwrap()));
     }
 }

@@ -81,10 +81,7 @@ impl Failure {
     /// Returns the anomaly, with the faults that were in force shortly before it.
     fn into_anomaly(self, history: &History) -> checkers::Anomaly {
         let faults = match self.time {
-            Some(time) => {
-                let earlier = Time::ZERO + time.since(Time::ZERO + AFTERMATH);
-                faults_between(history, earlier, time)
-            }
+            Some(time) => faults_between(history, time - AFTERMATH, time),
             None => Vec::new(),
         };
         anomaly(&self.message, self.explanation, faults)

@@ -9,6 +9,7 @@
 
 use super::hidden_failures::{self, Wrappers};
 use super::suite;
+use crate::spec::passwords::variable;
 use crate::spec::rules::{Check, Method};
 use std::fs;
 use std::path::Path;
@@ -204,30 +205,25 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
     }
     command.envs(check.environment.iter().cloned());
     if check.is_load() {
-        let variable = systems::assertions::of_client(&variables.dir);
-        command.envs(variable.map_err(|why| format!("cannot create a file for its assertions: {why}"))?);
+        let of_assertions = systems::assertions::of_client(&variables.dir);
+        command.envs(of_assertions.map_err(|why| format!("cannot create a file for its assertions: {why}"))?);
     }
     Ok(command)
 }
 
-/// Returns the environment variables with the addresses of nodes and roles.
+/// Returns the environment variables with the addresses of nodes and roles, such as `TRIBUNAL_HOST_DB_1`
+/// for the node `db-1`.
 pub fn environment(variables: &Variables) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (role, nodes) in variables.roles() {
         let hosts: Vec<String> = nodes.iter().map(|node| node.ip.to_string()).collect();
-        all.push((variable_name("HOST", role), hosts[0].clone()));
-        all.push((variable_name("HOSTS", role), hosts.join(",")));
+        all.push((variable("TRIBUNAL_HOST", role), hosts[0].clone()));
+        all.push((variable("TRIBUNAL_HOSTS", role), hosts.join(",")));
         for (node, host) in nodes.iter().zip(hosts) {
-            all.push((variable_name("HOST", &node.name), host));
+            all.push((variable("TRIBUNAL_HOST", &node.name), host));
         }
     }
     all
-}
-
-/// Returns a name such as `TRIBUNAL_HOST_DB_1` for the kind `HOST` and the node `db-1`.
-fn variable_name(kind: &str, name: &str) -> String {
-    let name = name.to_ascii_uppercase().replace(|character: char| !character.is_ascii_alphanumeric(), "_");
-    format!("TRIBUNAL_{kind}_{name}")
 }
 
 /// Compares the `output` of a check with `at_first`, its output before any operation. If they are equal apart

@@ -100,8 +100,7 @@ impl Model {
         let states = match self.ask(&request) {
             Ok(states) => states,
             Err(why) => {
-                self.error =
-                    Some(format!("{why} for {}", request.trim().chars().take(300).collect::<String>()));
+                self.error = Some(format!("{why} for {:.300}", request.trim()));
                 Vec::new()
             }
         };

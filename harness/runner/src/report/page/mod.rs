@@ -49,6 +49,13 @@ const MAX_EVENTS: usize = 300;
 /// The largest number of characters that are shown of an event.
 const MAX_CHARACTERS: usize = 2_000;
 
+/// The remark on pages of runs with `--retry`.
+const RETRY_NOTE: &str = "Clients sent unanswered and rejected operations to other nodes, too (--retry). This page names the node to \
+                          which each operation was sent first.";
+
+/// The period before and after an anomaly from which logs are shown.
+const LOGS_AROUND: Duration = Duration::from_secs(30);
+
 /// What the report page of a run shows besides its history and its verdict.
 #[derive(Debug, Default)]
 pub struct ReportPage {
@@ -193,16 +200,7 @@ impl ReportPage {
         let roles: BTreeSet<&str> = self.names.iter().map(|name| cluster::Roles::in_name(name)).collect();
         if roles.len() > 1 { NodeId::all(self.names.len() as u16) } else { Vec::new() }
     }
-}
 
-/// The remark on pages of runs with `--retry`.
-const RETRY_NOTE: &str = "Clients sent unanswered and rejected operations to other nodes, too (--retry). This page names the node to \
-                          which each operation was sent first.";
-
-/// The period before and after an anomaly from which logs are shown.
-const LOGS_AROUND: Duration = Duration::from_secs(30);
-
-impl ReportPage {
     /// Returns the lines of the nodes' logs around the first anomaly, or of the whole run.
     fn logs(&self, history: &History, window: &Window, reports: &[Report]) -> Vec<(f64, u16, String)> {
         let (Some(run), Some(epoch)) = (&self.run, self.observations.epoch_ns) else { return Vec::new() };
@@ -210,7 +208,7 @@ impl ReportPage {
             reports.iter().flat_map(|report| &report.anomalies).find_map(|found| found.events.first());
         let near = first.and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
         let period = match near {
-            Some(time) => Time(time.0.saturating_sub(LOGS_AROUND.as_nanos() as u64))..=time + LOGS_AROUND,
+            Some(time) => time - LOGS_AROUND..=time + LOGS_AROUND,
             None => window.begin..=window.end,
         };
         let lines = node_logs::read(run, epoch, &period).into_iter();
@@ -420,7 +418,6 @@ mod tests {
     use flate2::read::GzDecoder;
     use history::text;
     use std::io::Read;
-    use std::time::Duration;
 
     /// Returns the JSON and everything after it.
     fn unpacked(page: &str) -> (Value, Vec<u8>) {

@@ -79,7 +79,7 @@ impl<'r> Extension<'r> {
     /// Returns whether too few operations have succeeded for a valid verdict.
     fn is_starved(&self, state: &State<'_>) -> bool {
         let tally = &state.journal.tally;
-        if tally.faults.is_empty() {
+        if !tally.has_faults {
             // Without faults, more time would change nothing.
             return false;
         }
