@@ -9,6 +9,7 @@ use super::exit::{Exit, Failure};
 use super::terminal::{self, signals};
 use super::test;
 use cluster::HarnessError;
+use runner::check::fault_results::FaultResult;
 use runner::report::count::counted;
 use runner::report::text;
 use runner::run::by_hand::{Connection, Response, Session};
@@ -40,7 +41,8 @@ pub fn up(mut args: TestArgs) -> Result<Exit, Failure> {
     let run =
         test.with_session(session.clone()).run(announcer, &session.stop).map_err(signals::failure_of_run)?;
 
-    let without_effect = run.analysis.faults.iter().filter(|attempt| attempt.result != "installed").count();
+    let without_effect =
+        run.analysis.faults.iter().filter(|attempt| attempt.result != FaultResult::Installed).count();
     let exit = test::publish(run, false).max(exit_of_command(&session));
     Ok(exit.max(exit_of_faults(&session, without_effect)))
 }

@@ -9,7 +9,7 @@ use super::successes::Successes;
 use super::waiting;
 use history::{Call, FailReason, FaultKind, History, Outcome, Time, UnknownReason};
 use regex::Regex;
-use runner::check::fault_results::FaultAttempt;
+use runner::check::fault_results::{FaultAttempt, FaultResult};
 use runner::check::statistics::{longest_outage, main_phase};
 use runner::run::RunResult;
 use runner::spec::environment::Environment;
@@ -188,7 +188,7 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     let history = &result.history;
     let (begin, end) = main_phase(history);
     let mut faults: Vec<&FaultAttempt> =
-        result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
+        result.analysis.faults.iter().filter(|attempt| attempt.result != FaultResult::Skipped).collect();
     faults.sort_by_key(|fault| fault.at);
 
     // For each fault, when the last of it and the earlier ones ends.

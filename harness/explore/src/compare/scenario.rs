@@ -5,6 +5,7 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use history::{Fault, FaultKind, NodeId, Rng, Time, suggest};
 use nemesis::{Action, Plan, ResolveContext, Selection, Selector};
+use runner::check::fault_results::FaultResult;
 use runner::check::scenario::{NAME, NOT_TESTED};
 use runner::run::RunResult;
 use runner::spec::faults::{check_leader, registry};
@@ -254,14 +255,15 @@ pub fn missed(name: &str, result: &RunResult) -> Option<String> {
     }
     // A protocol may never use one of several delayed links, such as that between two followers.
     let has_impaired_link =
-        faults.iter().any(|fault| fault.kind == FaultKind::Packets && fault.result == "installed");
+        faults.iter().any(|fault| fault.kind == FaultKind::Packets && fault.result == FaultResult::Installed);
     let without_effect = faults.iter().find(|fault| {
         let is_idle_link =
-            has_impaired_link && fault.kind == FaultKind::Packets && fault.result == "doubtful";
-        fault.result != "installed" && !is_idle_link
+            has_impaired_link && fault.kind == FaultKind::Packets && fault.result == FaultResult::Doubtful;
+        fault.result != FaultResult::Installed && !is_idle_link
     });
     if let Some(fault) = without_effect {
-        return Some(format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence));
+        let result = if fault.result == FaultResult::Skipped { "skipped" } else { "doubtful" };
+        return Some(format!("the fault {} was {result}: {}", fault.label(), fault.evidence));
     }
 
     // The faults of a built-in scenario name their nodes by the leader, and all mean the same one.

@@ -3,7 +3,7 @@
 use super::measure::{Metric, answers_in, quantile, time_of};
 use super::successes::Successes;
 use history::History;
-use runner::check::fault_results::FaultAttempt;
+use runner::check::fault_results::{FaultAttempt, FaultResult};
 use runner::check::statistics::main_phase;
 
 /// The shortest time without a successful write that counts as an outage, in seconds.
@@ -97,10 +97,11 @@ impl Timeline {
             }
         }
 
-        let faults = attempts.iter().filter(|fault| fault.result != "skipped").map(|fault| Period {
-            from: fault.at.since(begin).as_secs_f64(),
-            to: fault.until.unwrap_or(end).min(end).since(begin).as_secs_f64(),
-        });
+        let faults =
+            attempts.iter().filter(|fault| fault.result != FaultResult::Skipped).map(|fault| Period {
+                from: fault.at.since(begin).as_secs_f64(),
+                to: fault.until.unwrap_or(end).min(end).since(begin).as_secs_f64(),
+            });
         Timeline::new(&operations, faults.collect(), main_seconds, planned_rate)
     }
 

@@ -4,7 +4,7 @@ use super::stop_time::{StopEvent, StopTime};
 use crate::Listener;
 use cluster::HarnessError;
 use history::{History, NodeId, Phase, Time};
-use runner::check::fault_results::fault_attempts;
+use runner::check::fault_results::{FaultResult, fault_attempts};
 use runner::check::rules;
 use runner::recorded::run::RecordedRun;
 use runner::store::observations::Observations;
@@ -76,7 +76,7 @@ impl StopEvent {
             StopEvent::Fault => {
                 let mut attempts = fault_attempts(history);
                 attempts.sort_by_key(|attempt| attempt.at);
-                let injected = attempts.into_iter().filter(|attempt| attempt.result != "skipped");
+                let injected = attempts.into_iter().filter(|attempt| attempt.result != FaultResult::Skipped);
                 injected.map(|attempt| (attempt.at, format!("the fault ({})", attempt.fault))).collect()
             }
         })

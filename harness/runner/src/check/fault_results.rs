@@ -1,8 +1,7 @@
 //! Lists every injected fault: nodes, start, end, result and evidence.
 //!
 //! A history has separate events for the request of a fault, its result and its repair. This file turns them
-//! into one [`FaultAttempt`] per fault, for `verdict.json` and the reports. The result is *installed* if the
-//! fault certainly took effect, *skipped* if it was not injected, and *doubtful* if that is unknown.
+//! into one [`FaultAttempt`] per fault, for `verdict.json` and the reports.
 
 use checkers::{FaultSpan, fault_spans};
 use history::{Event, FaultKind, History, Injection, NodeId, Time, TimedEvent};
@@ -32,11 +31,22 @@ pub struct FaultAttempt {
     /// The event in the cluster that triggered the fault, with its node, such as `new-leader n2`; `None` if
     /// the fault was injected at a planned time.
     pub moment: Option<String>,
-    /// `installed` if the fault certainly took effect, `skipped` if it was not injected, `doubtful` if this
-    /// is unknown.
-    pub result: &'static str,
+    /// Whether it took effect.
+    pub result: FaultResult,
     /// The evidence that the fault took effect, or the reason why it did not or may not have.
     pub evidence: String,
+}
+
+/// Whether a fault took effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FaultResult {
+    /// It certainly took effect.
+    Installed,
+    /// It was not injected.
+    Skipped,
+    /// It may have taken effect.
+    Doubtful,
 }
 
 /// The number of faults by result.
@@ -48,6 +58,16 @@ pub struct FaultCounts {
     pub skipped: usize,
     /// The number of faults that may have taken effect.
     pub doubtful: usize,
+}
+
+impl FaultCounts {
+    fn add(&mut self, result: FaultResult) {
+        match result {
+            FaultResult::Installed => self.installed += 1,
+            FaultResult::Skipped => self.skipped += 1,
+            FaultResult::Doubtful => self.doubtful += 1,
+        }
+    }
 }
 
 /// Returns the faults of a history in the order in which their results were reported. Those without a result
@@ -70,23 +90,18 @@ fn serialize_listed<S: Serializer>(kind: &FaultKind, serializer: S) -> Result<S:
 pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCounts> {
     let mut counts: BTreeMap<FaultKind, FaultCounts> = BTreeMap::new();
     for attempt in fault_attempts {
-        let counts = counts.entry(listed_as(attempt.kind)).or_default();
-        match attempt.result {
-            "installed" => counts.installed += 1,
-            "skipped" => counts.skipped += 1,
-            _ => counts.doubtful += 1,
-        }
+        counts.entry(listed_as(attempt.kind)).or_default().add(attempt.result);
     }
     counts
 }
 
 /// Like [`counts`], but each fault of a definition is counted under its own name.
 pub fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCounts)> {
-    let mut labelled: BTreeMap<(FaultKind, &str), Vec<FaultAttempt>> = BTreeMap::new();
+    let mut labelled: BTreeMap<(FaultKind, &str), FaultCounts> = BTreeMap::new();
     for attempt in attempts {
-        labelled.entry((listed_as(attempt.kind), attempt.label())).or_default().push(attempt.clone());
+        labelled.entry((listed_as(attempt.kind), attempt.label())).or_default().add(attempt.result);
     }
-    labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
+    labelled.into_iter().map(|((_, label), counts)| (label, counts)).collect()
 }
 
 /// Serialises attempts as `verdict.json` has them: each with the `name` that its fault has in `--nemesis`.
@@ -113,9 +128,9 @@ impl FaultAttempt {
     fn of(span: &FaultSpan<'_>, entries: &[TimedEvent]) -> Option<FaultAttempt> {
         let (index, result) = span.result?;
         let (result, evidence) = match result {
-            Injection::Installed(evidence) => ("installed", &evidence.text),
-            Injection::Skipped(why) => ("skipped", why),
-            Injection::Doubtful(why) => ("doubtful", why),
+            Injection::Installed(evidence) => (FaultResult::Installed, &evidence.text),
+            Injection::Skipped(why) => (FaultResult::Skipped, why),
+            Injection::Doubtful(why) => (FaultResult::Doubtful, why),
         };
 
         // The event that triggered a fault is recorded immediately before the request.
@@ -191,10 +206,13 @@ mod tests {
         let [killed, paused, skipped] = listed.as_slice() else { panic!("{listed:#?}") };
         assert_eq!((killed.at, killed.seen, killed.until), (Time(10), Time(30), Some(Time(60))));
         assert_eq!(killed.moment.as_deref(), Some("new-leader n2"));
-        assert_eq!((killed.index, killed.result, killed.evidence.as_str()), (3, "installed", "seen"));
+        assert_eq!(
+            (killed.index, killed.result, killed.evidence.as_str()),
+            (3, FaultResult::Installed, "seen")
+        );
         assert_eq!((paused.at, paused.until, paused.moment.as_deref()), (Time(20), None, None));
-        assert_eq!((paused.result, paused.victims.clone()), ("doubtful", nodes(&[1, 3])));
-        assert_eq!((skipped.result, skipped.evidence.as_str()), ("skipped", "there is no leader"));
+        assert_eq!((paused.result, paused.victims.clone()), (FaultResult::Doubtful, nodes(&[1, 3])));
+        assert_eq!((skipped.result, skipped.evidence.as_str()), (FaultResult::Skipped, "there is no leader"));
         let kills = FaultCounts { installed: 1, skipped: 1, doubtful: 0 };
         let pauses = FaultCounts { doubtful: 1, ..FaultCounts::default() };
         assert_eq!(counts(&listed), BTreeMap::from([(FaultKind::Kill, kills), (FaultKind::Pause, pauses)]));

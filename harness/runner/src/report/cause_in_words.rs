@@ -5,7 +5,7 @@
 
 use super::count::counted;
 use super::course::{Course, GAP, Moment, Sources};
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use checkers::Anomaly;
 use history::wording::listed;
 use history::{End, Event, Fault, FaultKind, Link, NodeId, Time};
@@ -105,7 +105,7 @@ impl Past<'_> {
 
         let election = self.election(attempt);
         let mut text = self.of_fault(attempt, moment, election.map(|(time, _)| time));
-        if attempt.result == "doubtful" {
+        if attempt.result == FaultResult::Doubtful {
             text += " (its effect is doubtful)";
         }
         let mut clauses = vec![Clause { time, text }];

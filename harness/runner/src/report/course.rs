@@ -9,7 +9,7 @@
 
 use super::fault_words;
 use crate::check::analyze::Analysis;
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use crate::check::signs::shortened;
 use crate::store::needed_faults::NeededFaults;
 use crate::store::observations::Observations;
@@ -468,7 +468,7 @@ fn is_write(op: &Op<'_>) -> bool {
 
 /// Returns the moment of a fault; `None` if it was skipped.
 fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
-    if fault.result == "skipped" {
+    if fault.result == FaultResult::Skipped {
         return None;
     }
 

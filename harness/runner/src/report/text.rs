@@ -3,7 +3,7 @@
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::check_file::CheckedFile;
 use crate::check::claims;
-use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
+use crate::check::fault_results::{FaultAttempt, FaultCounts, FaultResult, counts_by_label};
 use crate::check::scenario::split_likely_mistake;
 use crate::report::anomaly_plots::Plot;
 use crate::report::cause_in_words::CauseInWords;
@@ -367,7 +367,7 @@ fn fault_summary(page: &mut String, analysis: &Analysis) {
     let _ = writeln!(page, "faults:     {kinds}");
 
     let doubtful: Vec<&FaultAttempt> =
-        analysis.faults.iter().filter(|attempt| attempt.result == "doubtful").collect();
+        analysis.faults.iter().filter(|attempt| attempt.result == FaultResult::Doubtful).collect();
     for FaultAttempt { at, fault, evidence, .. } in doubtful.iter().take(SHOWN_ANOMALIES) {
         let _ = writeln!(page, "doubtful:   {at} {}: {evidence}", fault_words::of_fault(fault));
     }

@@ -9,7 +9,7 @@ use checkers::own_model::{Answer, Request, Role};
 use checkers::{Anomaly, Report, Verdict, own_model};
 use history::{Call, CallName, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
 use runner::check::claims::{self, measures};
-use runner::check::fault_results::fault_attempts;
+use runner::check::fault_results::{FaultResult, fault_attempts};
 use runner::check::rules::{self, SuiteLog};
 use runner::spec::faults::strikes;
 use runner::store::run_directory::TestFile;
@@ -256,9 +256,9 @@ fn first_fault(history: &History) -> Option<usize> {
 /// A kind that had a certain effect is there with both `false` and `true`.
 fn applied_faults(history: &History) -> BTreeSet<(String, bool)> {
     let mut applied = BTreeSet::new();
-    for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != "skipped") {
+    for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != FaultResult::Skipped) {
         let name = format!("the fault {}", attempt.label());
-        applied.insert((name.clone(), attempt.result == "installed"));
+        applied.insert((name.clone(), attempt.result == FaultResult::Installed));
         applied.insert((name, false));
     }
     for strike in strikes::recorded(history) {

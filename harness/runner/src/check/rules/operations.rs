@@ -1,7 +1,7 @@
 //! Writes the history in the form that custom checks read: one line of JSON for each operation and each
 //! fault.
 
-use crate::check::fault_results::{FaultAttempt, fault_attempts};
+use crate::check::fault_results::{FaultAttempt, FaultResult, fault_attempts};
 use history::{History, Op};
 use serde_json::{Value, json};
 use std::fs::File;
@@ -44,7 +44,7 @@ pub fn write(history: &History) -> io::Result<Files> {
     file.flush()?;
 
     let mut faults = File::create(files.0.path().join(Variables::FAULTS_FILE))?;
-    for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != "skipped") {
+    for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != FaultResult::Skipped) {
         let FaultAttempt { at, seen, until, victims, result, .. } = attempt;
         let nodes: Vec<String> = victims.iter().map(ToString::to_string).collect();
         let line = json!({"f": attempt.label(), "nodes": nodes, "type": result, "start": at, "seen": seen, "end": until});

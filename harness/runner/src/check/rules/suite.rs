@@ -16,7 +16,7 @@ pub mod log;
 mod names;
 
 use super::answers::Answer;
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use history::{FaultKind, NodeId, Time};
 use regex::{Captures, Match, Regex};
 use std::sync::LazyLock;
@@ -190,7 +190,8 @@ pub fn missed_the_faults(
     nodes: &[NodeId],
     is_shared: bool,
 ) -> Option<String> {
-    let faults: Vec<&FaultAttempt> = faults.iter().filter(|fault| fault.result == "installed").collect();
+    let faults: Vec<&FaultAttempt> =
+        faults.iter().filter(|fault| fault.result == FaultResult::Installed).collect();
     let first = faults.iter().map(|fault| fault.at).min()?;
     let last = faults.iter().map(|fault| fault.until.map_or(Time::NEVER, |until| until + AFTERMATH)).max()?;
 
@@ -277,7 +278,7 @@ mod tests {
                 fault: String::new(),
                 victims: NodeId::all(victims),
                 moment: None,
-                result: "installed",
+                result: FaultResult::Installed,
                 evidence: String::new(),
             };
             let pass = |&(begin, end, answer): &_| Pass { begin: at(begin), end: at(end), answer };

@@ -1,6 +1,6 @@
 //! What the nodes were doing during an anomaly: their roles, terms, faults and last log lines.
 
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use crate::report::fault_words;
 use crate::store::node_logs::LogLine;
 use crate::store::observations::Observations;
@@ -113,8 +113,8 @@ impl Involved {
         let mut lines = Vec::new();
         for fault in faults {
             let overlaps = fault.at <= self.to && fault.until.is_none_or(|until| until >= self.from);
-            if overlaps && fault.result != "skipped" && fault.victims.contains(&node) {
-                let doubt = if fault.result == "doubtful" { " (doubtful)" } else { "" };
+            if overlaps && fault.result != FaultResult::Skipped && fault.victims.contains(&node) {
+                let doubt = if fault.result == FaultResult::Doubtful { " (doubtful)" } else { "" };
                 let words = fault_words::of_fault(&fault.fault);
                 lines.push(self.during(&format!("{words}{doubt}"), fault.at, fault.until));
             }
@@ -197,12 +197,12 @@ mod tests {
             evidence: String::new(),
         };
         let faults = [
-            fault("before", 1, 2, Some(9), "installed"),
-            fault("throughout", 1, 3, None, "installed"),
-            fault("elsewhere", 2, 11, None, "installed"),
-            fault("skipped", 1, 12, Some(12), "skipped"),
-            fault("within", 1, 13, Some(14), "doubtful"),
-            fault("after", 1, 21, None, "installed"),
+            fault("before", 1, 2, Some(9), FaultResult::Installed),
+            fault("throughout", 1, 3, None, FaultResult::Installed),
+            fault("elsewhere", 2, 11, None, FaultResult::Installed),
+            fault("skipped", 1, 12, Some(12), FaultResult::Skipped),
+            fault("within", 1, 13, Some(14), FaultResult::Doubtful),
+            fault("after", 1, 21, None, FaultResult::Installed),
         ];
         let listed = involved().faults(NodeId(1), &faults);
         assert_eq!(listed, ["throughout", "within (doubtful) from 13.000s until 14.000s"]);

@@ -7,7 +7,7 @@
 
 use super::subject::{Served, Subject};
 use super::{CLIENTS, Row, RowKind};
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use crate::report::course::Sources;
 use crate::report::fault_words;
 use cluster::{Activity, Traced};
@@ -203,7 +203,7 @@ fn rows_of_faults(
         let until = fault.until.unwrap_or(Time::NEVER);
         let is_needed = needed.contains(&fault.at);
         let is_outside = until < *period.start() || fault.at > *period.end() && !is_needed;
-        if fault.result == "skipped" || fault.at > subject.end || is_outside {
+        if fault.result == FaultResult::Skipped || fault.at > subject.end || is_outside {
             continue;
         }
 

@@ -7,7 +7,7 @@
 
 use super::failures::{self, Failure};
 use super::log::{FailedPass, SuiteLog};
-use crate::check::fault_results::FaultAttempt;
+use crate::check::fault_results::{FaultAttempt, FaultResult};
 use std::time::Duration;
 
 /// The largest number of passes that one control run interrupts.
@@ -35,7 +35,7 @@ impl SuiteLog {
     /// killed. `is_exact` is whether the target repeats its timing.
     pub fn controls(&self, faults: &[FaultAttempt], is_exact: bool) -> Vec<Vec<Duration>> {
         let mut faults: Vec<&FaultAttempt> = faults.iter().collect();
-        faults.retain(|fault| fault.result != "skipped" && fault.kind != history::FaultKind::Hold);
+        faults.retain(|fault| fault.result != FaultResult::Skipped && fault.kind != history::FaultKind::Hold);
         let interrupted: Vec<&FailedPass> = self.failed.iter().filter(|pass| !pass.is_after_repair).collect();
         if interrupted.is_empty() {
             return Vec::new();
