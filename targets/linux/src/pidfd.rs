@@ -1,8 +1,9 @@
 //! Process handles that are not affected by the reuse of process ids (pidfd_open(2)).
 #![expect(unsafe_code, reason = "pidfd_open(2), pidfd_send_signal(2)")]
 
+use crate::sys::{checked, owned};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 
 /// A handle of one process, by which to send it signals. They never reach another process, even if the pid is
 /// reused.
@@ -16,12 +17,8 @@ impl ProcessHandle {
     /// If there is no such process, or the kernel is older than 5.3.
     pub fn open(pid: u32) -> io::Result<ProcessHandle> {
         let pid = libc::pid_t::try_from(pid).map_err(|_| io::Error::from_raw_os_error(libc::ESRCH))?;
-        // SAFETY: the call has no memory arguments.
-        let opened = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
-        let opened = RawFd::try_from(opened).ok().filter(|opened| *opened >= 0);
-        let opened = opened.ok_or_else(io::Error::last_os_error)?;
-        // SAFETY: the kernel has just opened it, and nothing else owns it.
-        Ok(ProcessHandle(unsafe { OwnedFd::from_raw_fd(opened) }))
+        // SAFETY: the call has no memory arguments, and returns a new descriptor.
+        unsafe { owned(libc::syscall(libc::SYS_pidfd_open, pid, 0)) }.map(ProcessHandle)
     }
 
     /// Sends the signal with this number to the process. Signal 0 only checks whether it has not been reaped
@@ -32,9 +29,7 @@ impl ProcessHandle {
     pub fn signal(&self, signal: i32) -> io::Result<()> {
         let no_info = std::ptr::null::<libc::siginfo_t>();
         // SAFETY: without further information about the signal the call has no memory arguments.
-        let sent =
-            unsafe { libc::syscall(libc::SYS_pidfd_send_signal, self.0.as_raw_fd(), signal, no_info, 0) };
-        if sent == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+        checked(unsafe { libc::syscall(libc::SYS_pidfd_send_signal, self.0.as_raw_fd(), signal, no_info, 0) })
     }
 }
 

@@ -4,12 +4,14 @@
 //! There are two parts. An `ExecutionTimer` is a perf event that counts the CPU time of one thread, and
 //! signals when that time has run out while the thread is in user space. `hold` stops one thread with
 //! ptrace(2) for a given time, while the other threads of its process continue.
-#![expect(unsafe_code, reason = "perf_event_open(2), mmap(2), ptrace(2)")]
+#![expect(unsafe_code, reason = "ioctl(2), mmap(2), ptrace(2)")]
 
+use crate::perf_event::{self, Attributes};
 use crate::process::Process;
+use crate::sys::checked;
 use parking_lot::{Mutex, MutexGuard};
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::ptr::{NonNull, null_mut};
 use std::thread::sleep;
@@ -45,44 +47,19 @@ impl ExecutionTimer {
     /// # Errors
     /// If there is no such thread, or the kernel does not permit it.
     pub fn new(thread: u32) -> io::Result<ExecutionTimer> {
-        /// `struct perf_event_attr` in its first published size.
-        #[repr(C)]
-        struct Attributes {
-            kind: u32,
-            size: u32,
-            config: u64,
-            sample_period: u64,
-            formats: [u64; 2],
-            flags: u64,
-            wakeup_events: u32,
-            rest: [u32; 3],
-        }
         const SOFTWARE: u32 = 1;
         const TASK_CLOCK: u64 = 1;
         const DISABLED: u64 = 1;
         const EXCLUDE_KERNEL: u64 = 1 << 5;
-        const CLOSE_ON_EXEC: libc::c_ulong = 8;
         let attributes = Attributes {
             kind: SOFTWARE,
-            size: size_of::<Attributes>() as u32,
             config: TASK_CLOCK,
             sample_period: 1_000_000,
-            formats: [0; 2],
             flags: DISABLED | EXCLUDE_KERNEL,
             wakeup_events: 1,
-            rest: [0; 3],
+            ..Attributes::default()
         };
-        let any_cpu: libc::c_int = -1;
-        let no_group: libc::c_int = -1;
-        // SAFETY: the kernel reads as many bytes at the pointer as `size` says.
-        let event = unsafe {
-            let attributes = &raw const attributes;
-            libc::syscall(libc::SYS_perf_event_open, attributes, thread, any_cpu, no_group, CLOSE_ON_EXEC)
-        };
-        let event = RawFd::try_from(event).ok().filter(|event| *event >= 0);
-        let event = event.ok_or_else(io::Error::last_os_error)?;
-        // SAFETY: the kernel has just opened it, and nothing else owns it.
-        let event = unsafe { OwnedFd::from_raw_fd(event) };
+        let event = perf_event::open(attributes, thread)?;
         // Without memory for events, the kernel does not report them. Read-only memory is never full.
         // SAFETY: the kernel chooses the address, so no other memory is replaced.
         let memory = unsafe {
@@ -106,9 +83,9 @@ impl ExecutionTimer {
         let nanoseconds = time.max(SHORTEST).as_nanos() as u64;
         let event = self.event.as_raw_fd();
         // SAFETY: the kernel reads a number of 64 bits at the pointer.
-        checked(unsafe { libc::ioctl(event, PERIOD, &raw const nanoseconds) }.into())?;
+        checked(unsafe { libc::ioctl(event, PERIOD, &raw const nanoseconds) })?;
         // SAFETY: the argument is the number of events after which the timer stops.
-        checked(unsafe { libc::ioctl(event, REFRESH, 1) }.into())
+        checked(unsafe { libc::ioctl(event, REFRESH, 1) })
     }
 }
 
@@ -151,10 +128,6 @@ fn request(request: libc::c_uint, thread: u32) -> io::Result<()> {
     let none = null_mut::<libc::c_void>();
     // SAFETY: these requests have no arguments.
     checked(unsafe { libc::ptrace(request, thread.cast_signed(), none, none) })
-}
-
-fn checked(result: libc::c_long) -> io::Result<()> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@
 
 use crate::pidfd::ProcessHandle;
 use crate::proc::{self, Stat};
+use crate::sys::checked;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, parent_id};
 use std::process::Command;
 
 /// The environment variable that names the cgroup of a systemd service, as in `/proc/PID/cgroup`. It
@@ -66,7 +67,7 @@ impl Process {
         }
         // Linux before 5.3 has no pidfds, and some sandboxes forbid them.
         // SAFETY: plain system call without memory arguments.
-        if unsafe { libc::kill(pid, signal) } == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+        checked(unsafe { libc::kill(pid, signal) })
     }
 }
 
@@ -250,14 +251,10 @@ pub fn signal_on_parent_exit(command: &mut Command, signal: i32) {
 
 /// Runs between fork and exec in a child of the process `parent`.
 fn set_parent_death_signal(signal: i32, parent: u32) -> io::Result<()> {
-    // SAFETY: both calls have no memory arguments.
-    let (result, parent_now) = unsafe { (libc::prctl(libc::PR_SET_PDEATHSIG, signal), libc::getppid()) };
-    match result {
-        0 if parent_now.cast_unsigned() == parent => Ok(()),
-        // The parent ended before the setting took effect.
-        0 => Err(io::Error::from_raw_os_error(libc::ESRCH)),
-        _ => Err(io::Error::last_os_error()),
-    }
+    // SAFETY: the call has no memory arguments.
+    checked(unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) })?;
+    // The parent may have ended before the setting took effect.
+    if parent_id() == parent { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::ESRCH)) }
 }
 
 /// Returns whether this letter stands for a process or thread that has ended and was not reaped yet.

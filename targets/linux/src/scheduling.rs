@@ -1,6 +1,7 @@
 //! The priorities of threads.
 #![expect(unsafe_code, reason = "setpriority(2)")]
 
+use crate::sys::checked;
 use std::io;
 
 /// The nice value of the highest priority.
@@ -15,8 +16,7 @@ pub const LOWEST: i32 = 19;
 /// If there is no such thread, or a higher priority is not permitted.
 pub fn set_nice(thread: u32, nice: i32) -> io::Result<()> {
     // SAFETY: the call has no memory arguments.
-    let result = unsafe { libc::setpriority(libc::PRIO_PROCESS, thread, nice) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    checked(unsafe { libc::setpriority(libc::PRIO_PROCESS, thread, nice) })
 }
 
 #[cfg(test)]

@@ -8,9 +8,10 @@
 
 #![expect(unsafe_code, reason = "seccomp(2), ioctl(2), prctl(2), fcntl(2)")]
 
+use crate::sys::{checked, owned};
 use std::io;
 use std::mem::offset_of;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
 use std::thread;
 
@@ -114,7 +115,7 @@ impl Call {
             // SAFETY: the request reads one `seccomp_notif_resp`.
             let sent =
                 unsafe { libc::ioctl(self.listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &response) };
-            match checked(sent.into()) {
+            match checked(sent) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 sent => return sent.is_ok(),
             }
@@ -171,8 +172,8 @@ fn pass_on(listener: &Arc<OwnedFd>, routes: &[Route]) -> io::Result<()> {
     let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
     // SAFETY: the request writes one `seccomp_notif`.
     let result = unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &mut received) };
-    match checked(result.into()) {
-        Ok(_) => {}
+    match checked(result) {
+        Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             for route in routes {
@@ -204,20 +205,18 @@ fn install_filter(handlers: &[Box<dyn Handler>]) -> io::Result<OwnedFd> {
 
     let holds_calls = handlers.iter().any(|handler| handler.holds_calls());
     let is_essential = handlers.iter().any(|handler| handler.is_essential());
-    let listener = match install(&program, holds_calls) {
+    match install(&program, holds_calls) {
         Err(error) if error.raw_os_error() == Some(libc::EACCES) && is_essential => {
             // SAFETY: the call has no pointers.
-            checked(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64) }.into())?;
-            install(&program, holds_calls)?
+            checked(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64) })?;
+            install(&program, holds_calls)
         }
-        other => other?,
-    };
-    // SAFETY: the kernel has returned a new descriptor.
-    Ok(unsafe { OwnedFd::from_raw_fd(listener as i32) })
+        other => other,
+    }
 }
 
 /// Installs a filter, and returns the descriptor of its listener.
-fn install(program: &libc::sock_fprog, holds_calls: bool) -> io::Result<libc::c_long> {
+fn install(program: &libc::sock_fprog, holds_calls: bool) -> io::Result<OwnedFd> {
     // Since Linux 5.19, signals need not interrupt a call that was received.
     if !holds_calls && let Ok(listener) = install_with(program, libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
     {
@@ -226,10 +225,10 @@ fn install(program: &libc::sock_fprog, holds_calls: bool) -> io::Result<libc::c_
     install_with(program, 0)
 }
 
-fn install_with(program: &libc::sock_fprog, flag: libc::c_ulong) -> io::Result<libc::c_long> {
+fn install_with(program: &libc::sock_fprog, flag: libc::c_ulong) -> io::Result<OwnedFd> {
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW | flag;
-    // SAFETY: the program and its steps outlive the call.
-    checked(unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, program) })
+    // SAFETY: the program and its steps outlive the call, which returns a new descriptor.
+    unsafe { owned(libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, program)) }
 }
 
 /// Returns a BPF instruction. `k` is its operand. A jump skips `jt` instructions if true, and `jf` if false.
@@ -293,8 +292,4 @@ fn compile(rules: &[Rule], architecture: u32) -> Vec<libc::sock_filter> {
     }
     program.push(finish(libc::SECCOMP_RET_ALLOW));
     program
-}
-
-fn checked(result: libc::c_long) -> io::Result<libc::c_long> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }

@@ -1,10 +1,12 @@
 //! Counts the calls by which processes sync files to disk, with the kernel's tracepoints
 //! (perf_event_open(2)).
-#![expect(unsafe_code, reason = "perf_event_open(2), fsopen(2), fsmount(2)")]
+#![expect(unsafe_code, reason = "fsopen(2), fsmount(2)")]
 
+use crate::perf_event::{self, Attributes};
+use crate::sys::{checked, owned};
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
 
 /// The system calls that are counted. Writes to files that were opened with `O_DSYNC` are not, nor are syncs
@@ -51,16 +53,13 @@ fn tracepoints() -> io::Result<Vec<u64>> {
     const FSCONFIG_CMD_CREATE: libc::c_int = 6;
     let none = std::ptr::null::<libc::c_char>();
     // The flag 1 is `FSOPEN_CLOEXEC` here, and `FSMOUNT_CLOEXEC` below.
-    // SAFETY: the name is a C string that outlives the call.
-    let context = opened(unsafe { libc::syscall(libc::SYS_fsopen, c"tracefs".as_ptr(), 1) })?;
+    // SAFETY: the name is a C string that outlives the call, which returns a new descriptor.
+    let context = unsafe { owned(libc::syscall(libc::SYS_fsopen, c"tracefs".as_ptr(), 1)) }?;
+    let number = context.as_raw_fd();
     // SAFETY: this command has no arguments in memory.
-    let created =
-        unsafe { libc::syscall(libc::SYS_fsconfig, context.as_raw_fd(), FSCONFIG_CMD_CREATE, none, none, 0) };
-    if created != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: the call has no memory arguments.
-    let mount = opened(unsafe { libc::syscall(libc::SYS_fsmount, context.as_raw_fd(), 1, 0) })?;
+    checked(unsafe { libc::syscall(libc::SYS_fsconfig, number, FSCONFIG_CMD_CREATE, none, none, 0) })?;
+    // SAFETY: the call has no memory arguments, and returns a new descriptor.
+    let mount = unsafe { owned(libc::syscall(libc::SYS_fsmount, number, 1, 0)) }?;
 
     let mut ids = Vec::new();
     for call in CALLS {
@@ -74,48 +73,13 @@ fn tracepoints() -> io::Result<Vec<u64>> {
 fn count(tracepoint: u64) -> io::Result<File> {
     const PERF_TYPE_TRACEPOINT: u32 = 2;
     const INHERIT: u64 = 1 << 1;
-    const PERF_FLAG_FD_CLOEXEC: libc::c_ulong = 8;
-    /// The beginning of `struct perf_event_attr` in its first published size.
-    #[repr(C)]
-    struct Attributes {
-        kind: u32,
-        size: u32,
-        config: u64,
-        sample: [u64; 3],
-        flags: u64,
-        rest: [u64; 2],
-    }
-    let size = size_of::<Attributes>() as u32;
     let attributes = Attributes {
         kind: PERF_TYPE_TRACEPOINT,
-        size,
         config: tracepoint,
-        sample: [0; 3],
         flags: INHERIT,
-        rest: [0; 2],
+        ..Attributes::default()
     };
-    let this_thread: libc::pid_t = 0;
-    let any_cpu: libc::c_int = -1;
-    let no_group: libc::c_int = -1;
-    // SAFETY: the kernel reads `size` bytes at the pointer, which is valid during the call.
-    let event = unsafe {
-        libc::syscall(
-            libc::SYS_perf_event_open,
-            &raw const attributes,
-            this_thread,
-            any_cpu,
-            no_group,
-            PERF_FLAG_FD_CLOEXEC,
-        )
-    };
-    opened(event).map(File::from)
-}
-
-fn opened(result: libc::c_long) -> io::Result<OwnedFd> {
-    let descriptor = RawFd::try_from(result).ok().filter(|descriptor| *descriptor >= 0);
-    let descriptor = descriptor.ok_or_else(io::Error::last_os_error)?;
-    // SAFETY: the kernel has just opened it, and nothing else owns it.
-    Ok(unsafe { OwnedFd::from_raw_fd(descriptor) })
+    perf_event::open(attributes, 0).map(File::from)
 }
 
 #[cfg(test)]

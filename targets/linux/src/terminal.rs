@@ -1,6 +1,7 @@
 //! Terminals: their size, and sessions with a controlling terminal.
 #![expect(unsafe_code, reason = "setsid(2) between fork(2) and execve(2), ioctl(2)")]
 
+use crate::sys::checked;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::process::CommandExt;
@@ -22,12 +23,8 @@ pub struct Size {
 pub fn size(terminal: impl AsFd) -> io::Result<Size> {
     let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: the kernel writes into `size`, which lives longer than the call.
-    let result = unsafe { libc::ioctl(terminal.as_fd().as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
-    if result == 0 {
-        Ok(Size { rows: size.ws_row, columns: size.ws_col })
-    } else {
-        Err(io::Error::last_os_error())
-    }
+    checked(unsafe { libc::ioctl(terminal.as_fd().as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) })?;
+    Ok(Size { rows: size.ws_row, columns: size.ws_col })
 }
 
 /// Changes the size of a terminal. Its foreground processes get SIGWINCH.
@@ -37,8 +34,7 @@ pub fn size(terminal: impl AsFd) -> io::Result<Size> {
 pub fn resize(terminal: impl AsFd, size: Size) -> io::Result<()> {
     let size = libc::winsize { ws_row: size.rows, ws_col: size.columns, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: the kernel reads from `size`, which lives longer than the call.
-    let result = unsafe { libc::ioctl(terminal.as_fd().as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    checked(unsafe { libc::ioctl(terminal.as_fd().as_raw_fd(), libc::TIOCSWINSZ, &raw const size) })
 }
 
 /// Prepares a command so that its process leads a new session. The terminal that is its standard input

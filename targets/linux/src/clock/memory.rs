@@ -1,6 +1,7 @@
 //! Access to the memory of another process.
 #![expect(unsafe_code, reason = "process_vm_readv(2), process_vm_writev(2)")]
 
+use crate::sys::byte_count;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -48,9 +49,5 @@ pub fn word(pid: i32, address: u64) -> io::Result<u64> {
 }
 
 fn whole(count: isize, wanted: usize) -> io::Result<()> {
-    match usize::try_from(count) {
-        Err(_) => Err(io::Error::last_os_error()),
-        Ok(count) if count < wanted => Err(io::Error::from_raw_os_error(libc::EFAULT)),
-        Ok(_) => Ok(()),
-    }
+    if byte_count(count)? < wanted { Err(io::Error::from_raw_os_error(libc::EFAULT)) } else { Ok(()) }
 }

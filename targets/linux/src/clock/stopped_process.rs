@@ -13,6 +13,7 @@ use super::error::ClockError;
 use super::processor::{self, SYSTEM_CALL};
 use super::{memory, probe};
 use crate::preemption;
+use crate::sys::checked;
 use libc::{c_int, c_uint, c_void, user_regs_struct};
 use std::fs;
 use std::io;
@@ -397,15 +398,10 @@ fn stopped(id: i32) -> io::Result<Option<c_int>> {
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
     let wanted = libc::WSTOPPED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: the kernel fills `info`, which belongs to this function.
-    let result = unsafe { libc::waitid(libc::P_PID, id.cast_unsigned(), &raw mut info, wanted) };
-    checked(result.into())?;
+    checked(unsafe { libc::waitid(libc::P_PID, id.cast_unsigned(), &raw mut info, wanted) })?;
     // SAFETY: waitid has filled these fields, or left them zero if nothing has stopped.
     let (pid, status) = unsafe { (info.si_pid(), info.si_status()) };
     Ok(if pid == 0 { None } else { Some(status) })
-}
-
-fn checked(result: libc::c_long) -> io::Result<()> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
 #[cfg(all(test, target_arch = "x86_64"))]

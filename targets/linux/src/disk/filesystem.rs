@@ -11,6 +11,7 @@ use super::volume::{
     AttributeChanges, Attributes, ListedEntry, Listing, NewFileAttributes, Occupied, SyncRequest, Volume,
 };
 use super::whole_syncs::Control;
+use crate::xattr;
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
     InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate,
@@ -445,35 +446,29 @@ impl Filesystem for LossyFilesystem {
         reply: ReplyEmpty,
     ) {
         answer!(self, request, supported(name), reply);
-        let set = self
-            .volume
-            .extended_attributes(number.0, true, |path| kernel::set_attribute(path, name, value, flags));
+        let set =
+            self.volume.extended_attributes(number.0, true, |path| xattr::set(path, name, value, flags));
         answer!(self, request, set, reply);
         reply.ok();
     }
 
     fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, room: u32, reply: ReplyXattr) {
         answer!(self, request, supported(name), reply);
-        let value = self.volume.extended_attributes(number.0, false, |path| kernel::attribute(path, name));
+        let value = self.volume.extended_attributes(number.0, false, |path| xattr::get(path, name));
         let value = answer!(self, request, value, reply);
         reply_with(&value, room, reply);
     }
 
     fn listxattr(&self, request: &Request, number: INodeNo, room: u32, reply: ReplyXattr) {
-        let all = answer!(
-            self,
-            request,
-            self.volume.extended_attributes(number.0, false, kernel::attribute_names),
-            reply
-        );
+        let all =
+            answer!(self, request, self.volume.extended_attributes(number.0, false, xattr::names), reply);
         let names = all.split_inclusive(|byte| *byte == 0).filter(|name| name.starts_with(USER_ATTRIBUTES));
         reply_with(&names.collect::<Vec<_>>().concat(), room, reply);
     }
 
     fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         answer!(self, request, supported(name), reply);
-        let removed =
-            self.volume.extended_attributes(number.0, true, |path| kernel::remove_attribute(path, name));
+        let removed = self.volume.extended_attributes(number.0, true, |path| xattr::remove(path, name));
         answer!(self, request, removed, reply);
         reply.ok();
     }

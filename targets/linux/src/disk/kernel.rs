@@ -2,12 +2,12 @@
 
 #![expect(unsafe_code, reason = "system calls")]
 
-use std::ffi::{CStr, CString, OsStr};
+use crate::sys::{c_string, checked, returned_bytes};
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::AsRawFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -28,7 +28,7 @@ pub enum Unmount {
 /// # Errors
 /// If nothing is mounted there, it is busy, or this process may not unmount it.
 pub fn unmount(path: &Path, how: Unmount) -> io::Result<()> {
-    let path = CString::new(path.as_os_str().as_bytes())?;
+    let path = c_string(path)?;
     match how {
         Unmount::IfIdle => umount2(&path, 0),
         Unmount::Lazy => umount2(&path, libc::MNT_DETACH),
@@ -48,8 +48,8 @@ fn umount2(path: &CStr, flag: libc::c_int) -> io::Result<()> {
 /// # Errors
 /// If the file system refuses.
 pub fn link(old: &Path, new: &Path) -> io::Result<()> {
-    let old = CString::new(old.as_os_str().as_bytes())?;
-    let new = CString::new(new.as_os_str().as_bytes())?;
+    let old = c_string(old)?;
+    let new = c_string(new)?;
     let here = libc::AT_FDCWD;
     let flags = libc::AT_SYMLINK_FOLLOW;
     // SAFETY: both paths are strings that end with zero and outlive the call.
@@ -61,7 +61,7 @@ pub fn link(old: &Path, new: &Path) -> io::Result<()> {
 /// # Errors
 /// If the file system does not report it.
 pub fn space(path: &Path) -> io::Result<libc::statvfs> {
-    let path = CString::new(path.as_os_str().as_bytes())?;
+    let path = c_string(path)?;
     let mut space = MaybeUninit::uninit();
     // SAFETY: the path is a string that ends with zero; the kernel writes a whole statvfs or fails.
     checked(unsafe { libc::statvfs(path.as_ptr(), space.as_mut_ptr()) })?;
@@ -100,7 +100,7 @@ pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     let result = unsafe {
         libc::syscall(libc::SYS_renameat2, here, one.as_ptr(), here, other.as_ptr(), libc::RENAME_EXCHANGE)
     };
-    checked(result as libc::c_int)
+    checked(result)
 }
 
 /// Creates a file of the type in `mode`, such as a socket or a FIFO (mknod(2)).
@@ -141,7 +141,7 @@ fn timespec_of(time: Option<SystemTime>) -> libc::timespec {
 /// If it is another kind of file.
 pub fn target_of(link: &File) -> io::Result<Vec<u8>> {
     // SAFETY: the path is an empty string that ends with zero, and the buffer has this size.
-    filled(|buffer, size| unsafe { libc::readlinkat(link.as_raw_fd(), c"".as_ptr(), buffer, size) })
+    returned_bytes(|buffer, size| unsafe { libc::readlinkat(link.as_raw_fd(), c"".as_ptr(), buffer, size) })
 }
 
 /// Returns whether a file lacks a block between the offsets `from` and `to`.
@@ -156,66 +156,4 @@ pub fn has_hole(file: &File, from: u64, to: u64) -> bool {
 pub fn next_data(file: &File, offset: u64) -> Option<u64> {
     // SAFETY: as in `has_hole`.
     u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), offset.cast_signed(), libc::SEEK_DATA) }).ok()
-}
-
-/// Returns the value of an extended attribute.
-///
-/// # Errors
-/// If the file does not have it.
-pub fn attribute(path: &Path, name: &OsStr) -> io::Result<Vec<u8>> {
-    let path = c_string(path)?;
-    let name = c_string(name)?;
-    // SAFETY: path and name are strings that end with zero, and the buffer has this size.
-    filled(|buffer, size| unsafe { libc::getxattr(path.as_ptr(), name.as_ptr(), buffer.cast(), size) })
-}
-
-/// Returns the names of the extended attributes of a file, each with a zero at its end.
-///
-/// # Errors
-/// If the file system refuses.
-pub fn attribute_names(path: &Path) -> io::Result<Vec<u8>> {
-    let path = c_string(path)?;
-    // SAFETY: the path is a string that ends with zero, and the buffer has this size.
-    filled(|buffer, size| unsafe { libc::listxattr(path.as_ptr(), buffer, size) })
-}
-
-/// Sets an extended attribute, with the flags of setxattr(2).
-///
-/// # Errors
-/// If the file system refuses.
-pub fn set_attribute(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
-    let path = c_string(path)?;
-    let name = c_string(name)?;
-    // SAFETY: path and name are strings that end with zero, and the value has this length.
-    checked(unsafe {
-        libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), flags)
-    })
-}
-
-/// Removes an extended attribute.
-///
-/// # Errors
-/// If the file does not have it.
-pub fn remove_attribute(path: &Path, name: &OsStr) -> io::Result<()> {
-    let path = c_string(path)?;
-    let name = c_string(name)?;
-    // SAFETY: path and name are strings that end with zero.
-    checked(unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) })
-}
-
-/// Returns what `call` writes to a buffer that is long enough for any path or extended attribute.
-fn filled(call: impl FnOnce(*mut libc::c_char, usize) -> isize) -> io::Result<Vec<u8>> {
-    // 64 KiB is the kernel's limit for an extended attribute (`XATTR_SIZE_MAX`).
-    let mut buffer = vec![0_u8; 1 << 16];
-    let length = usize::try_from(call(buffer.as_mut_ptr().cast(), buffer.len()));
-    buffer.truncate(length.map_err(|_| io::Error::last_os_error())?);
-    Ok(buffer)
-}
-
-fn c_string(path: impl AsRef<OsStr>) -> io::Result<CString> {
-    Ok(CString::new(path.as_ref().as_bytes())?)
-}
-
-fn checked(result: libc::c_int) -> io::Result<()> {
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }

@@ -7,6 +7,7 @@
 #![expect(unsafe_code, reason = "ioctl(2), sync(2)")]
 
 use crate::seccomp::{Call, Handler, Rule};
+use crate::sys::checked;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
@@ -37,8 +38,7 @@ impl Control {
     fn send(self, directory: &Path) -> io::Result<()> {
         let directory = File::open(directory)?;
         // SAFETY: the request has no argument, and the descriptor is open.
-        let result = unsafe { libc::ioctl(directory.as_raw_fd(), self as libc::Ioctl, 0) };
-        if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+        checked(unsafe { libc::ioctl(directory.as_raw_fd(), self as libc::Ioctl, 0) })
     }
 }
 

@@ -22,7 +22,7 @@
 
 use super::links::Mac;
 use super::netlink::{NetError, Socket};
-use super::table::{self, Chain, Comparison, Family, Header, Hook, Property, Rule, Table, Traffic, Verdict};
+use super::table::{self, Chain, Family, Header, Hook, Property, Rule, Table, Traffic, Verdict};
 use std::collections::BTreeMap;
 
 /// One direction between two ports of a bridge, by their interface indexes. An nftables rule can match its
@@ -95,14 +95,14 @@ impl BridgeFilter {
     /// If the kernel refuses: it has no nf_tables for bridges, or is older than 5.12, or the table exists.
     pub fn install(table: &str) -> Result<BridgeFilter, NetError> {
         let socket = Socket::open(libc::NETLINK_NETFILTER);
-        let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
-        let mut table = Table::new(socket, Family::Bridge, table);
-        let reports = Rule::new("for reports of multicast groups").load_bytes(Header::Link, 0, 6);
-        let mut rules = vec![reports.only_if(Comparison::Equal, &GROUP_REPORTS).decide(Verdict::Drop)];
+        let socket = socket.map_err(NetError::of("open a netlink socket for nftables"))?;
+        let reports =
+            Rule::new("for reports of multicast groups").only_bytes(Header::Link, 0, &GROUP_REPORTS);
+        let mut rules = vec![reports.decide(Verdict::Drop)];
         rules.extend(PortPairSet::ALL.map(PortPairSet::rule));
         let chain = Chain { name: "forward", hook: Hook::Forward, priority: BEFORE_BR_NETFILTER, rules };
-        table.make(&PortPairSet::ALL.map(PortPairSet::of_table), vec![chain])?;
-        Ok(BridgeFilter { table })
+        let sets = PortPairSet::ALL.map(PortPairSet::of_table);
+        Ok(BridgeFilter { table: Table::create(socket, Family::Bridge, table, &sets, vec![chain])? })
     }
 
     /// Adds these port pairs to a set, which decides what happens to their frames from now on, atomically.

@@ -10,32 +10,30 @@
 //! changed. If only replies are lost, TCP segments without data pass: without the handshake and
 //! acknowledgements, requests would be lost, too.
 
+use super::address_set::{AddressSet, Side};
 use super::links::Links;
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
-use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Verdict};
+use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Table, Verdict};
 use std::net::Ipv4Addr;
 
-/// `NFPROTO_IPV4`
-const IPV4: u8 = 2;
 /// The length of an IPv4 header without options.
 const IP_HEADER: u16 = 20;
 
-/// One direction between clients and a node: its set, and the offsets of the clients' address and of the
-/// node's port.
+/// One direction between clients and a node.
 #[derive(Clone, Copy)]
 struct Direction {
-    set: Set,
-    address: u32,
+    clients: AddressSet,
+    /// Which address of a packet is that of the client.
+    side: Side,
+    /// The offset of the node's port in a TCP header: 0 for the source port, and 2 for the destination port.
     port: u32,
 }
 
-/// The sets hold IPv4 addresses (type 7 in nft(8)). An IPv4 header has the source address at offset 12 and
-/// the destination at 16. A TCP header has the source port at offset 0 and the destination port at 2.
 const REQUESTS: Direction =
-    Direction { set: Set { name: "requests", id: 1, kind: 7, length: 4 }, address: 12, port: 2 };
+    Direction { clients: AddressSet::ipv4("requests", 1), side: Side::Source, port: 2 };
 const REPLIES: Direction =
-    Direction { set: Set { name: "replies", id: 2, kind: 7, length: 4 }, address: 16, port: 0 };
+    Direction { clients: AddressSet::ipv4("replies", 2), side: Side::Destination, port: 0 };
 
 /// Drops the packets between a network namespace and some addresses, until it is dropped or this process
 /// ends.
@@ -57,8 +55,7 @@ impl ClientFilter {
         cuts: [bool; 2],
         control: u16,
     ) -> Result<ClientFilter, NetError> {
-        let installed = network.inside(|| ClientFilter::install_here(clients, cuts, control));
-        installed.map_err(|error| NetError::new("enter a network namespace", error))?
+        network.within(|| ClientFilter::install_here(clients, cuts, control))
     }
 
     /// Installs the filter in the calling thread's network namespace.
@@ -98,20 +95,23 @@ impl Direction {
     /// Creates a table in the calling thread's network namespace. It drops the packets of `clients` that
     /// `rules` do not accept.
     fn cut(self, hook: Hook, mut rules: Vec<Rule>, clients: &[Ipv4Addr]) -> Result<Table, NetError> {
-        let Direction { set, address, .. } = self;
+        let set = self.clients.set;
         let rule = Rule::new(format!("for {}", set.name));
-        let (family, ipv4) = if let Hook::Egress(_) = hook {
+        let (family, rule) = if let Hook::Egress(_) = hook {
             let ethertype = (libc::ETH_P_IP as u16).to_be_bytes();
-            (Family::Netdev, rule.load(0, Property::Ethertype).only_if(Comparison::Equal, &ethertype))
+            (
+                Family::Netdev,
+                rule.only_with(Property::Ethertype, &ethertype).only_member(self.side, self.clients),
+            )
         } else {
-            (Family::Inet, rule.load(0, Property::Protocol).only_if(Comparison::Equal, &[IPV4]))
+            (Family::Inet, rule.only_address(self.side, self.clients))
         };
-        rules.push(ipv4.load_bytes(Header::Network, address, 4).only_in(set).count().decide(Verdict::Drop));
+        rules.push(rule.count().decide(Verdict::Drop));
 
         let socket = Socket::open(libc::NETLINK_NETFILTER);
-        let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
-        let mut table = Table::new(socket, family, &format!("tribunal-{}", set.name));
-        table.make(&[set], vec![Chain { name: set.name, hook, priority: 0, rules }])?;
+        let socket = socket.map_err(NetError::of("open a netlink socket for nftables"))?;
+        let chains = vec![Chain { name: set.name, hook, priority: 0, rules }];
+        let mut table = Table::create(socket, family, &format!("tribunal-{}", set.name), &[set], chains)?;
 
         let keys = clients.iter().map(|address| address.octets().to_vec()).collect();
         table.insert(&[(set, keys)], "cut off the clients")?;
@@ -121,13 +121,13 @@ impl Direction {
     /// Returns how many packets the table of this direction has dropped, if there is one.
     fn dropped(self, table: &mut Option<Table>) -> Result<u64, NetError> {
         let Some(table) = table else { return Ok(0) };
-        Ok(table.counts(self.set)?.iter().map(|(_, traffic)| traffic.packets).sum())
+        Ok(table.counts(self.clients.set)?.iter().map(|(_, traffic)| traffic.packets).sum())
     }
 
     /// Accepts the segments of this TCP port of the node.
     fn spare_port(self, port: u16) -> Rule {
-        let tcp = Rule::new("for the status").only_tcp().load_bytes(Header::Transport, self.port, 2);
-        tcp.only_if(Comparison::Equal, &port.to_be_bytes()).decide(Verdict::Accept)
+        let tcp = Rule::new("for the status").only_tcp();
+        tcp.only_bytes(Header::Transport, self.port, &port.to_be_bytes()).decide(Verdict::Accept)
     }
 }
 
@@ -142,8 +142,6 @@ fn spare_empty_segments() -> impl Iterator<Item = Rule> {
             .only_if(Comparison::AtLeast, &[words << 4])
             .only_if(Comparison::AtMost, &[words << 4 | 0xf]);
         let length = IP_HEADER + 4 * u16::from(words);
-        let packet =
-            header.load_bytes(Header::Network, 2, 2).only_if(Comparison::Equal, &length.to_be_bytes());
-        packet.decide(Verdict::Accept)
+        header.only_bytes(Header::Network, 2, &length.to_be_bytes()).decide(Verdict::Accept)
     })
 }

@@ -28,8 +28,10 @@
 //! and no `netem`. Only duplicates take another way, over the loopback device, and are not impaired again
 //! there. When this process ends, the kernel removes the table and the queue with all packets in it.
 
+use super::address_set::{AddressSet, Side, keys};
 use super::impaired::frame_counts::FrameCounts;
 use super::impaired::packet_impairer::PacketImpairer;
+use super::message::octets;
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
 use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Traffic, Verdict};
@@ -42,47 +44,33 @@ use std::net::IpAddr;
 /// this is dropped, and also when this process ends, for whatever reason.
 #[derive(Debug)]
 pub struct InputFilter {
-    network: Namespace,
+    pub(super) network: Namespace,
     table: Table,
     cut: BTreeSet<IpAddr>,
     impaired: BTreeSet<IpAddr>,
     impairer: Option<PacketImpairer>,
     /// Whether packets from the loopback device are impaired, too. By default they are not, because
-    /// duplicates arrive that way.
-    loopback: bool,
+    /// duplicates arrive that way. A change after the first impairment has no effect.
+    pub(super) loopback: Loopback,
     /// Packets dropped by cuts that are healed: the kernel deletes the counters with the cuts.
     healed: BTreeMap<IpAddr, u64>,
     /// Counts of impairments that were removed.
     carried: BTreeMap<IpAddr, FrameCounts>,
 }
 
-/// The differences between IPv4 and IPv6: the type of their addresses, and where a header has the source
-/// address.
-#[derive(Debug, Clone, Copy)]
-struct Version {
-    /// `NFPROTO_…`
-    protocol: u8,
-    /// The number of the address type in the program `nft`.
-    kind: u32,
-    /// The length of an address in bytes.
-    length: u32,
-    /// The offset of the source address in the IP header.
-    sender: u32,
+/// Whether a rule matches the packets that come from the loopback device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loopback {
+    Included,
+    Excluded,
 }
-
-const IPV4: Version = Version { protocol: 2, kind: 7, length: 4, sender: 12 };
-const IPV6: Version = Version { protocol: 10, kind: 8, length: 16, sender: 8 };
 
 /// Two sets, one for IPv4 addresses and one for IPv6 addresses.
-type Sets = [(Version, Set); 2];
+type Sets = [AddressSet; 2];
 
-const CUT: Sets = sets("cut4", "cut6", 1);
-const SEEN: Sets = sets("seen4", "seen6", 3);
-const DETOUR: Sets = sets("detour4", "detour6", 5);
-
-const fn sets(four: &'static str, six: &'static str, id: u32) -> Sets {
-    [(IPV4, IPV4.set(four, id)), (IPV6, IPV6.set(six, id + 1))]
-}
+const CUT: Sets = [AddressSet::ipv4("cut4", 1), AddressSet::ipv6("cut6", 2)];
+const SEEN: Sets = [AddressSet::ipv4("seen4", 3), AddressSet::ipv6("seen6", 4)];
+const DETOUR: Sets = [AddressSet::ipv4("detour4", 5), AddressSet::ipv6("detour6", 6)];
 
 /// The interface index of the loopback device, in every network namespace.
 const LOOPBACK: u32 = 1;
@@ -95,16 +83,14 @@ impl InputFilter {
     /// If the kernel refuses: it has no nf_tables, or is older than 5.12, or the table exists.
     pub fn open(network: &Namespace, table: &str) -> Result<InputFilter, NetError> {
         const OPERATION: &str = "open a netlink socket for nftables in a network namespace";
-        let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
-        let socket = socket.map_err(|error| NetError::new(OPERATION, error))?;
-        let network = network.try_clone().map_err(|error| NetError::new(OPERATION, error))?;
+        let socket = Socket::open_in(network, libc::NETLINK_NETFILTER).map_err(NetError::of(OPERATION))?;
+        let network = network.try_clone().map_err(NetError::of(OPERATION))?;
 
-        let mut table = Table::new(socket, Family::Inet, table);
-        let cut = CUT.map(|(version, set)| version.from(set, false).count().decide(Verdict::Drop));
-        let seen = SEEN.map(|(version, set)| version.from(set, false).count());
+        let cut = CUT.map(|sources| counting_rule(sources, Loopback::Included).decide(Verdict::Drop));
+        let seen = SEEN.map(|sources| counting_rule(sources, Loopback::Included));
         let chains = vec![chain("input", 0, &cut), chain("seen", 2, &seen)];
-        let sets: Vec<Set> = [CUT, SEEN, DETOUR].iter().flatten().map(|(_, set)| *set).collect();
-        table.make(&sets, chains)?;
+        let sets: Vec<Set> = [CUT, SEEN, DETOUR].iter().flatten().map(|addresses| addresses.set).collect();
+        let table = Table::create(socket, Family::Inet, table, &sets, chains)?;
 
         Ok(InputFilter {
             network,
@@ -112,7 +98,7 @@ impl InputFilter {
             cut: BTreeSet::new(),
             impaired: BTreeSet::new(),
             impairer: None,
-            loopback: false,
+            loopback: Loopback::Excluded,
             healed: BTreeMap::new(),
             carried: BTreeMap::new(),
         })
@@ -124,7 +110,8 @@ impl InputFilter {
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
     pub fn cut(&mut self, addresses: &[IpAddr]) -> Result<(), NetError> {
-        let fresh = addresses.iter().copied().filter(|address| !self.cut.contains(address)).collect();
+        let fresh: BTreeSet<IpAddr> =
+            addresses.iter().copied().filter(|address| !self.cut.contains(address)).collect();
         self.table.insert(&keys(CUT, &fresh), &format!("cut off {} addresses", fresh.len()))?;
         for address in &fresh {
             self.mark_cut(*address, true);
@@ -144,8 +131,6 @@ impl InputFilter {
         self.table.remove(&keys(CUT, &old), &format!("let in {} addresses", old.len()))?;
         for address in &old {
             *self.healed.entry(*address).or_default() += dropped.get(address).copied().unwrap_or(0);
-        }
-        for address in &old {
             self.mark_cut(*address, false);
         }
         self.cut.retain(|address| !old.contains(address));
@@ -190,21 +175,10 @@ impl InputFilter {
         Ok(())
     }
 
-    /// Makes [`InputFilter::impair`] affect packets from the loopback device as well. Must be called before
-    /// the first impairment.
-    pub(super) fn include_loopback(&mut self) {
-        self.loopback = true;
-    }
-
-    /// Returns the network namespace whose incoming packets are filtered.
-    pub(super) fn network(&self) -> &Namespace {
-        &self.network
-    }
-
     /// Adds the chain that sends impaired packets to a queue. Kernels support one of two expressions for
     /// this, or both.
     fn add_queue_chain(&mut self, queue: u16) -> Result<(), NetError> {
-        let rules = DETOUR.map(|(version, set)| version.from(set, !self.loopback).count());
+        let rules = DETOUR.map(|sources| counting_rule(sources, self.loopback));
         let native = rules.clone().map(|rule| rule.queue(queue));
         if self.table.add_chain(chain("detour", 1, &native)).is_ok() {
             return Ok(());
@@ -234,7 +208,7 @@ impl InputFilter {
     /// # Errors
     /// If the kernel refuses.
     pub fn start_counting(&mut self, addresses: &[IpAddr]) -> Result<(), NetError> {
-        let addresses = addresses.iter().copied().collect();
+        let addresses: BTreeSet<IpAddr> = addresses.iter().copied().collect();
         self.table.insert(&keys(SEEN, &addresses), &format!("count packets of {} addresses", addresses.len()))
     }
 
@@ -290,7 +264,7 @@ impl InputFilter {
 
     fn counts_of(&mut self, sets: Sets) -> Result<BTreeMap<IpAddr, Traffic>, NetError> {
         let mut counts = BTreeMap::new();
-        for (_, set) in sets {
+        for AddressSet { set, .. } in sets {
             let counted = self.table.counts(set)?;
             counts.extend(counted.into_iter().filter_map(|(key, count)| Some((address(&key)?, count))));
         }
@@ -309,52 +283,22 @@ fn neighbour_discovery() -> Rule {
     const ICMP: u8 = 58;
     const SOLICITATION: u8 = 135;
     const ADVERTISEMENT: u8 = 136;
-    let rule = Rule::new("for neighbour discovery")
-        .load(0, Property::Protocol)
-        .only_if(Comparison::Equal, &[IPV6.protocol]);
-    let rule = rule.load(0, Property::Transport).only_if(Comparison::Equal, &[ICMP]).load_bytes(
-        Header::Transport,
-        0,
-        1,
-    );
-    let rule =
-        rule.only_if(Comparison::AtLeast, &[SOLICITATION]).only_if(Comparison::AtMost, &[ADVERTISEMENT]);
-    rule.decide(Verdict::Accept)
+    Rule::new("for neighbour discovery")
+        .only_with(Property::Protocol, &[libc::NFPROTO_IPV6 as u8])
+        .only_with(Property::Transport, &[ICMP])
+        .load_bytes(Header::Transport, 0, 1)
+        .only_if(Comparison::AtLeast, &[SOLICITATION])
+        .only_if(Comparison::AtMost, &[ADVERTISEMENT])
+        .decide(Verdict::Accept)
 }
 
-impl Version {
-    const fn set(self, name: &'static str, id: u32) -> Set {
-        Set { name, id, kind: self.kind, length: self.length }
+/// Returns a rule that matches and counts the packets with a source address in this set.
+fn counting_rule(sources: AddressSet, loopback: Loopback) -> Rule {
+    let mut rule = Rule::new(format!("for {}", sources.set.name));
+    if loopback == Loopback::Excluded {
+        rule = rule.load(0, Property::Incoming).only_if(Comparison::Other, &LOOPBACK.to_ne_bytes());
     }
-
-    /// Matches packets with a source address in this set; with `exclude_loopback`, only if they do not come
-    /// from the loopback device.
-    fn from(self, set: Set, exclude_loopback: bool) -> Rule {
-        let rule = Rule::new(format!("for {}", set.name));
-        let rule = if exclude_loopback {
-            rule.load(0, Property::Incoming).only_if(Comparison::Other, &LOOPBACK.to_ne_bytes())
-        } else {
-            rule
-        };
-        let rule = rule.load(0, Property::Protocol).only_if(Comparison::Equal, &[self.protocol]);
-        rule.load_bytes(Header::Network, self.sender, self.length).only_in(set)
-    }
-
-    /// Returns this address as a key of the set; `None` if it is of the other IP version.
-    fn key(self, address: IpAddr) -> Option<Vec<u8>> {
-        let key = match address {
-            IpAddr::V4(address) => address.octets().to_vec(),
-            IpAddr::V6(address) => address.octets().to_vec(),
-        };
-        if key.len() == self.length as usize { Some(key) } else { None }
-    }
-}
-
-/// Returns these addresses as keys of the two sets.
-fn keys(sets: Sets, addresses: &BTreeSet<IpAddr>) -> Vec<(Set, Vec<Vec<u8>>)> {
-    sets.into_iter()
-        .map(|(version, set)| (set, addresses.iter().filter_map(|address| version.key(*address)).collect()))
-        .collect()
+    rule.only_address(Side::Source, sources).count()
 }
 
 fn address(key: &[u8]) -> Option<IpAddr> {
@@ -366,9 +310,5 @@ fn address(key: &[u8]) -> Option<IpAddr> {
 
 /// Mixes the address into the random seed, so that each address has its own random sequence.
 fn fold(address: IpAddr) -> u64 {
-    let octets = match address {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
-    };
-    octets.iter().fold(0, |all, octet| all.rotate_left(8) ^ u64::from(*octet))
+    octets(address).iter().fold(0, |all, octet| all.rotate_left(8) ^ u64::from(*octet))
 }

@@ -6,6 +6,7 @@
 #![expect(unsafe_code, reason = "namespaces, and what must happen between fork and exec")]
 
 use super::namespace::{Namespace, unshare};
+use crate::sys::checked;
 use std::ffi::{CStr, CString};
 use std::io::{self, PipeReader, Read, pipe};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -109,14 +110,12 @@ fn make_mounts_private() -> io::Result<()> {
 
 fn mount(source: &CStr, target: &CStr, kind: *const libc::c_char, flags: libc::c_ulong) -> io::Result<()> {
     // SAFETY: strings that end with a zero, or null where the kernel allows it.
-    let done = unsafe { libc::mount(source.as_ptr(), target.as_ptr(), kind, flags, null()) };
-    if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    checked(unsafe { libc::mount(source.as_ptr(), target.as_ptr(), kind, flags, null()) })
 }
 
 fn set_host_name(name: &str) -> io::Result<()> {
     // SAFETY: the pointer and the length are those of `name`.
-    let done = unsafe { libc::sethostname(name.as_ptr().cast(), name.len()) };
-    if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    checked(unsafe { libc::sethostname(name.as_ptr().cast(), name.len()) })
 }
 
 /// Turns the calling process, just forked, into the init of its PID namespace, and returns in a second
@@ -126,9 +125,7 @@ fn set_host_name(name: &str) -> io::Result<()> {
 /// Only between fork and exec. It makes system calls only, as the copy of a process with many threads must.
 unsafe fn become_init(status_pipe: RawFd) -> io::Result<()> {
     // SAFETY: plain system call.
-    if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) } < 0 {
-        return Err(io::Error::last_os_error());
-    }
+    checked(unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) })?;
     // In a container with a masked /proc the kernel refuses to mount a new one; most programs do not need it.
     let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
     let _masked = mount(c"proc", c"/proc", c"proc".as_ptr(), flags);

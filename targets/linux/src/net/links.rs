@@ -1,6 +1,6 @@
 //! Network interfaces, which ip-link(8) calls links: bridges, veth pairs, addresses.
 
-use super::message::{Message, attribute};
+use super::message::{ACKNOWLEDGE, CREATE_NEW, DUMP, Message, attribute, octets};
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
 use std::collections::BTreeMap;
@@ -10,10 +10,6 @@ use std::os::fd::{AsFd, AsRawFd};
 
 /// The MAC address of an interface.
 pub type Mac = [u8; 6];
-
-const DO: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-const CREATE: u16 = DO | (libc::NLM_F_CREATE | libc::NLM_F_EXCL) as u16;
-const LIST: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
 
 /// `linux/veth.h`: the other end of the pair.
 const VETH_INFO_PEER: u16 = 1;
@@ -46,11 +42,8 @@ impl Links {
     /// # Errors
     /// If this process can open no more files.
     pub fn here() -> Result<Links, NetError> {
-        let socket = Socket::open(libc::NETLINK_ROUTE);
-        Ok(Links {
-            socket: socket
-                .map_err(|error| NetError::new("open a netlink socket for network interfaces", error))?,
-        })
+        const OPERATION: &str = "open a netlink socket for network interfaces";
+        Ok(Links { socket: Socket::open(libc::NETLINK_ROUTE).map_err(NetError::of(OPERATION))? })
     }
 
     /// Returns the names of all network interfaces, with their interface indexes.
@@ -58,7 +51,7 @@ impl Links {
     /// # Errors
     /// If the kernel refuses.
     pub fn all(&mut self) -> Result<BTreeMap<String, u32>, NetError> {
-        let message = Message::new(libc::RTM_GETLINK, LIST, &link(0, 0), "list the network interfaces");
+        let message = Message::new(libc::RTM_GETLINK, DUMP, &link(0, 0), "list the network interfaces");
         let links = self.socket.list(message)?;
         // Each item is a `struct ifinfomsg` of 16 bytes, with the index at offset 4, and then attributes.
         let named = links.iter().filter_map(|link| {
@@ -89,7 +82,7 @@ impl Links {
     /// If the kernel refuses.
     pub fn create_bridge(&mut self, name: &str, mac: Mac) -> Result<(), NetError> {
         let mut message =
-            Message::new(libc::RTM_NEWLINK, CREATE, &link(0, 0), format!("create the bridge {name}"));
+            Message::new(libc::RTM_NEWLINK, CREATE_NEW, &link(0, 0), format!("create the bridge {name}"));
         message.text(libc::IFLA_IFNAME, name).put(libc::IFLA_ADDRESS, &mac);
         message.nest(libc::IFLA_LINKINFO, |message| {
             message.text(libc::IFLA_INFO_KIND, "bridge");
@@ -110,7 +103,7 @@ impl Links {
         network: &Namespace,
     ) -> Result<(), NetError> {
         let operation = format!("create the network interfaces {} and {}", here.name, there.name);
-        let mut message = Message::new(libc::RTM_NEWLINK, CREATE, &link(0, 0), operation);
+        let mut message = Message::new(libc::RTM_NEWLINK, CREATE_NEW, &link(0, 0), operation);
         message.text(libc::IFLA_IFNAME, here.name).put(libc::IFLA_ADDRESS, &here.mac);
         message.native(libc::IFLA_MASTER, bridge).nest(libc::IFLA_LINKINFO, |message| {
             message.text(libc::IFLA_INFO_KIND, "veth").nest(libc::IFLA_INFO_DATA, |message| {
@@ -133,7 +126,7 @@ impl Links {
     /// If the kernel refuses.
     pub fn disable_link_local_address(&mut self, name: &str) -> Result<(), NetError> {
         let operation = format!("disable the automatic IPv6 address of the network interface {name}");
-        let mut message = Message::new(libc::RTM_NEWLINK, DO, &link(0, 0), operation);
+        let mut message = Message::new(libc::RTM_NEWLINK, ACKNOWLEDGE, &link(0, 0), operation);
         message.text(libc::IFLA_IFNAME, name).nest(libc::IFLA_AF_SPEC, |message| {
             message.nest(libc::AF_INET6 as u16, |message| {
                 message.put(IFLA_INET6_ADDR_GEN_MODE, &[NO_ADDRESS_OF_ITS_OWN]);
@@ -152,7 +145,7 @@ impl Links {
     pub fn up(&mut self, name: &str) -> Result<(), NetError> {
         let up = link(libc::IFF_UP as u32, libc::IFF_UP as u32);
         let operation = format!("set the network interface {name} up");
-        let mut message = Message::new(libc::RTM_NEWLINK, DO, &up, operation);
+        let mut message = Message::new(libc::RTM_NEWLINK, ACKNOWLEDGE, &up, operation);
         message.text(libc::IFLA_IFNAME, name);
         self.socket.request_all(vec![message])
     }
@@ -164,7 +157,7 @@ impl Links {
     /// If the kernel refuses.
     pub fn remove(&mut self, name: &str) -> Result<(), NetError> {
         let operation = format!("remove the network interface {name}");
-        let mut message = Message::new(libc::RTM_DELLINK, DO, &link(0, 0), operation);
+        let mut message = Message::new(libc::RTM_DELLINK, ACKNOWLEDGE, &link(0, 0), operation);
         message.text(libc::IFLA_IFNAME, name);
         self.socket.request_all(vec![message])
     }
@@ -176,14 +169,14 @@ impl Links {
     /// If the kernel refuses, for example because it has no IPv6.
     pub fn add_address(&mut self, name: &str, address: IpAddr, bits: u8) -> Result<(), NetError> {
         let index = self.index(name)?;
-        let (family, bytes) = family(address);
+        let bytes = octets(address);
         // No other host can have the address, so duplicate address detection would only cost a second.
         let flags = u8::try_from(libc::IFA_F_NODAD).expect("a flag of one byte");
         let [a, b, c, d] = index.to_ne_bytes();
         // `struct ifaddrmsg`
-        let fixed = [family, bits, flags, 0, a, b, c, d];
+        let fixed = [family(address), bits, flags, 0, a, b, c, d];
         let operation = format!("add the address {address}/{bits} to the network interface {name}");
-        let mut message = Message::new(libc::RTM_NEWADDR, CREATE, &fixed, operation);
+        let mut message = Message::new(libc::RTM_NEWADDR, CREATE_NEW, &fixed, operation);
         message.put(libc::IFA_LOCAL, &bytes).put(libc::IFA_ADDRESS, &bytes);
         // Programs read the broadcast address from the interface. The smallest networks have none.
         if let (IpAddr::V4(address), ..=30) = (address, bits) {
@@ -212,23 +205,18 @@ impl Links {
 fn neighbour_request(name: &str, index: u32, address: IpAddr, mac: &Mac) -> Message {
     let [a, b, c, d] = index.to_ne_bytes();
     let [low, high] = PERMANENT.to_ne_bytes();
-    let (family, bytes) = family(address);
+    let bytes = octets(address);
     // `struct ndmsg`
-    let fixed = [family, 0, 0, 0, a, b, c, d, low, high, 0, 0];
+    let fixed = [family(address), 0, 0, 0, a, b, c, d, low, high, 0, 0];
 
     let operation = format!("add the neighbour {address} to the network interface {name}");
-    let mut message = Message::new(libc::RTM_NEWNEIGH, CREATE, &fixed, operation);
+    let mut message = Message::new(libc::RTM_NEWNEIGH, CREATE_NEW, &fixed, operation);
     message.put(libc::NDA_DST, &bytes).put(libc::NDA_LLADDR, mac);
     message
 }
 
-/// Returns an address in the form of rtnetlink: the address family, and the bytes.
-fn family(address: IpAddr) -> (u8, Vec<u8>) {
-    let (family, bytes) = match address {
-        IpAddr::V4(four) => (libc::AF_INET, four.octets().to_vec()),
-        IpAddr::V6(six) => (libc::AF_INET6, six.octets().to_vec()),
-    };
-    (u8::try_from(family).expect("a family of one byte"), bytes)
+fn family(address: IpAddr) -> u8 {
+    if address.is_ipv4() { libc::AF_INET as u8 } else { libc::AF_INET6 as u8 }
 }
 
 /// Returns the `struct ifinfomsg` of a link that is identified by its name.

@@ -4,6 +4,17 @@
 //! length (2 bytes, which counts these 4 bytes too), a type (2 bytes) and a value, which may be a list of
 //! further attributes. Messages and attributes are aligned to 4 bytes. See netlink(7).
 
+use std::net::IpAddr;
+
+/// The flags of a request that the kernel acknowledges.
+pub const ACKNOWLEDGE: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
+/// The flags of such a request that creates an object.
+pub const CREATE: u16 = ACKNOWLEDGE | libc::NLM_F_CREATE as u16;
+/// Like [`CREATE`], but the request fails if the object exists.
+pub const CREATE_NEW: u16 = CREATE | libc::NLM_F_EXCL as u16;
+/// The flags of a request for a list.
+pub const DUMP: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
+
 /// The length in bytes of the header of a netlink message (`struct nlmsghdr`): length, type, flags, sequence
 /// number and port.
 pub const HEADER: usize = 16;
@@ -105,6 +116,14 @@ impl Message {
 /// requests.
 fn length(bytes: usize) -> u16 {
     u16::try_from(bytes).expect("lists are split before they reach 64 KiB")
+}
+
+/// Returns an address as the value of an attribute.
+pub fn octets(address: IpAddr) -> Vec<u8> {
+    match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    }
 }
 
 /// A netlink message from the kernel.

@@ -15,6 +15,7 @@
 //!
 //! Requires Linux 5.12 with nf_tables for bridges.
 
+mod address_set;
 mod bridge_filter;
 mod client_filter;
 pub(crate) mod impaired;
@@ -28,6 +29,7 @@ mod namespace;
 mod netlink;
 mod offload;
 mod probe;
+mod raw_socket;
 mod request_tap;
 mod routes;
 mod silence;
@@ -37,6 +39,7 @@ mod tcp_packet;
 mod tcp_sockets;
 mod user;
 mod virtual_network;
+mod wire;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
 pub use client_filter::ClientFilter;
@@ -45,8 +48,7 @@ pub use impaired::impaired_link::{Frame, ImpairedLink};
 pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;
-pub use isolated_process::IsolatedProcess;
-pub use isolated_process::{gain_right_to_mount, replace_file};
+pub use isolated_process::{IsolatedProcess, gain_right_to_mount, replace_file};
 pub use links::{End, Links, Mac};
 pub use names::{NameFault, NameTap, Query};
 pub use namespace::Namespace;

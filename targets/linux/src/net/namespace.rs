@@ -4,6 +4,8 @@
     reason = "namespaces are entered by system calls that the standard library does not have"
 )]
 
+use super::netlink::NetError;
+use crate::sys::checked;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -71,6 +73,14 @@ impl Namespace {
         })
     }
 
+    /// Like [`Namespace::inside`], but a failure to enter is the same kind of error as one of the action.
+    pub(super) fn within<T: Send>(
+        &self,
+        action: impl FnOnce() -> Result<T, NetError> + Send,
+    ) -> Result<T, NetError> {
+        self.inside(action).map_err(NetError::of("enter a network namespace"))?
+    }
+
     /// Moves the calling thread into this network namespace permanently.
     ///
     /// # Errors
@@ -78,10 +88,7 @@ impl Namespace {
     pub fn enter(&self) -> io::Result<()> {
         // SAFETY: plain system call on a descriptor that this value owns; it affects the calling thread
         // alone.
-        if unsafe { libc::setns(self.0.as_raw_fd(), libc::CLONE_NEWNET) } < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        Ok(())
+        checked(unsafe { libc::setns(self.0.as_raw_fd(), libc::CLONE_NEWNET) })
     }
 }
 
@@ -97,10 +104,7 @@ impl AsFd for Namespace {
 /// If the kernel refuses.
 pub(super) fn unshare(namespaces: i32) -> io::Result<()> {
     // SAFETY: plain system call; with these flags it affects the calling thread alone.
-    if unsafe { libc::unshare(namespaces) } < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(())
+    checked(unsafe { libc::unshare(namespaces) })
 }
 
 /// Runs an action on a new thread. A thread that has moved to another namespace must not be used for anything

@@ -3,12 +3,11 @@
 //! Each request gets a sequence number, which the kernel repeats in its replies. A change is acknowledged by
 //! an `NLMSG_ERROR` message, with the code 0 for success. A list (a dump) is a series of messages that ends
 //! with `NLMSG_DONE`. `message.rs` has the format of the messages.
-#![expect(unsafe_code, reason = "the sockets of netlink have no safe interface in the standard library")]
 
 use super::message::{Answer, Message, answers, attribute};
+use super::namespace::Namespace;
+use super::raw_socket::RawSocket;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
-use std::ptr::from_ref;
 use std::time::Duration;
 
 /// The kernel answers at once; after this time without an answer, the answer must have been lost.
@@ -37,13 +36,18 @@ impl NetError {
     pub fn new(operation: impl Into<String>, source: io::Error) -> NetError {
         NetError { operation: operation.into(), source, text: String::new() }
     }
+
+    /// Returns a function for `map_err` that makes the error "cannot `operation`".
+    pub(super) fn of(operation: &str) -> impl FnOnce(io::Error) -> NetError {
+        move |source| NetError::new(operation, source)
+    }
 }
 
 /// A netlink socket, by which to send requests to the kernel. They concern the network namespace in which it
 /// was opened.
 #[derive(Debug)]
 pub struct Socket {
-    fd: OwnedFd,
+    pub raw: RawSocket,
     /// The sequence number of the last request.
     last: u32,
 }
@@ -54,19 +58,18 @@ impl Socket {
     /// # Errors
     /// If the kernel does not support this family, or this process can open no more files.
     pub fn open(family: i32) -> io::Result<Socket> {
-        // SAFETY: plain system call; the result is checked before it is owned.
-        let fd = unsafe { libc::socket(libc::AF_NETLINK, libc::SOCK_RAW | libc::SOCK_CLOEXEC, family) };
-        if fd < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        // SAFETY: a fresh descriptor that nothing else owns.
-        let socket = Socket { fd: unsafe { OwnedFd::from_raw_fd(fd) }, last: 0 };
+        let raw = RawSocket::open(libc::AF_NETLINK, 0, family)?;
         // Acknowledgements omit the copy of the request body, and include the error text of the kernel.
-        socket.option(libc::SOL_NETLINK, libc::NETLINK_CAP_ACK, &1i32)?;
-        socket.option(libc::SOL_NETLINK, libc::NETLINK_EXT_ACK, &1i32)?;
+        raw.set_option(libc::SOL_NETLINK, libc::NETLINK_CAP_ACK, &1i32)?;
+        raw.set_option(libc::SOL_NETLINK, libc::NETLINK_EXT_ACK, &1i32)?;
         let timeout = libc::timeval { tv_sec: TIMEOUT.as_secs().cast_signed(), tv_usec: 0 };
-        socket.option(libc::SOL_SOCKET, libc::SO_RCVTIMEO, &timeout)?;
-        Ok(socket)
+        raw.set_option(libc::SOL_SOCKET, libc::SO_RCVTIMEO, &timeout)?;
+        Ok(Socket { raw, last: 0 })
+    }
+
+    /// Opens such a socket in another network namespace.
+    pub fn open_in(network: &Namespace, family: i32) -> io::Result<Socket> {
+        network.inside(|| Socket::open(family))?
     }
 
     /// Sends these requests in one datagram, and waits for the acknowledgement of each request that asks for
@@ -85,9 +88,9 @@ impl Socket {
             bytes.extend(message.finish(self.last));
         }
         let first = waiting.first().map_or_else(String::new, |(_, operation)| operation.clone());
-        self.send(&bytes).map_err(|error| NetError::new(&first, error))?;
+        self.raw.send(&bytes).map_err(NetError::of(&first))?;
         while let Some((_, operation)) = waiting.first() {
-            let received = self.receive().map_err(|error| NetError::new(operation, error))?;
+            let received = self.receive().map_err(NetError::of(operation))?;
             for answer in answers(&received).filter(|answer| answer.kind == libc::NLMSG_ERROR as u16) {
                 let Some(place) = waiting.iter().position(|(number, _)| *number == answer.number) else {
                     continue;
@@ -108,10 +111,10 @@ impl Socket {
         self.last += 1;
         let operation = message.operation.clone();
         let number = self.last;
-        self.send(&message.finish(number)).map_err(|error| NetError::new(&operation, error))?;
+        self.raw.send(&message.finish(number)).map_err(NetError::of(&operation))?;
         let mut items = Vec::new();
         loop {
-            let received = self.receive().map_err(|error| NetError::new(&operation, error))?;
+            let received = self.receive().map_err(NetError::of(&operation))?;
             for answer in answers(&received).filter(|answer| answer.number == number) {
                 match i32::from(answer.kind) {
                     // The end of a list has an error code, too.
@@ -125,78 +128,17 @@ impl Socket {
         }
     }
 
-    /// Sends a request that the kernel does not answer.
-    ///
-    /// # Errors
-    /// If the kernel does not accept it.
-    pub fn send_unacknowledged(&self, message: Message) -> io::Result<()> {
-        self.send(&message.finish(0))
-    }
-
-    /// Reads a message that the kernel has sent without a request, such as a queued packet, into `bytes`, and
-    /// returns its length; `None` if there is no message.
-    ///
-    /// # Errors
-    /// If some messages were lost because the buffer was full.
-    pub fn try_receive(&self, bytes: &mut [u8]) -> io::Result<Option<usize>> {
-        let place = bytes.as_mut_ptr().cast();
-        let room = bytes.len();
-        // SAFETY: the pointer and the length are those of `bytes`.
-        let got = unsafe { libc::recv(self.fd.as_raw_fd(), place, room, libc::MSG_DONTWAIT) };
-        match usize::try_from(got) {
-            Ok(length) => Ok(Some(length)),
-            Err(_) => match io::Error::last_os_error() {
-                error if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-                error => Err(error),
-            },
-        }
-    }
-
-    /// Sets the size of the socket's receive buffer in bytes, so that fewer messages are lost.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
-    pub fn set_receive_buffer(&self, bytes: i32) -> io::Result<()> {
-        let forced = self.option(libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, &bytes);
-        forced.or_else(|_| self.option(libc::SOL_SOCKET, libc::SO_RCVBUF, &bytes))
-    }
-
-    fn option<T>(&self, level: i32, name: i32, value: &T) -> io::Result<()> {
-        let length = libc::socklen_t::try_from(size_of::<T>()).expect("an option is small");
-        // SAFETY: the pointer and the length are those of `value`, which outlives the call.
-        let done =
-            unsafe { libc::setsockopt(self.fd.as_raw_fd(), level, name, from_ref(value).cast(), length) };
-        if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
-    }
-
-    fn send(&self, bytes: &[u8]) -> io::Result<()> {
-        // SAFETY: the pointer and the length are those of `bytes`.
-        let sent = unsafe { libc::send(self.fd.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), 0) };
-        if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
-    }
-
     fn receive(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; BUFFER_SIZE];
         loop {
-            // SAFETY: the kernel writes at most `BUFFER_SIZE` bytes into a buffer of that size.
-            let got = unsafe { libc::recv(self.fd.as_raw_fd(), bytes.as_mut_ptr().cast(), BUFFER_SIZE, 0) };
-            match usize::try_from(got) {
-                Ok(length) => {
-                    bytes.truncate(length);
+            match self.raw.receive(&mut bytes, 0) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                received => {
+                    bytes.truncate(received?);
                     return Ok(bytes);
                 }
-                Err(_) => match io::Error::last_os_error() {
-                    error if error.kind() == io::ErrorKind::Interrupted => {}
-                    error => return Err(error),
-                },
             }
         }
-    }
-}
-
-impl AsFd for Socket {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.fd.as_fd()
     }
 }
 
@@ -217,12 +159,12 @@ fn check_acknowledgement(answer: &Answer<'_>, operation: String) -> Result<(), N
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::message::{ACKNOWLEDGE, DUMP};
 
     #[test]
     fn a_refusal_names_the_request_and_the_reason() {
         let mut socket = Socket::open(libc::NETLINK_ROUTE).unwrap();
-        let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-        let message = Message::new(libc::RTM_DELLINK, flags, &[0; 16], "remove a link without a name");
+        let message = Message::new(libc::RTM_DELLINK, ACKNOWLEDGE, &[0; 16], "remove a link without a name");
         let refused = socket.request_all(vec![message]).unwrap_err();
         assert!(refused.to_string().starts_with("cannot remove a link without a name: "), "{refused}");
         assert!(refused.source.raw_os_error().is_some());
@@ -233,8 +175,7 @@ mod tests {
     #[test]
     fn a_list_has_an_end() {
         let mut socket = Socket::open(libc::NETLINK_ROUTE).unwrap();
-        let flags = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
-        let links = socket.list(Message::new(libc::RTM_GETLINK, flags, &[0; 16], "list the links"));
+        let links = socket.list(Message::new(libc::RTM_GETLINK, DUMP, &[0; 16], "list the links"));
         assert!(!links.unwrap().is_empty(), "there is always the loopback device");
     }
 }

@@ -2,6 +2,7 @@
 #![expect(unsafe_code, reason = "the ioctl of ethtool takes a pointer to a structure with a pointer in it")]
 
 use super::netlink::NetError;
+use crate::sys::checked;
 use std::io;
 use std::net::UdpSocket;
 use std::os::fd::AsRawFd;
@@ -58,8 +59,5 @@ fn set(socket: &UdpSocket, link: &str, command: u32) -> io::Result<()> {
     let mut request = libc::ifreq { ifr_name: name, ifr_ifru: data };
     // SAFETY: `request` and the setting that it points to live until the call returns, and the kernel touches
     // no more of the setting than its two fields for these commands.
-    if unsafe { libc::ioctl(socket.as_raw_fd(), SIOCETHTOOL, from_mut(&mut request)) } < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(())
+    checked(unsafe { libc::ioctl(socket.as_raw_fd(), SIOCETHTOOL, from_mut(&mut request)) })
 }

@@ -4,10 +4,11 @@ use super::namespace::unshare;
 use super::netlink::NetError;
 use super::user;
 use super::virtual_network::{Machine, VirtualNetwork};
+use super::wire::{DELAY_MS, Wire};
 use history::LinkFault;
 use std::fs;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,10 +17,6 @@ const NEEDED: (u32, u32) = (5, 12);
 
 /// The link between the two machines of the check.
 const LINK: [(usize, usize); 1] = [(0, 1)];
-/// How long a datagram may take on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(2);
-/// The delay that the check applies: longer than a datagram takes by itself.
-const DELAY_MS: u32 = 10;
 
 /// Checks whether virtual networks and their faults work on this machine: connects two network namespaces,
 /// cuts and delays the link between them, and checks which datagrams arrive. Takes about 30 milliseconds, and
@@ -90,20 +87,13 @@ fn explained(refused: NetError) -> String {
 
 /// Cuts a link and delays it, and checks what arrives.
 fn try_faults(mut network: VirtualNetwork) -> Result<(), String> {
-    let wire = Wire::between(&network.machines()[0], &network.machines()[1])
+    let wire = wire_between(&network.machines()[0], &network.machines()[1])
         .map_err(|error| format!("cannot open a socket in a network namespace: {error}"))?;
     if wire.carry(0).is_none() {
         return Err("two network namespaces on one bridge cannot reach each other".to_owned());
     }
     network.cut(&LINK).map_err(explained)?;
-    wire.send(1);
-    // On a busy machine the kernel may take its time: the cut may only be repaired after the datagram was
-    // dropped.
-    let deadline = Instant::now() + TIMEOUT;
-    while network.counts(&LINK).map_err(explained)?[0].dropped == 0
-        && !wire.arrived()
-        && Instant::now() < deadline
-    {}
+    wire.send_into_cut(1, || network.counts(&LINK).map(|counts| counts[0].dropped > 0)).map_err(explained)?;
     network.heal(&LINK).map_err(explained)?;
     if wire.carry(2) != Some(2) {
         return Err(
@@ -118,40 +108,10 @@ fn try_faults(mut network: VirtualNetwork) -> Result<(), String> {
     network.impair(&LINK, LinkFault::default()).map_err(explained)
 }
 
-/// Two sockets, one in each machine.
-struct Wire {
-    from: UdpSocket,
-    to: UdpSocket,
-    address: SocketAddr,
-}
-
-impl Wire {
-    fn between(from: &Machine, to: &Machine) -> io::Result<Wire> {
-        let from = from.network.inside(|| UdpSocket::bind((from.ipv4, 0)))??;
-        let to = to.network.inside(|| UdpSocket::bind((to.ipv4, 0)))??;
-        to.set_read_timeout(Some(TIMEOUT))?;
-        let address = to.local_addr()?;
-        Ok(Wire { from, to, address })
-    }
-
-    fn send(&self, number: u8) {
-        // A datagram that cannot be sent does not arrive, and only that matters.
-        let _unsent = self.from.send_to(&[number], self.address);
-    }
-
-    /// Returns whether a datagram waits to be received.
-    fn arrived(&self) -> bool {
-        let waits = self.to.set_nonblocking(true).and_then(|()| self.to.peek(&mut [0])).is_ok();
-        waits | self.to.set_nonblocking(false).is_err()
-    }
-
-    /// Sends a datagram and returns the number of the next one that arrives. Datagrams are never reordered
-    /// here.
-    fn carry(&self, number: u8) -> Option<u8> {
-        self.send(number);
-        let mut arrived = [0];
-        self.to.recv(&mut arrived).ok().map(|_| arrived[0])
-    }
+fn wire_between(from: &Machine, to: &Machine) -> io::Result<Wire> {
+    let from = from.network.inside(|| UdpSocket::bind((from.ipv4, 0)))??;
+    let to = to.network.inside(|| UdpSocket::bind((to.ipv4, 0)))??;
+    Wire::new(from, to)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use super::tcp_packet::{ACK, FIN, RST, SYN, TcpPacket};
 use crate::net::impaired::queue::Packet;
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
-use crate::net::table::{Comparison, Header, Hook, Rule};
+use crate::net::table::{Header, Hook, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
 use parking_lot::Mutex;
 use requests::{Segment, SegmentKind, Tamperer, Verdict};
@@ -47,7 +47,7 @@ impl RequestTap {
     pub fn check_support() -> Result<(), NetError> {
         let Ok(network) = Namespace::create() else { return Ok(()) };
         // The namespace has no traffic, so the port does not matter.
-        Tap::install(&network, &|| chains(&BTreeSet::from([1])), |_| Handled::Drop).map(drop)
+        Tap::install(&network, chains(&BTreeSet::from([1])), |_| Handled::Drop).map(drop)
     }
 
     /// Begins the fault at the server with these addresses and ports. Several servers may share the tamperer.
@@ -61,10 +61,9 @@ impl RequestTap {
         tamperer: Arc<Mutex<Tamperer>>,
         begun: Instant,
     ) -> Result<RequestTap, NetError> {
-        let ports = server.1.clone();
-        let tap = Tap::install(network, &|| chains(&ports), move |packet| {
-            handle(packet, &server, &tamperer, begun)
-        })?;
+        let (_, ports) = &server;
+        let tap =
+            Tap::install(network, chains(ports), move |packet| handle(packet, &server, &tamperer, begun))?;
         Ok(RequestTap { _tap: tap })
     }
 }
@@ -81,9 +80,8 @@ fn chains(ports: &BTreeSet<u16>) -> Vec<TapChain> {
 fn port_rules(ports: &BTreeSet<u16>, offset: u32) -> Vec<Rule> {
     let mut rules = Vec::new();
     for port in ports {
-        let tcp =
-            Rule::new(format!("for the port {port}")).only_tcp().load_bytes(Header::Transport, offset, 2);
-        rules.push(tcp.only_if(Comparison::Equal, &port.to_be_bytes()));
+        let tcp = Rule::new(format!("for the port {port}")).only_tcp();
+        rules.push(tcp.only_bytes(Header::Transport, offset, &port.to_be_bytes()));
     }
     rules
 }

@@ -11,12 +11,11 @@
 //! some public address. But the gateway forwards nothing. So the rules make connections and name lookups fail
 //! at once, which would otherwise wait for their timeouts.
 
-use super::message::Message;
+use super::message::{CREATE, Message};
 use super::netlink::{NetError, Socket};
 use std::fs;
 use std::net::Ipv4Addr;
 
-const CREATE: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_ACK | libc::NLM_F_CREATE) as u16;
 const IPV4: u8 = libc::AF_INET as u8;
 /// The first address and the prefix length of a range with all multicast groups and with 255.255.255.255.
 const GROUPS: (Ipv4Addr, u8) = (Ipv4Addr::new(224, 0, 0, 0), 3);
@@ -39,7 +38,7 @@ mod rule {
 /// If the kernel refuses.
 pub(super) fn add(interface: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
     let socket = Socket::open(libc::NETLINK_ROUTE);
-    let mut socket = socket.map_err(|error| NetError::new("open a netlink socket for routes", error))?;
+    let mut socket = socket.map_err(NetError::of("open a netlink socket for routes"))?;
 
     let mut groups = route(GROUPS.1, libc::RT_SCOPE_LINK, "add a route for multicast");
     groups.put(libc::RTA_DST, &GROUPS.0.octets()).native(libc::RTA_OIF, interface);

@@ -12,38 +12,19 @@
 //!
 //! Datagrams may leave. Only a running process sends them, and it would get an error if they were dropped.
 
+use super::address_set::{AddressSet, Side, keys};
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
-use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Verdict};
+use super::table::{Chain, Family, Header, Hook, Rule, Set, Table, Verdict};
 use super::tcp_sockets::{TcpSocket, TcpSockets};
 use crate::process;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 
-/// The nftables sets. `kind` is the type number in nft(8): 13 is a port, 7 an IPv4 and 8 an IPv6 address.
+/// In nft(8), 13 is the number of the type of ports.
 const PORTS: Set = Set { name: "ports", id: 1, kind: 13, length: 2 };
-const PEERS: [Peers; 2] = [
-    Peers { set: Set { name: "peers4", id: 2, kind: 7, length: 4 }, protocol: 2, source: 12 },
-    Peers { set: Set { name: "peers6", id: 3, kind: 8, length: 16 }, protocol: 10, source: 8 },
-];
-
-/// The addresses of the peers in IPv4 or in IPv6.
-struct Peers {
-    set: Set,
-    /// `NFPROTO_IPV4` (2) or `NFPROTO_IPV6` (10).
-    protocol: u8,
-    /// The offset of the source address in a packet. The destination address follows it.
-    source: u32,
-}
-
-impl Peers {
-    /// Adds to a rule that the address at this offset must be that of a peer.
-    fn only_at(&self, rule: Rule, offset: u32) -> Rule {
-        let rule = rule.load(0, Property::Protocol).only_if(Comparison::Equal, &[self.protocol]);
-        rule.load_bytes(Header::Network, offset, self.set.length).only_in(self.set)
-    }
-}
+const PEERS: [AddressSet; 2] = [AddressSet::ipv4("peers4", 2), AddressSet::ipv6("peers6", 3)];
 
 /// The silence of a machine without power. It lasts until this is dropped, or this process ends.
 #[derive(Debug)]
@@ -80,21 +61,14 @@ impl Silence {
         // A TCP header has the source port at offset 0 and the destination port at offset 2, two bytes each.
         let mut input = vec![tcp().load_bytes(Header::Transport, 2, 2).only_in(PORTS)];
         let mut output = vec![tcp().load_bytes(Header::Transport, 0, 2).only_in(PORTS)];
-        for version in PEERS {
-            input.push(version.only_at(Rule::new("for peers"), version.source));
-            output.push(version.only_at(tcp(), version.source + version.set.length));
+        for addresses in PEERS {
+            input.push(Rule::new("for peers").only_address(Side::Source, addresses));
+            output.push(tcp().only_address(Side::Destination, addresses));
         }
         let mut silence = Silence::install(network, &[PORTS, PEERS[0].set, PEERS[1].set], input, output)?;
 
         // The peers come first, so that no connection to them is established after the sockets were listed.
-        let keys = PEERS.map(|Peers { set, .. }| {
-            let keys = peers.iter().map(|peer| match peer {
-                IpAddr::V4(address) => address.octets().to_vec(),
-                IpAddr::V6(address) => address.octets().to_vec(),
-            });
-            (set, keys.filter(|key| key.len() == set.length as usize).collect())
-        });
-        silence.table.insert(&keys, "cut off the peers")?;
+        silence.table.insert(&keys(PEERS, peers), "cut off the peers")?;
 
         let own = OwnSockets::of(pid, TcpSockets::of(network)?.all()?);
         let ports = own.ports.iter().map(|port| port.to_be_bytes().to_vec()).collect();
@@ -109,14 +83,13 @@ impl Silence {
         input: Vec<Rule>,
         output: Vec<Rule>,
     ) -> Result<Silence, NetError> {
-        let mut table = Table::new(open(network, libc::NETLINK_NETFILTER)?, Family::Inet, "tribunal-silence");
-        table.make(
-            sets,
-            vec![dropping_chain("input", Hook::Input, input), dropping_chain("output", Hook::Output, output)],
-        )?;
+        let socket = Socket::open_in(network, libc::NETLINK_NETFILTER);
+        let socket = socket.map_err(NetError::of("open a netlink socket in a network namespace"))?;
+        let chains =
+            vec![dropping_chain("input", Hook::Input, input), dropping_chain("output", Hook::Output, output)];
+        let table = Table::create(socket, Family::Inet, "tribunal-silence", sets, chains)?;
 
-        let network =
-            network.try_clone().map_err(|error| NetError::new("keep a network namespace", error))?;
+        let network = network.try_clone().map_err(NetError::of("keep a network namespace"))?;
         Ok(Silence { network, table, own: None })
     }
 
@@ -174,9 +147,4 @@ fn dropping_chain(name: &'static str, hook: Hook, rules: Vec<Rule>) -> Chain {
 
 fn tcp() -> Rule {
     Rule::new("for TCP").only_tcp()
-}
-
-fn open(network: &Namespace, family: i32) -> Result<Socket, NetError> {
-    let socket = network.inside(|| Socket::open(family)).and_then(|socket| socket);
-    socket.map_err(|error| NetError::new("open a netlink socket in a network namespace", error))
 }

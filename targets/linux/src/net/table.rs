@@ -8,7 +8,7 @@
 //! register, and the last gives a verdict. Messages consist of numbered attributes from
 //! `linux/netfilter/nf_tables.h`.
 
-use super::message::{Message, attribute, attributes};
+use super::message::{ACKNOWLEDGE, CREATE, CREATE_NEW, DUMP, Message, attribute, attributes};
 use super::netlink::{NetError, Socket};
 
 /// The address family of an nftables table, which decides what packets it gets.
@@ -127,13 +127,8 @@ mod element {
     pub const PACKETS: u16 = 2;
 }
 
-/// The netlink flags of requests. `DO` requests an acknowledgement, and `NEW` fails if the object exists.
-const DO: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-const CREATE: u16 = DO | libc::NLM_F_CREATE as u16;
-const NEW: u16 = CREATE | libc::NLM_F_EXCL as u16;
+/// The netlink flags of a request that adds a rule at the end of its chain.
 const APPEND: u16 = CREATE | libc::NLM_F_APPEND as u16;
-const DUMP: u16 = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
-
 /// The flag of a table that is removed with the socket that created it (`NFT_TABLE_F_OWNER`).
 const OWNED: u32 = 2;
 /// The default verdict of a chain, `NF_ACCEPT`.
@@ -142,20 +137,23 @@ const ACCEPT: u32 = 1;
 const ELEMENTS: usize = 1000;
 
 impl Table {
-    /// Returns a table that is yet to be created, by this socket and in its network namespace.
-    pub fn new(socket: Socket, family: Family, name: &str) -> Table {
-        Table { socket, family, name: name.to_owned() }
-    }
-
-    /// Creates the table with these sets and chains, atomically.
+    /// Creates a table with these sets and chains, atomically, in the network namespace of `socket`.
     ///
     /// # Errors
     /// If the kernel refuses: it has no nf_tables, or is older than 5.12, or the table exists.
-    pub fn make(&mut self, sets: &[Set], chains: Vec<Chain>) -> Result<(), NetError> {
-        let mut changes = vec![self.table_request()];
-        changes.extend(sets.iter().map(|set| self.set_request(*set)));
-        changes.extend(chains.into_iter().flat_map(|chain| self.chain_requests(chain)));
-        self.change(changes)
+    pub fn create(
+        socket: Socket,
+        family: Family,
+        name: &str,
+        sets: &[Set],
+        chains: Vec<Chain>,
+    ) -> Result<Table, NetError> {
+        let mut table = Table { socket, family, name: name.to_owned() };
+        let mut changes = vec![table.table_request()];
+        changes.extend(sets.iter().map(|set| table.set_request(*set)));
+        changes.extend(chains.into_iter().flat_map(|chain| table.chain_requests(chain)));
+        table.change(changes)?;
+        Ok(table)
     }
 
     /// Adds a chain with its rules to the table, atomically.
@@ -182,7 +180,7 @@ impl Table {
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
     pub fn remove(&mut self, keys: &[(Set, Vec<Vec<u8>>)], operation: &str) -> Result<(), NetError> {
-        self.elements(request::DEL_ELEMENT, DO, keys, operation)
+        self.elements(request::DEL_ELEMENT, ACKNOWLEDGE, keys, operation)
     }
 
     /// Returns the keys of a set, and the traffic that matched each key since the key was added.
@@ -206,7 +204,7 @@ impl Table {
     /// If the kernel refuses.
     pub fn all(family: Family) -> Result<Vec<String>, NetError> {
         let operation = "list the nftables tables";
-        let socket = Socket::open(libc::NETLINK_NETFILTER).map_err(|error| NetError::new(operation, error));
+        let socket = Socket::open(libc::NETLINK_NETFILTER).map_err(NetError::of(operation));
         let kind = request::SUBSYSTEM << 8 | request::GET_TABLE;
         let tables = socket?.list(Message::new(kind, DUMP, &[family as u8, 0, 0, 0], operation))?;
         // Attribute 1 is `NFTA_TABLE_NAME`. The attributes follow a `struct nfgenmsg` of four bytes.
@@ -259,7 +257,7 @@ impl Table {
 
     fn table_request(&self) -> Message {
         const FLAGS: u16 = 2;
-        let mut message = self.request(request::NEW_TABLE, NEW, "create the packet filter");
+        let mut message = self.request(request::NEW_TABLE, CREATE_NEW, "create the packet filter");
         message.big_endian(FLAGS, OWNED);
         message
     }
@@ -280,7 +278,7 @@ impl Table {
         const DEVICE_NAME: u16 = 1;
         const POLICY: u16 = 5;
         const TYPE: u16 = 7;
-        let mut message = self.request(request::NEW_CHAIN, NEW, &format!("create the chain {name}"));
+        let mut message = self.request(request::NEW_CHAIN, CREATE_NEW, &format!("create the chain {name}"));
         message.text(NAME, name).nest(HOOK, |message| {
             let priority = priority.cast_unsigned();
             message.big_endian(HOOK_NUMBER, hook.number()).big_endian(HOOK_PRIORITY, priority);
@@ -303,7 +301,7 @@ impl Table {
         const LENGTH: u16 = 5;
         const ID: u16 = 10;
         const EXPRESSION: u16 = 17;
-        let mut message = self.request(request::NEW_SET, NEW, &format!("create the set {}", set.name));
+        let mut message = self.request(request::NEW_SET, CREATE_NEW, &format!("create the set {}", set.name));
         message.text(NAME, set.name).big_endian(FLAGS, 0).big_endian(TYPE, set.kind);
         message.big_endian(LENGTH, set.length).big_endian(ID, set.id);
         message.nest(EXPRESSION, |message| {
@@ -427,13 +425,13 @@ impl Rule {
         self
     }
 
-    /// Adds a step that loads a property of the packet into the register `place`, counted from 0.
+    /// Adds a step that loads a property of the packet into the `register`, counted from 0.
     /// [`Rule::only_if`] compares register 0, and [`Rule::only_in`] that and as many of the following ones as
     /// a key of the set needs.
-    pub fn load(self, place: u32, what: Property) -> Rule {
+    pub fn load(self, register: u32, what: Property) -> Rule {
         // The attributes are `NFTA_META_DREG` (1) and `NFTA_META_KEY` (2).
         self.expression("meta", |message| {
-            message.big_endian(1, FIRST_REGISTER + place).big_endian(2, what as u32);
+            message.big_endian(1, FIRST_REGISTER + register).big_endian(2, what as u32);
         })
     }
 
@@ -458,9 +456,19 @@ impl Rule {
         })
     }
 
+    /// Adds a condition: a property of the packet must have this value.
+    pub fn only_with(self, property: Property, value: &[u8]) -> Rule {
+        self.load(0, property).only_if(Comparison::Equal, value)
+    }
+
+    /// Adds a condition: a header of the packet must have these bytes at this offset.
+    pub fn only_bytes(self, header: Header, offset: u32, bytes: &[u8]) -> Rule {
+        self.load_bytes(header, offset, bytes.len() as u32).only_if(Comparison::Equal, bytes)
+    }
+
     /// Adds a condition: the packet must be a TCP segment.
     pub fn only_tcp(self) -> Rule {
-        self.load(0, Property::Transport).only_if(Comparison::Equal, &[libc::IPPROTO_TCP as u8])
+        self.only_with(Property::Transport, &[libc::IPPROTO_TCP as u8])
     }
 
     /// Adds a condition: the first registers must contain a key of this set. The key's element counts the

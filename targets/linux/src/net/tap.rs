@@ -30,6 +30,7 @@ pub(super) struct Tap {
 }
 
 /// The packets that a tap gets at one hook: those that fulfil the conditions of one of the rules.
+#[derive(Clone)]
 pub(super) struct TapChain {
     pub name: &'static str,
     pub hook: Hook,
@@ -58,16 +59,16 @@ impl Tap {
     /// Passes the packets of these chains to `handle`, which may change them.
     pub fn install(
         network: &Namespace,
-        chains: &dyn Fn() -> Vec<TapChain>,
+        chains: Vec<TapChain>,
         handle: impl FnMut(&mut Packet) -> Handled + Send + 'static,
     ) -> Result<Tap, NetError> {
         let queue = Arc::new(Queue::open(network)?);
         // Kernels support one of two expressions for a queue, or both.
-        let table = table(network, chains(), queue.number, Rule::queue)
-            .or_else(|_| table(network, chains(), queue.number, Rule::queue_as_iptables))?;
+        let table = table(network, chains.clone(), queue.number, Rule::queue)
+            .or_else(|_| table(network, chains, queue.number, Rule::queue_as_iptables))?;
 
         let worker = Worker { _table: table, queue, handle, held: Vec::new() };
-        Tap::start(worker).map_err(|error| NetError::new("start a thread for a packet queue", error))
+        Tap::start(worker).map_err(NetError::of("start a thread for a packet queue"))
     }
 
     fn start(worker: Worker<impl FnMut(&mut Packet) -> Handled + Send + 'static>) -> io::Result<Tap> {
@@ -100,11 +101,9 @@ fn table(
         rules: rules.into_iter().map(|rule| send_to_queue(rule, queue)).collect(),
     });
 
-    let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
-    let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
-    let mut table = Table::new(socket, Family::Inet, &format!("tribunal-tap-{queue}"));
-    table.make(&[], chains.collect())?;
-    Ok(table)
+    let socket = Socket::open_in(network, libc::NETLINK_NETFILTER);
+    let socket = socket.map_err(NetError::of("open a netlink socket for nftables"))?;
+    Table::create(socket, Family::Inet, &format!("tribunal-tap-{queue}"), &[], chains.collect())
 }
 
 impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {

@@ -1,6 +1,6 @@
 //! Lists and destroys the TCP sockets of a network namespace (sock_diag(7)).
 
-use super::message::Message;
+use super::message::{ACKNOWLEDGE, DUMP, Message};
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
 use std::net::IpAddr;
@@ -36,10 +36,8 @@ impl TcpSockets {
     /// # Errors
     /// If the kernel refuses.
     pub fn of(network: &Namespace) -> Result<TcpSockets, NetError> {
-        let socket = network.inside(|| Socket::open(libc::NETLINK_SOCK_DIAG)).and_then(|socket| socket);
-        socket
-            .map(TcpSockets)
-            .map_err(|error| NetError::new("open a netlink socket in a network namespace", error))
+        let socket = Socket::open_in(network, libc::NETLINK_SOCK_DIAG);
+        socket.map(TcpSockets).map_err(NetError::of("open a netlink socket in a network namespace"))
     }
 
     /// Returns all of them.
@@ -49,8 +47,7 @@ impl TcpSockets {
     pub fn all(&mut self) -> Result<Vec<TcpSocket>, NetError> {
         let mut sockets = Vec::new();
         for family in [libc::AF_INET as u8, libc::AF_INET6 as u8] {
-            let flags = libc::NLM_F_REQUEST | libc::NLM_F_DUMP;
-            let listed = self.0.list(request(LIST, flags, family, &[0; 48], "list the TCP sockets"))?;
+            let listed = self.0.list(request(LIST, DUMP, family, &[0; 48], "list the TCP sockets"))?;
             sockets.extend(listed.iter().filter_map(|message| TcpSocket::parse(message)));
         }
         Ok(sockets)
@@ -62,8 +59,7 @@ impl TcpSockets {
     /// # Errors
     /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`).
     pub fn destroy(&mut self, socket: &TcpSocket) -> Result<bool, NetError> {
-        let flags = libc::NLM_F_REQUEST | libc::NLM_F_ACK;
-        let message = request(DESTROY, flags, socket.family, &socket.id, "destroy a TCP socket");
+        let message = request(DESTROY, ACKNOWLEDGE, socket.family, &socket.id, "destroy a TCP socket");
         match self.0.request_all(vec![message]) {
             Err(refused) if matches!(refused.source.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {
                 Ok(false)
@@ -115,7 +111,7 @@ impl TcpSocket {
 }
 
 /// Returns a request with a `struct inet_diag_req_v2` for sockets in any state.
-fn request(kind: u16, flags: i32, family: u8, id: &SocketId, operation: &str) -> Message {
+fn request(kind: u16, flags: u16, family: u8, id: &SocketId, operation: &str) -> Message {
     let fixed = [&[family, libc::IPPROTO_TCP as u8, 0, 0][..], &u32::MAX.to_ne_bytes(), id].concat();
-    Message::new(kind, u16::try_from(flags).expect("flags have two bytes"), &fixed, operation)
+    Message::new(kind, flags, &fixed, operation)
 }

@@ -80,8 +80,8 @@ impl VirtualNetwork {
             let why = std::io::Error::other(format!("the number must be from 1 to {MAX_MACHINES}"));
             return Err(NetError::new(format!("create a network of {machines} machines"), why));
         }
-        let hub = Namespace::create().map_err(|error| NetError::new("create a network namespace", error))?;
-        let (machines, filter) = within(&hub, || {
+        let hub = Namespace::create().map_err(NetError::of("create a network namespace"))?;
+        let (machines, filter) = hub.within(|| {
             let mut links = Links::here()?;
             links.up("lo")?;
             links.create_bridge(BRIDGE_NAME, mac(MAX_MACHINES + 1))?;
@@ -95,7 +95,7 @@ impl VirtualNetwork {
             let made = (0..machines).map(|index| Machine::create(&mut links, bridge, index, has_ipv6));
             let machines = made.collect::<Result<Vec<Machine>, NetError>>()?;
             fill_neighbour_tables(&mut links, &machines)?;
-            await_links(&machines).map_err(|error| NetError::new("open a socket on the bridge", error))?;
+            await_links(&machines).map_err(NetError::of("open a socket on the bridge"))?;
             Ok((machines, BridgeFilter::install(BRIDGE_NAME)?))
         })?;
 
@@ -157,7 +157,7 @@ impl VirtualNetwork {
         self.mark_cut(&old, false);
         for (pair, port_pair) in old.iter().zip(&pairs) {
             let dropped = dropped.get(port_pair).copied().unwrap_or_default().packets;
-            *self.repaired.entry(*pair).or_default() += FrameCounts { dropped, ..FrameCounts::default() };
+            self.repaired.entry(*pair).or_default().dropped += dropped;
         }
         Ok(())
     }
@@ -233,7 +233,7 @@ impl VirtualNetwork {
         if self.impairer.is_none() {
             let ports: Vec<(u32, Mac)> =
                 self.machines.iter().map(|machine| (machine.port, machine.mac)).collect();
-            self.impairer = Some(within(&self.hub, || start_impairer(&ports))?);
+            self.impairer = Some(self.hub.within(|| start_impairer(&ports))?);
         }
         self.filter.insert(PortPairSet::Detour, &self.port_pairs(pairs))?;
         self.impaired.extend(pairs);
@@ -288,8 +288,7 @@ impl VirtualNetwork {
 impl Machine {
     /// Creates the machine with this index; `links` are the hub's.
     fn create(links: &mut Links, bridge: u32, index: usize, has_ipv6: bool) -> Result<Machine, NetError> {
-        let network =
-            Namespace::create().map_err(|error| NetError::new("create a network namespace", error))?;
+        let network = Namespace::create().map_err(NetError::of("create a network namespace"))?;
         let name = format!("n{}", index + 1);
         let here = End { name: &name, mac: mac(MAX_MACHINES + 2 + index) };
         let there = End { name: CARD, mac: mac(index) };
@@ -300,7 +299,7 @@ impl Machine {
         let port = links.index(&name)?;
 
         let Addresses { ipv4, ipv6 } = addresses(index + 1);
-        let probe = within(&network, || {
+        let probe = network.within(|| {
             let mut links = Links::here()?;
             links.up("lo")?;
             links.disable_link_local_address(CARD)?;
@@ -320,7 +319,7 @@ impl Machine {
         Ok(Machine {
             network: Arc::new(network),
             ipv4,
-            ipv6: if has_ipv6 { Some(ipv6) } else { None },
+            ipv6: has_ipv6.then_some(ipv6),
             port,
             mac: there.mac,
             probe,
@@ -351,7 +350,7 @@ fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), 
 
     for machine in machines {
         let others: Vec<(IpAddr, Mac)> = all.iter().copied().filter(|(_, mac)| *mac != machine.mac).collect();
-        within(&machine.network, || Links::here()?.add_neighbours(CARD, &others))?;
+        machine.network.within(|| Links::here()?.add_neighbours(CARD, &others))?;
     }
     Ok(())
 }
@@ -382,16 +381,6 @@ fn await_links(machines: &[Machine]) -> std::io::Result<()> {
 fn effective(did: FrameCounts, withheld: Option<Traffic>) -> FrameCounts {
     // Counters never decrease, so neither does this.
     if withheld.unwrap_or_default().packets > 0 { did } else { FrameCounts::default() }
-}
-
-/// Runs an action in another network namespace; an error there and a failure to enter become the same kind of
-/// error.
-fn within<T: Send>(
-    network: &Namespace,
-    action: impl FnOnce() -> Result<T, NetError> + Send,
-) -> Result<T, NetError> {
-    let entered = network.inside(action);
-    entered.map_err(|error| NetError::new("enter a network namespace", error)).and_then(|done| done)
 }
 
 struct Addresses {

@@ -22,6 +22,7 @@ use x86_64 as processor;
 
 pub use processor::PAUSE_NS;
 
+use crate::sys::checked;
 use processor::HostFiles;
 use std::fs::File;
 use std::io;
@@ -89,13 +90,8 @@ pub fn seed_random_numbers(seed: u64) -> io::Result<()> {
     let device = File::options().write(true).open("/dev/urandom")?;
     // The kernel uses less than 256 bits only together with others.
     let entropy = Entropy { bits: 256, size: 32, bytes: [seed; 4] };
-    // SAFETY: the kernel reads `entropy` during the first call, as far as its size says. The second has no
-    // argument.
-    let result = unsafe {
-        match libc::ioctl(device.as_raw_fd(), RNDADDENTROPY as _, &raw const entropy) {
-            0 => libc::ioctl(device.as_raw_fd(), RNDRESEEDCRNG as _),
-            failed => failed,
-        }
-    };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    // SAFETY: the kernel reads `entropy`, as far as its size says.
+    checked(unsafe { libc::ioctl(device.as_raw_fd(), RNDADDENTROPY as _, &raw const entropy) })?;
+    // SAFETY: the request has no argument.
+    checked(unsafe { libc::ioctl(device.as_raw_fd(), RNDRESEEDCRNG as _) })
 }

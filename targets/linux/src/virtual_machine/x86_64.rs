@@ -2,6 +2,7 @@
 #![expect(unsafe_code, reason = "iopl(2), and instructions that access ports")]
 
 use super::PAUSE_MARK;
+use crate::sys::checked;
 use std::arch::asm;
 use std::io;
 
@@ -18,10 +19,7 @@ const DATA: u16 = 0x511;
 /// Lets the calling thread access all I/O ports, by raising its I/O privilege level to 3.
 fn permit() -> io::Result<()> {
     // SAFETY: the call has no memory arguments. The instructions that it permits are those below.
-    match unsafe { libc::syscall(libc::SYS_iopl, 3) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
+    checked(unsafe { libc::syscall(libc::SYS_iopl, 3) })
 }
 
 /// Writes to the port of `pvpanic`, with `PAUSE_MARK` in `r8` and the time stamp counter in `r9`.

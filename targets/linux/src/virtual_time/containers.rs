@@ -5,6 +5,7 @@
 //! system.
 
 use super::requests::Host;
+use crate::sys::checked;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -187,6 +188,5 @@ pub enum Restart {
 pub fn forbid_mounts() -> io::Result<()> {
     const CAP_SYS_ADMIN: libc::c_ulong = 21;
     // SAFETY: no memory is involved.
-    let result = unsafe { libc::prctl(libc::PR_CAPBSET_DROP, CAP_SYS_ADMIN) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    checked(unsafe { libc::prctl(libc::PR_CAPBSET_DROP, CAP_SYS_ADMIN) })
 }

@@ -3,6 +3,7 @@
 use crate::disk::handle::Handle;
 use crate::disk::kernel;
 use crate::disk::unsynced::read_plain;
+use crate::xattr;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -26,13 +27,9 @@ impl SavedAttributes {
     /// Saves the attributes of the file at `path`, which has this metadata.
     pub fn of(path: &Path, metadata: &Metadata) -> SavedAttributes {
         // These calls follow symbolic links, and fail on file systems without extended attributes.
-        let names = if metadata.is_symlink() {
-            Vec::new()
-        } else {
-            kernel::attribute_names(path).unwrap_or_default()
-        };
+        let names = if metadata.is_symlink() { Vec::new() } else { xattr::names(path).unwrap_or_default() };
         let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty()).map(OsStr::from_bytes);
-        let extended = names.filter_map(|name| Some((name.to_owned(), kernel::attribute(path, name).ok()?)));
+        let extended = names.filter_map(|name| Some((name.to_owned(), xattr::get(path, name).ok()?)));
         SavedAttributes { metadata: metadata.clone(), extended: extended.collect() }
     }
 
@@ -48,7 +45,7 @@ impl SavedAttributes {
         for (name, value) in &self.extended {
             // Labels of security modules can be read but not set, and the kernel gives them to new files
             // itself.
-            let _refused = kernel::set_attribute(path, name, value, 0);
+            let _refused = xattr::set(path, name, value, 0);
         }
         if !saved.is_symlink() {
             fs::set_permissions(path, saved.permissions())?;

@@ -2,10 +2,11 @@
 //! socket on every port of the bridge.
 
 use super::delivery::{DeliveryThread, Traffic};
-use super::packet::PacketSocket;
+use super::packet;
 use super::switch::{OutgoingFrame, Switch};
 use crate::net::links::Mac;
 use crate::net::netlink::NetError;
+use crate::net::raw_socket::RawSocket;
 use std::io;
 use std::time::Instant;
 
@@ -33,35 +34,34 @@ const LONGEST: usize = 64 << 10;
 /// # Errors
 /// If the kernel refuses.
 pub fn start_impairer(ports: &[(u32, Mac)]) -> Result<FrameImpairer, NetError> {
-    let sockets: io::Result<Vec<PacketSocket>> =
-        ports.iter().map(|(link, _)| PacketSocket::open(*link)).collect();
+    let sockets: io::Result<Vec<RawSocket>> = ports.iter().map(|(link, _)| packet::open(*link)).collect();
     let switch = Switch::new(ports.iter().map(|(_, mac)| *mac).collect());
     let started = sockets.and_then(|sockets| {
         DeliveryThread::start(BridgeTraffic { switch, frame: vec![0; LONGEST] }, sockets)
     });
-    started.map_err(|error| NetError::new("open packet sockets on the bridge's ports", error))
+    started.map_err(NetError::of("open packet sockets on the bridge's ports"))
 }
 
 /// Sends each of these frames out of its port of the bridge; `sockets` are the packet sockets of all ports.
 /// What cannot be sent is lost.
-pub fn send(sockets: &[PacketSocket], leaving: Vec<OutgoingFrame>) {
+pub fn send(sockets: &[RawSocket], leaving: Vec<OutgoingFrame>) {
     for (port, frame) in leaving {
-        let _lost = sockets[port].write(&frame);
+        let _lost = sockets[port].send(&frame);
     }
 }
 
 impl Traffic for BridgeTraffic {
-    type Socket = PacketSocket;
+    type Socket = RawSocket;
 
-    fn admit(&mut self, sockets: &[PacketSocket], port: usize, now: Instant) {
+    fn admit(&mut self, sockets: &[RawSocket], port: usize, now: Instant) {
         for _ in 0..READ_BATCH {
             // A link that is down has nothing to read, and a frame that cannot be read is lost.
-            let Ok(Some(length)) = sockets[port].read(&mut self.frame) else { break };
+            let Ok(Some(length)) = sockets[port].try_receive(&mut self.frame) else { break };
             self.switch.admit(now, port, &self.frame[..length]);
         }
     }
 
-    fn deliver(&mut self, sockets: &[PacketSocket], now: Instant) {
+    fn deliver(&mut self, sockets: &[RawSocket], now: Instant) {
         send(sockets, self.switch.take_due(now));
     }
 

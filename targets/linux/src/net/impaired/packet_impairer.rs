@@ -42,8 +42,7 @@ impl PacketImpairer {
         let number = queue.number;
         let traffic = ImpairedLinks { links: BTreeMap::new(), buffer: vec![0; queue::LONGEST] };
         let thread = DeliveryThread::start(traffic, vec![Arc::new(queue)]);
-        let thread =
-            thread.map_err(|error| NetError::new("start the thread that reads a packet queue", error))?;
+        let thread = thread.map_err(NetError::of("start the thread that reads a packet queue"))?;
         Ok(PacketImpairer { thread, queue: number })
     }
 

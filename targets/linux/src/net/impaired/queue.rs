@@ -6,7 +6,7 @@
 
 use super::impaired_link::Frame;
 use super::packet::Injector;
-use crate::net::message::{Message, answers, attribute};
+use crate::net::message::{ACKNOWLEDGE, Message, answers, attribute};
 use crate::net::namespace::Namespace;
 use crate::net::netlink::{NetError, Socket};
 use std::io;
@@ -77,8 +77,8 @@ impl Queue {
         let opened = network
             .inside(|| Ok((Socket::open(libc::NETLINK_NETFILTER)?, Injector::open()?)))
             .and_then(|opened| opened);
-        let (mut socket, injector) = opened.map_err(|error| NetError::new(operation, error))?;
-        socket.set_receive_buffer(BUFFER).map_err(|error| NetError::new(operation, error))?;
+        let (mut socket, injector) = opened.map_err(NetError::of(operation))?;
+        socket.raw.set_receive_buffer(BUFFER).map_err(NetError::of(operation))?;
 
         let mut why = NetError::new(operation, io::ErrorKind::AddrInUse.into());
         for number in NUMBERS {
@@ -100,7 +100,7 @@ impl Queue {
     /// # Errors
     /// If some packets were lost because this process read too slowly.
     pub fn next(self: &Arc<Queue>, buffer: &mut [u8]) -> io::Result<Option<Packet>> {
-        let Some(length) = self.socket.try_receive(buffer)? else { return Ok(None) };
+        let Some(length) = self.socket.raw.try_receive(buffer)? else { return Ok(None) };
         let kind = SUBSYSTEM << 8 | PACKET;
         // Other messages of the kernel are ignored.
         let packet = answers(&buffer[..length]).find(|answer| answer.kind == kind).and_then(|answer| {
@@ -130,13 +130,14 @@ impl Queue {
         if let Some(payload) = payload {
             message.put(PAYLOAD, payload);
         }
-        self.socket.send_unacknowledged(message)
+        // The kernel does not answer a verdict.
+        self.socket.raw.send(&message.finish(0))
     }
 }
 
 impl AsFd for Queue {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
+        self.socket.raw.as_fd()
     }
 }
 
@@ -150,8 +151,7 @@ fn request(kind: u16, flags: u16, number: u16, operation: &str) -> Message {
 
 /// Returns the request that binds a socket to the queue `number`, with copies of up to 65,535 bytes a packet.
 fn configuration(number: u16, operation: &str) -> Message {
-    let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-    let mut message = request(CONFIGURE, flags, number, operation);
+    let mut message = request(CONFIGURE, ACKNOWLEDGE, number, operation);
     message.put(COMMAND, &[BIND, 0, 0, 0]);
     let [a, b, c, d] = 0xffff_u32.to_be_bytes();
     message.put(PARAMETERS, &[a, b, c, d, WHOLE_PACKETS]).big_endian(LONGEST_QUEUE, MAX_WAITING_PACKETS);

@@ -8,7 +8,7 @@
 use super::{NameFault, Query};
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
-use crate::net::table::{Comparison, Header, Hook, Property, Rule};
+use crate::net::table::{Header, Hook, Property, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
 use crate::net::tcp_packet::checksum;
 use std::sync::mpsc::{self, Receiver};
@@ -30,7 +30,7 @@ impl NameTap {
     /// If the kernel refuses.
     pub fn install(network: &Namespace, fault: NameFault) -> Result<NameTap, NetError> {
         let (report, names) = mpsc::channel();
-        let tap = Tap::install(network, &response_chains, move |packet| {
+        let tap = Tap::install(network, response_chains(), move |packet| {
             let Some((name, changed)) = under_fault(packet.bytes(), fault) else {
                 return Handled::Deliver(None);
             };
@@ -52,9 +52,9 @@ impl NameTap {
 
 /// Returns the chain that takes the responses of name servers.
 fn response_chains() -> Vec<TapChain> {
-    let udp = Rule::new("for responses of name servers").load(0, Property::Transport);
-    let udp = udp.only_if(Comparison::Equal, &[libc::IPPROTO_UDP as u8]);
-    let rule = udp.load_bytes(Header::Transport, 0, 2).only_if(Comparison::Equal, &PORT.to_be_bytes());
+    let rule = Rule::new("for responses of name servers")
+        .only_with(Property::Transport, &[libc::IPPROTO_UDP as u8])
+        .only_bytes(Header::Transport, 0, &PORT.to_be_bytes());
     vec![TapChain { name: "responses", hook: Hook::Input, rules: vec![rule] }]
 }
 

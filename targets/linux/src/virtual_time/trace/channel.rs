@@ -11,6 +11,7 @@
 use super::system_call::SystemCall;
 use super::tracee::{Tracee, borrow};
 use super::vdso::SCRATCH;
+use crate::sys::{byte_count, checked};
 use std::fs::File;
 use std::io;
 use std::net::Shutdown;
@@ -58,32 +59,24 @@ pub fn send(socket: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
 fn send_with(socket: &impl AsRawFd, bytes: &[u8], flags: i32) -> io::Result<usize> {
     let flags = flags | libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
     // SAFETY: the pointer and the length are those of the slice.
-    let sent = unsafe { libc::send(socket.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), flags) };
-    usize::try_from(sent).map_err(|_| io::Error::last_os_error())
+    byte_count(unsafe { libc::send(socket.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), flags) })
 }
 
 /// Receives from a socket without waiting.
 pub fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> io::Result<usize> {
     // SAFETY: the pointer and the length are those of the slice.
-    let received = unsafe {
+    byte_count(unsafe {
         libc::recv(socket.as_raw_fd(), buffer.as_mut_ptr().cast(), buffer.len(), libc::MSG_DONTWAIT)
-    };
-    usize::try_from(received).map_err(|_| io::Error::last_os_error())
+    })
 }
 
 /// Sets an option of the level `SOL_SOCKET`, or returns the error number.
 pub fn set_option(socket: &impl AsRawFd, name: i32, value: &[u8]) -> Result<(), i32> {
+    let socket = socket.as_raw_fd();
+    let length = value.len() as u32;
     // SAFETY: the pointer and the length are those of the slice.
-    let result = unsafe {
-        libc::setsockopt(
-            socket.as_raw_fd(),
-            libc::SOL_SOCKET,
-            name,
-            value.as_ptr().cast(),
-            value.len() as u32,
-        )
-    };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error().raw_os_error().unwrap_or(libc::EINVAL)) }
+    let result = unsafe { libc::setsockopt(socket, libc::SOL_SOCKET, name, value.as_ptr().cast(), length) };
+    checked(result).map_err(|error| error.raw_os_error().unwrap_or(libc::EINVAL))
 }
 
 /// Sets how much an end may have written, as far as [`FILLER`] still fits and blocks it.
@@ -117,18 +110,16 @@ impl Channel {
         set_buffer(&end, BUFFER);
         let inode = of_program.metadata()?.ino();
         let holder = Holder { process: Rc::downgrade(process), number: kept };
-        Ok(Ok((
-            Channel {
-                end: Some(end.into()),
-                inode,
-                holder,
-                filler: 0,
-                awaits_room: false,
-                has_ended_stream: false,
-                has_ended_writes: false,
-            },
-            kept,
-        )))
+        let channel = Channel {
+            end: Some(end.into()),
+            inode,
+            holder,
+            filler: 0,
+            awaits_room: false,
+            has_ended_stream: false,
+            has_ended_writes: false,
+        };
+        Ok(Ok((channel, kept)))
     }
 
     /// Returns whether programs have closed all copies of their end.
@@ -145,10 +136,7 @@ impl Channel {
     /// The copy must be dropped soon, or the supervisor would not notice when the program closes its end.
     pub fn of_program(&self) -> Option<File> {
         let file = File::from(borrow(&*self.holder.process.upgrade()?, self.holder.number).ok()?);
-        if !file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode) {
-            return None;
-        }
-        Some(file)
+        (file.metadata().ok()?.ino() == self.inode).then_some(file)
     }
 
     /// Passes on as many bytes as fit. Returns how many are gone, which are all if the program reads no more.

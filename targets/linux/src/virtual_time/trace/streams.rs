@@ -5,11 +5,12 @@
 //! into its pipe is buffered.
 #![expect(unsafe_code, reason = "poll(2), epoll(7), fcntl(2), ioctl(2)")]
 
+use crate::sys::{checked, owned};
 use crate::virtual_time::Output;
 use libc::pollfd;
 use std::collections::VecDeque;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 
 /// The capacity of the output pipes. A program that fills one blocks until the supervisor next reads it.
 const CAPACITY: usize = 256 << 10;
@@ -85,10 +86,7 @@ pub struct Epoll(OwnedFd);
 impl Epoll {
     pub fn new() -> io::Result<Epoll> {
         // SAFETY: the call has no pointers, and nothing else owns a new descriptor.
-        unsafe {
-            let number = libc::epoll_create1(libc::EPOLL_CLOEXEC);
-            if number < 0 { Err(io::Error::last_os_error()) } else { Ok(Epoll(OwnedFd::from_raw_fd(number))) }
-        }
+        unsafe { owned(libc::epoll_create1(libc::EPOLL_CLOEXEC)) }.map(Epoll)
     }
 
     /// Returns what to poll to learn whether there are events.
@@ -109,9 +107,9 @@ impl Epoll {
     fn control(&self, operation: i32, descriptor: &impl AsRawFd, id: u64, events: i32) -> io::Result<()> {
         let mut event = libc::epoll_event { events: (events | libc::EPOLLET) as u32, u64: id };
         // SAFETY: the event is live.
-        let result =
-            unsafe { libc::epoll_ctl(self.0.as_raw_fd(), operation, descriptor.as_raw_fd(), &raw mut event) };
-        if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+        checked(unsafe {
+            libc::epoll_ctl(self.0.as_raw_fd(), operation, descriptor.as_raw_fd(), &raw mut event)
+        })
     }
 
     /// Returns the ids of the descriptors that have changed, in ascending order, with their events. It does

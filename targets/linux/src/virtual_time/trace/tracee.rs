@@ -4,11 +4,12 @@
 //! exit.
 #![expect(unsafe_code, reason = "ptrace(2), waitpid(2), process_vm_readv(2), pidfd_getfd(2)")]
 
+use crate::sys::{checked, owned};
 use libc::{c_long, c_uint, c_void};
 use std::ffi::{CStr, OsString};
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
@@ -104,8 +105,7 @@ impl Tracee {
 
     /// Begins to trace a child process, and all that it starts.
     pub fn seize(self) -> io::Result<()> {
-        let result = self.request(libc::PTRACE_SEIZE, 0, OPTIONS as u64);
-        if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+        checked(self.request(libc::PTRACE_SEIZE, 0, OPTIONS as u64))
     }
 
     pub fn detach(self) {
@@ -330,7 +330,7 @@ impl Tracee {
 
     pub fn bytes(self, address: u64, length: usize) -> Option<Vec<u8>> {
         let mut bytes = vec![0; length];
-        if self.read(address, &mut bytes) { Some(bytes) } else { None }
+        self.read(address, &mut bytes).then_some(bytes)
     }
 
     /// Returns so many bytes of its memory, or those before the end of the mapping.
@@ -359,10 +359,7 @@ impl Tracee {
     /// Returns `N` words of its memory.
     pub fn words<const N: usize>(self, address: u64) -> Option<[u64; N]> {
         let mut bytes = [[0; 8]; N];
-        if !self.read(address, bytes.as_flattened_mut()) {
-            return None;
-        }
-        Some(bytes.map(u64::from_ne_bytes))
+        self.read(address, bytes.as_flattened_mut()).then(|| bytes.map(u64::from_ne_bytes))
     }
 
     /// Writes words into its memory, unless the address is null.
@@ -372,10 +369,7 @@ impl Tracee {
 
     pub fn integer(self, address: u64) -> Option<u32> {
         let mut bytes = [0; 4];
-        if !self.read(address, &mut bytes) {
-            return None;
-        }
-        Some(u32::from_ne_bytes(bytes))
+        self.read(address, &mut bytes).then(|| u32::from_ne_bytes(bytes))
     }
 
     /// Returns the path at an address.
@@ -415,8 +409,8 @@ impl Tracee {
 
     /// Returns a pidfd of the process that this thread leads.
     pub fn open(self) -> io::Result<OwnedFd> {
-        // SAFETY: no memory is involved.
-        owned(unsafe { libc::syscall(libc::SYS_pidfd_open, self.0, 0) })
+        // SAFETY: no memory is involved, and the call returns a new descriptor.
+        unsafe { owned(libc::syscall(libc::SYS_pidfd_open, self.0, 0)) }
     }
 }
 
@@ -427,14 +421,6 @@ pub fn field<'s>(status: &'s str, name: &str) -> &'s str {
 
 /// Returns a copy of a descriptor of the process with this pidfd.
 pub fn borrow(process: &OwnedFd, descriptor: RawFd) -> io::Result<OwnedFd> {
-    // SAFETY: no memory is involved.
-    owned(unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0) })
-}
-
-fn owned(result: c_long) -> io::Result<OwnedFd> {
-    if result < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: the system call has returned a new descriptor, which nothing else owns.
-    Ok(unsafe { OwnedFd::from_raw_fd(result as RawFd) })
+    // SAFETY: no memory is involved, and the call returns a new descriptor.
+    unsafe { owned(libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0)) }
 }

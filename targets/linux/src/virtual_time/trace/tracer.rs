@@ -5,6 +5,7 @@
 #![expect(unsafe_code, reason = "sched_setaffinity(2), timer_create(2), sigaction(2)")]
 
 use super::tracee::Tracee;
+use crate::sys::checked;
 use parking_lot::RwLock;
 use std::cell::RefCell;
 use std::io;
@@ -53,15 +54,9 @@ impl Tracer {
 
             let mut timer = zeroed();
             let tick = libc::timespec { tv_sec: 0, tv_nsec: TICK };
-            if libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer) < 0 {
-                return Err(io::Error::last_os_error());
-            }
-            libc::timer_settime(
-                timer,
-                0,
-                &libc::itimerspec { it_interval: tick, it_value: tick },
-                std::ptr::null_mut(),
-            );
+            checked(libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer))?;
+            let period = libc::itimerspec { it_interval: tick, it_value: tick };
+            libc::timer_settime(timer, 0, &period, std::ptr::null_mut());
 
             // Waking a thread on another processor takes several times as long.
             let mut processors: libc::cpu_set_t = zeroed();

@@ -5,6 +5,7 @@ mod differential;
 
 use crate::disk::durability::DiskModel::{Ext4, Posix};
 use crate::disk::kernel;
+use crate::xattr;
 use bench::Operation::{self, Allocate, Exchange, Link, Make, Remove, Rename, Truncate, Write};
 use bench::{Bench, Name};
 use libc::{S_IFDIR, S_IFIFO, S_IFLNK, S_IFREG, S_IFSOCK};
@@ -118,7 +119,7 @@ fn a_power_cut_keeps_attributes() {
         let key = "user.key".as_ref();
         bench.run(&[append("a", "lost")]);
         // Not every file system for temporary files has extended attributes.
-        let value = kernel::set_attribute(&path, key, b"value", 0).ok().map(|()| b"value".to_vec());
+        let value = xattr::set(&path, key, b"value", 0).ok().map(|()| b"value".to_vec());
         kernel::set_times(&path, None, Some(UNIX_EPOCH + Duration::from_secs(77))).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o741)).unwrap();
         let before = bench.mirror.number(bench.id(name));
@@ -128,7 +129,7 @@ fn a_power_cut_keeps_attributes() {
         let found = path.metadata().unwrap();
         let number = bench.mirror.number(bench.id(name));
         assert_eq!((found.mode() & 0o777, found.mtime(), number), (0o741, 77, before), "{unsynced:?}");
-        assert_eq!(kernel::attribute(&path, key).ok(), value, "{unsynced:?}");
+        assert_eq!(xattr::get(&path, key).ok(), value, "{unsynced:?}");
     }
 }
 

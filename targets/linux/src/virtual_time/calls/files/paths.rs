@@ -10,13 +10,13 @@
 #![expect(unsafe_code, reason = "openat2(2)")]
 
 use crate::disk::{Place, id_of};
+use crate::sys::{c_string, owned};
 use crate::virtual_time::calls::{Call, number_of, result_of};
 use crate::virtual_time::trace::tracee::borrow;
 use crate::virtual_time::trace::vdso::SCRATCH;
-use std::ffi::CString;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -96,16 +96,14 @@ impl Call<'_> {
 
 /// Returns a handle of `path` below `base`. Fails with `ELOOP` if any component is a symbolic link.
 fn open_without_links(base: &File, path: &Path) -> io::Result<File> {
-    let path = CString::new(path.as_os_str().as_bytes())?;
+    let path = c_string(path)?;
     // These are the fields of `struct open_how`: `flags`, `mode` and `resolve`.
     let how = [(libc::O_PATH | libc::O_CLOEXEC) as u64, 0, libc::RESOLVE_NO_SYMLINKS];
 
     // SAFETY: the text ends with a null, `how` has the layout of `open_how`, and nothing else owns a new
     // descriptor.
-    unsafe {
-        match libc::syscall(libc::SYS_openat2, base.as_raw_fd(), path.as_ptr(), &how, size_of_val(&how)) {
-            ..0 => Err(io::Error::last_os_error()),
-            number => Ok(File::from_raw_fd(number as i32)),
-        }
-    }
+    let handle = unsafe {
+        owned(libc::syscall(libc::SYS_openat2, base.as_raw_fd(), path.as_ptr(), &how, size_of_val(&how)))
+    };
+    handle.map(File::from)
 }
