@@ -35,7 +35,6 @@ use runner::store::portable::Portable;
 use runner::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
-
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,7 +2,6 @@
 
 use crate::cli::args::{command, test_options};
 use crate::cli::exit::{Exit, Failure};
-
 use clap_complete::Shell;
 use cluster::HarnessError;
 use std::io;

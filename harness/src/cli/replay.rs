@@ -17,7 +17,6 @@ use super::regressions::{self, Outcome};
 use super::terminal::progress::Progress;
 use super::terminal::{self, Terminal, github, signals};
 use cluster::HarnessError;
-
 use explore::replay::difference::{HistoryMatch, Original};
 use explore::replay::regression::Regression;
 use explore::replay::repeated_runs::{RunEnd, first_anomaly};

@@ -10,7 +10,6 @@ use super::candidate::Candidate;
 use history::{History, Phase, Time};
 use runner::run::Test;
 use runner::spec::faults::strikes::{self, NONE};
-
 use std::time::Duration;
 
 /// How long the operations go on before and after a strike, in the parts that are tried first.

@@ -6,7 +6,20 @@
 //!
 //! A *step* is one request between two nodes, such as an SQL statement or an HTTP call. A *way* is how it
 //! fails: for example, the request is lost, or its reply is. Each run yields a [`Row`]. The row *holds* if
-//! the fault has hit the intended request, and the command and all checks have passed anyway.
+//! the fault has hit the intended request, and the command and all checks have passed anyway. What the fault
+//! has done is read from its *facts*: the JSON records, one for each request, in the evidence of its repair.
+//!
+//! # How a request is found again
+//!
+//! Take the second COMMIT from `web` to `db`, which is request 17 of the run without faults.
+//!
+//! * In the simulator, runs are *exact*: they are equal up to the first failure. The fault names the request
+//!   by its place in the run, `17:request:lose`, and its fact has the number 17.
+//! * Elsewhere, other requests may come in between. The fault selects by content,
+//!   `request:lose:links=web/db:port=5432:command=COMMIT:nth=2`. It counts only the requests that it selects,
+//!   so its fact has the number 2.
+//!
+//! The first number is a step's `place_in_run`. Its `number_in_facts` is whichever of the two applies.
 
 mod requests;
 mod runs;
@@ -91,7 +104,7 @@ impl Steps<'_> {
     /// If it does not pass, or causes no such request.
     pub fn learn(&self) -> Result<(Vec<Step>, Vec<LeftOut>), HarnessError> {
         let ended = self.runner.run(&self.runner.fault(&[]), self.stop)?;
-        let (steps, left_out) = self.after(&ended, 0);
+        let (steps, left_out) = self.steps_after(&ended, 0);
         let Ended { finding, run, .. } = ended;
 
         let why = match finding {
@@ -107,23 +120,20 @@ impl Steps<'_> {
         Err(HarnessError::new("list the requests of the command", why).advise(advice))
     }
 
-    /// Returns the steps among the listed requests after the one with this number.
-    fn after(&self, ended: &Ended, number: u32) -> (Vec<Step>, Vec<LeftOut>) {
+    /// Returns the steps among the listed requests after the one at this place in the run.
+    fn steps_after(&self, ended: &Ended, place_in_run: u32) -> (Vec<Step>, Vec<LeftOut>) {
         let later: Vec<_> = ended
             .listed
             .iter()
-            .filter(|fact| fact["number"].as_u64() > Some(number.into()))
+            .filter(|fact| fact["number"].as_u64() > Some(place_in_run.into()))
             .cloned()
             .collect();
         let (mut steps, mut left_out) = requests::steps(&later, &self.roles);
-        if let Some(unlisted) = LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count) {
-            left_out.push(unlisted);
-        }
+        left_out.extend(LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count));
 
-        // Exact runs repeat all requests, so the number of a request in the whole run identifies it.
         if self.runner.is_exact() {
             for step in &mut steps {
-                step.nth = step.number as usize;
+                step.number_in_facts = step.place_in_run as usize;
             }
         }
         (steps, left_out)
@@ -135,19 +145,22 @@ impl Steps<'_> {
     /// If the cluster cannot be started, or the search is stopped.
     pub fn try_out(&self, earlier: Option<Failure<'_>>, failure: Failure<'_>) -> Result<Row, HarnessError> {
         let Failure { step, way } = failure;
-        let fault = match earlier {
-            Some(earlier) => self.runner.fault(&[earlier, failure]),
-            None => self.runner.fault(&[failure]),
-        };
+        let failures: Vec<_> = earlier.into_iter().chain([failure]).collect();
+        let fault = self.runner.fault(&failures);
         let ended = self.runner.run(&fault, self.stop)?;
-        let (later_steps, later_left_out) = self.after(&ended, step.number);
+        let (later_steps, later_left_out) = self.steps_after(&ended, step.place_in_run);
         let Ended { finding, run, mut hits, spared, listed, .. } = ended;
-        hits.retain(|hit| !self.runner.is_exact() || step.is_hit_by(hit));
+        if self.runner.is_exact() {
+            // The earlier failure has a hit, too.
+            hits.retain(|hit| step.is_subject_of(hit));
+        }
 
+        // The request was sent, but the fault has neither hit nor spared it: it still waited for the reply.
+        // That cannot explain a miss of `request:twice`, which does not act on the reply.
         let is_unanswered =
-            hits.is_empty() && spared.is_empty() && listed.iter().any(|fact| step.is_hit_by(fact));
+            hits.is_empty() && spared.is_empty() && listed.iter().any(|fact| step.is_subject_of(fact));
         let result = match finding {
-            Finding::Holds if is_unanswered && !way.contains("twice") => {
+            Finding::Holds if is_unanswered && !repeats_request(way) => {
                 Finding::Skipped("it gets no reply while the command runs".to_owned())
             }
             finding => finding_of_step(step, finding, &hits, &spared),
@@ -206,7 +219,7 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims 
 /// Returns what a run shows about a step. The step holds only if the fault has certainly affected its
 /// request. `hits` and `spared` are the facts about the requests that the fault has hit and has left alone.
 fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value]) -> Finding {
-    let spared = spared.iter().find(|fact| fact["number"] == step.nth);
+    let spared = spared.iter().find(|fact| fact["number"] == step.number_in_facts);
 
     match (of_run, hits.first(), spared) {
         (breaks @ Finding::Breaks(_), Some(_), _) => breaks,
@@ -217,7 +230,7 @@ fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value
         (_, None, None) => {
             Finding::Unknown("the request was not sent this time, or has got no reply".to_owned())
         }
-        (_, Some(hit), None) if !step.is_hit_by(hit) => {
+        (_, Some(hit), None) if !step.is_subject_of(hit) => {
             Finding::Unknown("another request was hit this time".to_owned())
         }
         (_, Some(hit), None) if !hit["doubt"].is_null() => {
@@ -225,6 +238,11 @@ fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value
         }
         (of_run, Some(_), None) => of_run,
     }
+}
+
+/// Returns whether a way is `request:twice`, which delivers an HTTP request a second time.
+fn repeats_request(way: &str) -> bool {
+    way.contains("twice")
 }
 
 /// Returns the text of a JSON string; for any other value, an empty one.

@@ -8,6 +8,7 @@
 //! to the role `db`. The *kind* of a request is the request with `*` for each id in its path. To bound the
 //! number of runs, only the first few requests with the same content or of the same kind become steps.
 
+use super::repeats_request;
 use cluster::Roles;
 use history::NodeId;
 use history::wildcards::matches_pattern;
@@ -30,10 +31,11 @@ pub struct Step {
     pub name: String,
     /// The options of a fault that select this request.
     pub selection: String,
-    /// Which of the requests that match the selection it is, counted from 1.
-    pub nth: usize,
-    /// The number of the request among all requests of the run.
-    pub number: u32,
+    /// Which of all requests of the run it is.
+    pub place_in_run: u32,
+    /// The number that the facts of its fault give it: which of the selected requests it is, counted from 1,
+    /// or, in exact runs, its place in the run.
+    pub number_in_facts: usize,
     /// Whether the request only reads, or is rolled back when its connection ends. A lost reply is then the
     /// same as a lost request.
     pub leaves_nothing: bool,
@@ -105,13 +107,13 @@ impl Step {
     /// Returns whether it can fail in a way, such as `request:status`.
     pub fn can_fail(&self, way: &str) -> bool {
         (self.kind.is_http() || !way.contains("status"))
-            && (self.kind.protocol == Protocol::Http || !way.contains("twice"))
+            && (self.kind.protocol == Protocol::Http || !repeats_request(way))
     }
 
     /// Returns whether this fact is about its request.
-    pub(super) fn is_hit_by(&self, fact: &Value) -> bool {
+    pub(super) fn is_subject_of(&self, fact: &Value) -> bool {
         let request = Request::deserialize(&fact["request"]);
-        fact["number"] == self.nth && request.is_ok_and(|request| kind(&request) == self.kind)
+        fact["number"] == self.number_in_facts && request.is_ok_and(|request| kind(&request) == self.kind)
     }
 }
 
@@ -120,11 +122,7 @@ impl LeftOut {
     pub(super) fn unlisted(listed: usize, all: usize) -> Option<LeftOut> {
         let why = format!("only the first {listed} requests are listed, with those of the command itself");
         let name = "all later requests".to_owned();
-        if all > listed {
-            Some(LeftOut { name, count: all - listed, why, is_repetition: false })
-        } else {
-            None
-        }
+        (all > listed).then(|| LeftOut { name, count: all - listed, why, is_repetition: false })
     }
 }
 
@@ -155,7 +153,6 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
             if let Some(tried) = tried {
                 *tried += 1;
             }
-            let number = listed[index].number;
             let leaves_nothing = is_read(request) || is_in_transaction(&listed[..=index]);
             let suffix = if nth > 1 { format!(" ({nth})") } else { String::new() };
             let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
@@ -163,10 +160,10 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
             steps.push(Step {
                 name: format!("{caller} → {server}: {request}{suffix}"),
                 selection,
-                nth,
-                kind,
-                number,
+                place_in_run: listed[index].number,
+                number_in_facts: nth,
                 leaves_nothing,
+                kind,
             });
             continue;
         }
@@ -272,11 +269,8 @@ mod tests {
         let fact = |(place, (protocol, words, same_as)): (usize, (&str, &str, Option<u32>))| {
             let (verb, subject) = words.split_once(' ').unwrap_or((words, ""));
             let request = json!({"protocol": protocol, "verb": verb, "subject": subject});
-            let caller = if subject != "/of-clients" {
-                Some(if protocol == "http" { 1 + place % 2 } else { 1 })
-            } else {
-                None
-            };
+            let caller =
+                (subject != "/of-clients").then_some(if protocol == "http" { 1 + place % 2 } else { 1 });
             json!({"caller": caller, "server": 3, "port": 80, "request": request, "same_as": same_as})
         };
         let roles = Roles::new([("app", 2), ("db", 1)].map(|(role, count)| (role.to_owned(), count)));

@@ -54,7 +54,7 @@ impl Runner {
         }
         let faults = failures.iter().map(|Failure { step, way }| {
             if self.is_exact() {
-                format!("{}:{way}", step.number)
+                format!("{}:{way}", step.place_in_run)
             } else {
                 format!("{way}:{}", step.selection)
             }

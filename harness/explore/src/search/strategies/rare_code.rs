@@ -9,14 +9,22 @@ use history::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+/// The stops that are expected to hit may use up this share of those that a run has time for.
+const SHARE_OF_STOPS: f64 = 0.25;
+/// How often a draw includes places in the code, and not only calls and log lines.
+const CHANCE_OF_CODE: f64 = 0.3;
+/// How often the stop at an output comes shortly after the hold; see [`add_stop`].
+const CHANCE_IN_SYNCS: f64 = 0.6;
+
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
-    // The number of stops that may still be expected to hit. Each strike uses up its chance of a hit.
-    let mut room = draft.promise.most_stops() as f64 / 4.0;
+    // The number of stops that may still be expected to hit. Each uses up the share of the runs that
+    // reach its place.
+    let mut hits_left = draft.promise.most_stops() as f64 * SHARE_OF_STOPS;
     let mut places = BTreeSet::new();
     let mut queue = draft.faults.clone();
     for _ in 0..rng.pick(&draft.tuning.rare_counts).copied().unwrap_or(0) {
         // There are few calls and log lines, and the functions between two of them all leave the same files.
-        let has_code = rng.coin(0.3);
+        let has_code = rng.coin(CHANCE_OF_CODE);
         let next = queue.next(
             |class| class.frequency != Frequency::Steady && (has_code || class.sort != Sort::Code),
             rng,
@@ -25,9 +33,9 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
 
         // Nearly every run reaches the code of a restart. Many stops there would keep the nodes down, so that
         // nothing rare happens.
-        if room > 0.0 && !rng.coin(pair.chance) && places.insert(pair.name) {
+        if hits_left > 0.0 && !rng.coin(pair.chance) && places.insert(pair.name) {
             add_stop(draft, pair, rng);
-            room -= pair.chance;
+            hits_left -= pair.chance;
         }
     }
 }
@@ -35,7 +43,7 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
 /// Adds the strike for a pair. At an output such as a log line, the stop often comes 1 or 2 ms after the
 /// hold: a log line mostly announces what common code then stores, with syncs of about a millisecond each.
 fn add_stop(draft: &mut Draft<'_>, mut pair: Pair<'_>, rng: &mut Rng) {
-    let is_in_syncs = PlaceKind::of(pair.name) == PlaceKind::Output && rng.coin(0.6);
+    let is_in_syncs = PlaceKind::of(pair.name) == PlaceKind::Output && rng.coin(CHANCE_IN_SYNCS);
     if is_in_syncs {
         pair.action = Action::StopAfterHold;
     }

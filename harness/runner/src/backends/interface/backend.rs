@@ -1,7 +1,7 @@
 //! The trait that each target implements.
 //!
 //! A *target* is where nodes run, as chosen with `--on`. Its [`Backend`] takes a [`Request`] and returns a
-//! [`Nodes`]: either a cluster that this process drives, or an *enclosure*, such as a virtual machine,
+//! [`Created`]: either a cluster that this process drives, or an *enclosure*, such as a virtual machine,
 //! that runs the whole test inside itself. The other methods validate a test before it starts, record the
 //! target's options with a run, and serve the commands `doctor` and `clean`.
 

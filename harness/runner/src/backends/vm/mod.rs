@@ -59,7 +59,7 @@ impl Backend for VmOptions {
 
     fn needs_trust(&self) -> Option<&'static str> {
         let EngineOptions { command, program, image, .. } = &self.engine;
-        // The environment belongs to this machine.
+        // A program that this machine's environment names was chosen by the user, not by the recorded run.
         let chooses_program = program.is_some() && *program != program::static_of_environment();
 
         if self.kernel.is_some() {
