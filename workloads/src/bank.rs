@@ -2,13 +2,13 @@
 //!
 //! The accounts are `k0` to `k7`, each with an initial balance of ten.
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Edge, Settings};
 use checkers::Bank;
-use history::{Call, CallKind, Key, ProcessId, Rng};
+use history::{Call, CallKind, Key, ProcessId};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "bank",
@@ -17,7 +17,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::SameAccount, Edge::ZeroAmount, Edge::NegativeAmount],
     options: SupportedSettings::None,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(Transfers, KeyUse::DEFAULT, settings, rng),
+    finale: |_| final_calls(|_| vec![Call::Balances; READS]),
     checkers: |_| vec![Box::new(checker())],
 };
 
@@ -33,11 +34,6 @@ const READS: usize = 10;
 fn checker() -> Bank {
     let accounts = (0..ACCOUNTS).map(Key).collect();
     Bank { total: Some(ACCOUNTS as i64 * INITIAL), accounts: Some(accounts), overdraft: false }
-}
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Transfers, Keys::new(KeyUse::DEFAULT), settings, &rng);
-    (main, final_calls(|_| vec![Call::Balances; READS]))
 }
 
 struct Transfers;

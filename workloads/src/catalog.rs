@@ -20,14 +20,13 @@ pub struct WorkloadInfo {
     pub(crate) options: SupportedSettings,
     /// Returns the consistency levels that a history can be checked against, the strongest first.
     pub(crate) levels: fn() -> Vec<&'static str>,
-    /// Creates the generators of a run for a consistency level.
-    pub(crate) make: fn(&Settings, &str, Rng) -> Generators,
+    /// Creates the generator of the main phase for a consistency level.
+    pub(crate) main: fn(&Settings, &str, &Rng) -> Box<dyn Generator>,
+    /// Creates the generator of the final phase for a consistency level.
+    pub(crate) finale: fn(&str) -> Box<dyn Generator>,
     /// Creates the checkers for a consistency level.
     pub(crate) checkers: fn(&str) -> Vec<Box<dyn Checker>>,
 }
-
-/// The generators of the main phase and of the final phase.
-pub(crate) type Generators = (Box<dyn Generator>, Box<dyn Generator>);
 
 /// The settings that a workload supports besides rate, time limit and number of calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -163,7 +162,8 @@ impl WorkloadInfo {
         let level = self.level(expect.unwrap_or(levels[0]))?;
         self.check_settings(settings)?;
 
-        let (main, finale) = (self.make)(settings, level, rng);
+        let main = (self.main)(settings, level, &rng);
+        let finale = (self.finale)(level);
         let mut calls = self.calls.to_vec();
         calls.retain(|call| *call != CallKind::Ledger || crate::commit::reads_ledgers(level));
         Ok(Workload { name: self.name, calls, main, finale, checkers: (self.checkers)(level) })
@@ -173,21 +173,14 @@ impl WorkloadInfo {
         let about_keys = settings.keys.is_some()
             || settings.key_distribution.is_some()
             || settings.calls_per_key.is_some();
-        let why = match self.options {
-            SupportedSettings::None if about_keys => {
-                "its keys cannot be chosen (--keys, --key-dist, --ops-per-key)"
-            }
-            SupportedSettings::None | SupportedSettings::Keys | SupportedSettings::KeysAndLease
-                if settings.txn_length.is_some() =>
-            {
-                "the length of its transactions cannot be chosen (--txn-length)"
-            }
-            SupportedSettings::None | SupportedSettings::Keys | SupportedSettings::KeysAndLengths
-                if settings.lease.is_some() =>
-            {
-                "it has no locks (--lease)"
-            }
-            _ => return Ok(()),
+        let why = if about_keys && self.options == SupportedSettings::None {
+            "its keys cannot be chosen (--keys, --key-dist, --ops-per-key)"
+        } else if settings.txn_length.is_some() && self.options != SupportedSettings::KeysAndLengths {
+            "the length of its transactions cannot be chosen (--txn-length)"
+        } else if settings.lease.is_some() && self.options != SupportedSettings::KeysAndLease {
+            "it has no locks (--lease)"
+        } else {
+            return Ok(());
         };
         Err(format!("a setting does not apply to the workload {}: {why}", self.name))
     }

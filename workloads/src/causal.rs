@@ -1,14 +1,14 @@
 //! Single reads and writes of a few registers: each write of a client may depend on all that the client has
 //! read.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::main_phase;
-use crate::mix::{Mix, WeightedCall};
+use crate::mix::{Mix, WeightedCall, weighted};
 use crate::txns::{isolation, levels};
-use crate::{Edge, Settings};
-use history::{Call, CallKind, Rng};
+use history::{Call, CallKind};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "causal",
@@ -17,17 +17,15 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
     levels,
-    make,
+    main: |settings, _, rng| main_phase(Mix(&MIX), KEYS, settings, rng),
+    finale: |_| read_each(|key| Call::Read { key }),
     checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// Two reads for each write.
-const MIX: [WeightedCall; 2] =
-    [(2, |key, _| Call::Read { key }), (1, |key, inputs| Call::Write { key, value: inputs.value() })];
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_each(|key| Call::Read { key }))
-}
+const MIX: [WeightedCall; 2] = [
+    weighted(2, |key, _| Call::Read { key }),
+    weighted(1, |key, inputs| Call::Write { key, value: inputs.value() }),
+];

@@ -6,38 +6,6 @@ use history::{Call, Event, ProcessId, Rng, Time};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// A generator that makes the calls of another one, up to a maximum number. [`limit`] creates it.
-pub struct Limit<G> {
-    inner: G,
-    left: u64,
-}
-
-/// Returns a generator that makes the first `calls` calls of `inner` and then ends.
-pub fn limit<G: Generator>(calls: u64, inner: G) -> Limit<G> {
-    Limit { inner, left: calls }
-}
-
-impl<G: Generator> Generator for Limit<G> {
-    fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        if self.left == 0 {
-            return GeneratorStep::Done;
-        }
-        let step = self.inner.next(context);
-        if matches!(step, GeneratorStep::Call { .. }) {
-            self.left -= 1;
-        }
-        step
-    }
-
-    fn observe(&mut self, event: &Event) {
-        self.inner.observe(event);
-    }
-
-    fn set_share_of_reads(&mut self, permille: u16) {
-        self.inner.set_share_of_reads(permille);
-    }
-}
-
 /// A generator that makes the calls of another one for a limited time. [`time_limit`] creates it.
 pub struct TimeLimit<G> {
     inner: G,

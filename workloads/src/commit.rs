@@ -8,15 +8,15 @@
 //! are compared with them. It can also be checked against an isolation level, so that a replicated log can be
 //! compared with a commit protocol.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::read_txn;
-use crate::{Context, Edge, Generator, GeneratorStep, Settings};
+use crate::{Context, Edge, Generator, GeneratorStep};
 use checkers::{Atomicity, TornCommit};
 use history::ledger::Step;
-use history::{Call, CallKind, Event, Key, Mop, NodeId, Outcome, Phase, ProcessId, Reply, Rng, Time};
+use history::{Call, CallKind, Event, Key, Mop, NodeId, Outcome, Phase, ProcessId, Reply, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,7 +30,11 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
         let isolation = ["strict-serializable", "strong-session-serializable", "serializable"];
         [&ATOMIC_LEVELS[..], &isolation, &[ALL_OR_NOTHING]].concat()
     },
-    make,
+    main: |settings, level, rng| {
+        let keys = if level == ALL_OR_NOTHING { SHORT_LIVED_KEYS } else { KEYS };
+        main_phase(DistributedWrites, keys, settings, rng)
+    },
+    finale: |level| Box::new(FinalReads { skips_ledgers: !reads_ledgers(level), ..FinalReads::default() }),
     checkers: |level| {
         if level == ALL_OR_NOTHING {
             return vec![Box::new(TornCommit)];
@@ -78,12 +82,6 @@ const SHORT_LIVED_KEYS: KeyUse = KeyUse { calls: 2, ..KEYS };
 /// Returns whether the final phase reads the transaction logs at this level.
 pub(crate) fn reads_ledgers(level: &str) -> bool {
     ATOMIC_LEVELS.contains(&level)
-}
-
-fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
-    let keys = if level == ALL_OR_NOTHING { SHORT_LIVED_KEYS } else { KEYS };
-    let main = main_phase(DistributedWrites, Keys::new(settings.key_use(keys)), settings, &rng);
-    (main, Box::new(FinalReads { skips_ledgers: !reads_ledgers(level), ..FinalReads::default() }))
 }
 
 struct DistributedWrites;

@@ -5,13 +5,13 @@
 //! different values. The values found by failed compare-and-sets are checked as well. Every value is proposed
 //! at most once in a run.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Edge, Settings};
 use checkers::checker_of;
-use history::{Call, CallKind, ProcessId, Rng};
+use history::{Call, CallKind, ProcessId};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "consensus",
@@ -20,17 +20,13 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::UnwrittenCas],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable"],
-    make,
+    main: |settings, _, rng| main_phase(Proposals, KEYS, settings, rng),
+    finale: |_| read_each(|key| Call::Read { key }),
     checkers: |_| vec![checker_of("register")],
 };
 
 /// A key is decided soon, and further calls on it find little.
 const KEYS: KeyUse = KeyUse { calls: 12, ..KeyUse::DEFAULT };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Proposals, Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_each(|key| Call::Read { key }))
-}
 
 struct Proposals;
 

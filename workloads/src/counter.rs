@@ -1,13 +1,13 @@
 //! Counters that are incremented and decremented by different amounts.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, main_phase};
-use crate::mix::{Mix, WeightedCall};
-use crate::{Edge, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
 use checkers::{Checker, Converged, checker_of};
-use history::{Call, CallKind, Rng};
+use history::{Call, CallKind};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "counter",
@@ -16,7 +16,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::ZeroAmount],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "bounded", "eventual"],
-    make,
+    main: |settings, _, rng| main_phase(Mix(&MIX), KEYS, settings, rng),
+    finale: |_| read_until_agreed(|key| Call::Count { key }),
     checkers,
 };
 
@@ -24,9 +25,9 @@ const KEYS: KeyUse = KeyUse { unknowns: 5, ..KeyUse::DEFAULT };
 
 /// Three increments, two decrements and five reads out of ten.
 const MIX: [WeightedCall; 3] = [
-    (3, |key, inputs| Call::Increment { key, by: amount(inputs) }),
-    (2, |key, inputs| Call::Increment { key, by: -amount(inputs) }),
-    (5, |key, _| Call::Count { key }),
+    weighted(3, |key, inputs| Call::Increment { key, by: amount(inputs) }),
+    weighted(2, |key, inputs| Call::Increment { key, by: -amount(inputs) }),
+    weighted(5, |key, _| Call::Count { key }),
 ];
 
 /// Returns an amount from one to five, rarely zero.
@@ -44,9 +45,4 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
         checkers.push(checker_of("exact-counter"));
     }
     checkers
-}
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_until_agreed(|key| Call::Count { key }))
 }

@@ -1,14 +1,14 @@
 //! Lists with single appends, and reads of the whole list.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::main_phase;
-use crate::mix::{Mix, WeightedCall};
-use crate::{Edge, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
 use checkers::objects::list::List;
 use checkers::{Checker, Sequential, Sessions, checker_of};
-use history::{Call, CallKind, Rng};
+use history::{Call, CallKind};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "list",
@@ -17,15 +17,18 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "sequential", "sessions"],
-    make,
+    main: |settings, _, rng| main_phase(Mix(&MIX), KEYS, settings, rng),
+    finale: |_| read_each(|key| Call::Elements { key }),
     checkers,
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// As many appends as reads.
-const MIX: [WeightedCall; 2] =
-    [(1, |key, inputs| Call::Append { key, value: inputs.value() }), (1, |key, _| Call::Elements { key })];
+const MIX: [WeightedCall; 2] = [
+    weighted(1, |key, inputs| Call::Append { key, value: inputs.value() }),
+    weighted(1, |key, _| Call::Elements { key }),
+];
 
 fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     vec![match level {
@@ -33,9 +36,4 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
         "sessions" => Box::new(Sessions::default()),
         _ => checker_of("list"),
     }]
-}
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_each(|key| Call::Elements { key }))
 }

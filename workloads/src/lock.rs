@@ -8,14 +8,14 @@
 //!
 //! Without leases, a lock stays held if its holder is gone, and is not used again.
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::fenced::Fenced;
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Edge, Settings};
 use checkers::{Leases, Linearizable};
-use history::{Call, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Rng, Time};
+use history::{Call, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Time};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,7 +26,12 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::ForeignRelease, Edge::RepeatedRelease],
     options: SupportedSettings::KeysAndLease,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| {
+        let lease = Some(settings.lease.unwrap_or(LEASE)).filter(|lease| !lease.is_zero());
+        let keys = if lease.is_some() { KeyUse::DEFAULT } else { KeyUse { unknowns: 1, ..KeyUse::DEFAULT } };
+        main_phase(Holders { lease, ..Holders::default() }, keys, settings, rng)
+    },
+    finale: |_| read_each(|key| Call::Read { key }),
     checkers: |_| vec![Box::new(Linearizable::new(Fenced::default())), Box::new(Leases)],
 };
 
@@ -35,17 +40,6 @@ pub(crate) const LEASE: Duration = Duration::from_millis(500);
 
 /// The rate of holders, out of a thousand, that pause until their lease has expired and for as long again.
 const PAUSE_PERMILLE: u16 = 200;
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let lease = Some(settings.lease.unwrap_or(LEASE)).filter(|lease| !lease.is_zero());
-    let keys = match lease {
-        Some(_) => KeyUse::DEFAULT,
-        None => KeyUse { unknowns: 1, ..KeyUse::DEFAULT },
-    };
-    let holders = Holders { lease, ..Holders::default() };
-    let main = main_phase(holders, Keys::new(settings.key_use(keys)), settings, &rng);
-    (main, read_each(|key| Call::Read { key }))
-}
 
 /// Generates the calls of the main phase, and tracks which lock each client believes it holds.
 #[derive(Default)]

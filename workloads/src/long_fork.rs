@@ -3,14 +3,14 @@
 //! Each key is written once, and reads cover a whole group of keys. Parallel snapshot isolation allows the
 //! anomaly, snapshot isolation does not (Sovran et al., SOSP 2011, §3).
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::read_txn;
-use crate::{Edge, Settings};
 use checkers::LongFork;
-use history::{Call, CallKind, Key, Mop, ProcessId, Rng};
+use history::{Call, CallKind, Key, Mop, ProcessId};
 use std::collections::BTreeSet;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -20,7 +20,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::None,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(Groups::default(), KeyUse::DEFAULT, settings, rng),
+    finale: |_| final_calls(read_groups),
     checkers: |_| vec![Box::new(LongFork)],
 };
 
@@ -31,12 +32,7 @@ const GROUPS: usize = 3;
 /// The number of reads of a group for each write.
 const READS: u64 = 3;
 
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let calls = Groups { active: Vec::new(), next: 0 };
-    let main = main_phase(calls, Keys::new(KeyUse::DEFAULT), settings, &rng);
-    (main, final_calls(read_groups))
-}
-
+#[derive(Default)]
 struct Groups {
     active: Vec<Group>,
     /// The first key of the next new group.

@@ -4,8 +4,8 @@
 //! keys, unique values and random numbers, counts unknown outcomes against their keys, and applies the rate,
 //! the time limit and the limit on operations.
 
-use crate::combinators::{limit, stagger, time_limit};
-use crate::keys::Keys;
+use crate::combinators::{stagger, time_limit};
+use crate::keys::{KeyUse, Keys};
 use crate::{Context, Generator, GeneratorStep, Settings};
 use history::{Call, Event, Key, Outcome, ProcessId, Rng, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,30 +88,30 @@ impl CallInputs<'_> {
     }
 }
 
-/// Returns the generator of the main phase, with the rate and the limits of the settings.
+/// Returns the generator of the main phase, with the rate and the limits of the settings. `usual_keys` applies
+/// as far as the settings say nothing about keys.
 pub(crate) fn main_phase(
     calls: impl MainCalls + 'static,
-    keys: Keys,
+    usual_keys: KeyUse,
     settings: &Settings,
     rng: &Rng,
 ) -> Box<dyn Generator> {
-    let rng_of_calls = rng.split("calls");
-    let all_edges = settings.all_edges;
     let generator = MainPhase {
         calls,
-        keys,
-        rng: rng_of_calls,
+        calls_left: settings.ops.unwrap_or(u64::MAX),
+        keys: Keys::new(settings.key_use(usual_keys)),
+        rng: rng.split("calls"),
         open: BTreeMap::new(),
         last_value: 0,
-        all_edges,
+        all_edges: settings.all_edges,
         reads: None,
     };
-    let generator = limit(settings.ops.unwrap_or(u64::MAX), generator);
     Box::new(time_limit(settings.time_limit, stagger(settings.rate, rng.split("pauses"), generator)))
 }
 
 struct MainPhase<A> {
     calls: A,
+    calls_left: u64,
     keys: Keys,
     rng: Rng,
     open: BTreeMap<ProcessId, Call>,
@@ -123,12 +123,16 @@ struct MainPhase<A> {
 
 impl<A: MainCalls> Generator for MainPhase<A> {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
+        if self.calls_left == 0 {
+            return GeneratorStep::Done;
+        }
         let MainPhase { calls, keys, rng, last_value, all_edges, reads, .. } = self;
         let wants_read = reads.map(|share| rng.permille(share));
         let mut inputs = CallInputs { keys, rng, context, wants_read, last_value, all_edges: *all_edges };
         let Some((process, call)) = calls.next_call(&mut inputs) else {
             return GeneratorStep::Wait(Time::NEVER);
         };
+        self.calls_left -= 1;
         self.open.insert(process, call.clone());
         GeneratorStep::Call { process, call, node: None }
     }

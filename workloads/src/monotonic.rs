@@ -4,13 +4,12 @@
 //! timestamps must be, too. After an addition of unknown outcome a table is not used again. The final phase
 //! reads all rows with their timestamps.
 
-use crate::Settings;
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use checkers::Monotonic;
-use history::{Call, CallKind, Key, Outcome, ProcessId, Rng};
+use history::{Call, CallKind, Key, Outcome, ProcessId};
 use std::collections::BTreeSet;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -20,16 +19,12 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[],
     options: SupportedSettings::Keys,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(Rows::default(), KEYS, settings, rng),
+    finale: |_| read_each(|key| Call::Watch { key, after: 0 }),
     checkers: |_| vec![Box::new(Monotonic)],
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: 1, ..KeyUse::DEFAULT };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Rows::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_each(|key| Call::Watch { key, after: 0 }))
-}
 
 #[derive(Default)]
 struct Rows {

@@ -4,14 +4,14 @@
 //! observed, and the checker searches all orders. With unique values, the workload `rw` finds more in larger
 //! histories.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::read_txn;
-use crate::{Edge, Settings};
 use checkers::{Interpretation, Linearizable, Model, Object};
-use history::{Call, CallKind, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply, Rng, Value};
+use history::{Call, CallKind, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeSet;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -21,7 +21,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::EqualWrite],
     options: SupportedSettings::Keys,
     levels: || vec!["strict-serializable"],
-    make,
+    main: |settings, _, rng| main_phase(Groups, KEYS, settings, rng),
+    finale: |_| final_calls(read_groups),
     checkers: |_| vec![Box::new(Linearizable::new(MultiRegister))],
 };
 
@@ -32,11 +33,6 @@ const VALUES: u64 = 5;
 
 /// Each key stands for a group.
 const KEYS: KeyUse = KeyUse { calls: 64, unknowns: 5, ..KeyUse::DEFAULT };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Groups, Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, final_calls(read_groups))
-}
 
 fn register(group: Key, index: u64) -> Key {
     Key(group.0 * GROUP + index)
@@ -78,10 +74,7 @@ impl MainCalls for Groups {
     }
 
     fn drawn_keys(&self, call: &Call) -> Vec<Key> {
-        match MultiRegister.key(call) {
-            Some(group) => vec![group],
-            None => Vec::new(),
-        }
+        MultiRegister.key(call).into_iter().collect()
     }
 }
 
@@ -175,7 +168,7 @@ impl Object for MultiRegister {
 mod tests {
     use super::*;
     use checkers::{Budget, Checker, Verdict};
-    use history::{Event, History, NodeId, Time, UnknownReason};
+    use history::{Event, History, NodeId, Rng, Time, UnknownReason};
 
     fn checked(txns: &[(Vec<Mop>, Option<Vec<MopResult>>)]) -> Verdict {
         let mut history = History::new();
@@ -215,8 +208,8 @@ mod tests {
 
     #[test]
     fn a_group_is_replaced_after_its_own_timeouts() {
-        let (mut main, _) =
-            make(&Settings { keys: Some(1), ..Settings::default() }, "linearizable", Rng::new(1));
+        let settings = crate::Settings { keys: Some(1), ..Default::default() };
+        let mut main = (INFO.main)(&settings, "linearizable", &Rng::new(1));
         let mut writes = std::collections::BTreeMap::new();
         for process in (0..200).map(ProcessId) {
             let context =

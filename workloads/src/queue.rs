@@ -3,14 +3,14 @@
 //! The final phase dequeues the rest of each queue, one element at a time. A single call that drains a queue
 //! could have an unknown outcome and leave all of its elements in doubt; a dequeue affects only one.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::main_phase;
-use crate::mix::{Mix, WeightedCall};
-use crate::{Context, Edge, Generator, GeneratorStep, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
+use crate::{Context, Edge, Generator, GeneratorStep};
 use checkers::{Checker, TotalQueue, checker_of};
-use history::{Call, CallKind, Event, Key, Outcome, ProcessId, Reply, Rng};
+use history::{Call, CallKind, Event, Key, Outcome, ProcessId, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -20,7 +20,13 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::EmptyQueue],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "unordered", "at-least-once"],
-    make,
+    main: |settings, level, rng| {
+        // The weaker levels only count elements. They do without new queues, which a system may be unable to
+        // create during a fault.
+        let keys = if level == "linearizable" { KEYS } else { KeyUse { unknowns: u32::MAX, ..KEYS } };
+        main_phase(Mix(&MIX), keys, settings, rng)
+    },
+    finale: |_| Box::new(DrainAll::default()),
     checkers,
 };
 
@@ -39,16 +45,10 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
 const KEYS: KeyUse = KeyUse { calls: 64, unknowns: 1, ..KeyUse::DEFAULT };
 
 /// Five enqueues for every four dequeues, so that queues are rarely empty.
-const MIX: [WeightedCall; 2] =
-    [(5, |key, inputs| Call::Enqueue { key, value: inputs.value() }), (4, |key, _| Call::Dequeue { key })];
-
-fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
-    // The weaker levels only count elements. They do without new queues, which a system may be unable to
-    // create during a fault.
-    let keys = if level == "linearizable" { KEYS } else { KeyUse { unknowns: u32::MAX, ..KEYS } };
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(keys)), settings, &rng);
-    (main, Box::new(DrainAll::default()))
-}
+const MIX: [WeightedCall; 2] = [
+    weighted(5, |key, inputs| Call::Enqueue { key, value: inputs.value() }),
+    weighted(4, |key, _| Call::Dequeue { key }),
+];
 
 /// Dequeues all elements of every queue. No queue waits for another, which may never answer.
 #[derive(Default)]
@@ -128,14 +128,15 @@ impl Generator for DrainAll {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Settings;
     use checkers::Verdict::{self, Invalid, Valid};
-    use history::{NodeId, Time, UnknownReason, Value};
+    use history::{NodeId, Rng, Time, UnknownReason, Value};
 
     #[test]
     fn an_unknown_outcome_replaces_a_queue_only_if_the_order_is_checked() {
         let queues = |level| {
             let settings = Settings { keys: Some(1), rate: None, ..Settings::default() };
-            let (mut main, _) = make(&settings, level, Rng::new(1));
+            let mut main = (INFO.main)(&settings, level, &Rng::new(1));
 
             let mut keys = BTreeSet::new();
             for process in (0..10).map(ProcessId) {

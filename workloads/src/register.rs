@@ -1,11 +1,11 @@
 //! Registers: reads, writes and compare-and-sets of independent keys. Every value is written at most once in
 //! a run, except that some compare-and-sets write the value that they expect, which is the same as a read.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Edge, Settings};
 use checkers::{Checker, Sessions, checker_of};
 use history::{Call, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Rng, Value};
 use std::collections::BTreeMap;
@@ -17,7 +17,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::UnwrittenCas, Edge::EqualCas],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "sequential", "sessions"],
-    make,
+    main: |settings, _, rng| main_phase(Registers::default(), KeyUse::DEFAULT, settings, rng),
+    finale: |_| read_each(|key| Call::Read { key }),
     checkers,
 };
 
@@ -28,12 +29,6 @@ pub(crate) fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
         "sessions" => Box::new(Sessions::default()),
         _ => checker_of("register"),
     }]
-}
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let keys = Keys::new(settings.key_use(KeyUse::DEFAULT));
-    let main = main_phase(Registers::default(), keys, settings, &rng);
-    (main, read_each(|key| Call::Read { key }))
 }
 
 /// The probable values of each register.

@@ -1,13 +1,12 @@
 //! Transactions that read and write registers. Every value is written once.
 
+use crate::Edge;
 use crate::append::KEYS;
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
-use crate::keys::Keys;
 use crate::main_phase::main_phase;
 use crate::txns::{Transactions, isolation, levels, read_in_batches};
-use crate::{Edge, Settings};
-use history::{CallKind, Mop, Rng};
+use history::CallKind;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "rw",
@@ -16,12 +15,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::RepeatedKey, Edge::EmptyTransaction],
     options: SupportedSettings::KeysAndLengths,
     levels,
-    make,
+    main: |settings, _, rng| main_phase(Transactions::writes(settings), KEYS, settings, rng),
+    finale: |_| final_calls(read_in_batches),
     checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let calls = Transactions::new(|key, value| Mop::Write { key, value }, settings);
-    let main = main_phase(calls, Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, final_calls(read_in_batches))
-}

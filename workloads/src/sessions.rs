@@ -1,12 +1,12 @@
 //! Session guarantees: clients read what they have just written or read.
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Edge, Settings};
 use checkers::Sessions;
-use history::{Call, CallKind, Key, ProcessId, Rng};
+use history::{Call, CallKind, Key, ProcessId};
 use std::collections::BTreeMap;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -16,16 +16,12 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(SessionCalls::default(), KEYS, settings, rng),
+    finale: |_| read_each(|key| Call::Read { key }),
     checkers: |_| vec![Box::new(Sessions { real_time: false })],
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(SessionCalls::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_each(|key| Call::Read { key }))
-}
 
 #[derive(Default)]
 struct SessionCalls {

@@ -1,13 +1,13 @@
 //! Sets that are read at the end: do they contain every acknowledged element?
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, main_phase};
-use crate::mix::{Mix, WeightedCall};
-use crate::{Edge, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
 use checkers::{BoundedLoss, FinalSet};
-use history::{Call, CallKind, Key, Rng};
+use history::{Call, CallKind, Key};
 use std::time::Duration;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -17,7 +17,11 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::RepeatedElement],
     options: SupportedSettings::Keys,
     levels: || [SINGLE_LEVEL].into_iter().chain(LOSSES.map(|(level, _)| level)).collect(),
-    make,
+    main: |settings, level, rng| {
+        let mix = if LOSSES.iter().any(|(name, _)| *name == level) { Mix(&WITH_READS) } else { Mix(&MIX) };
+        main_phase(mix, KEYS, settings, rng)
+    },
+    finale: |_| read_until_agreed(|key| Call::Elements { key }),
     checkers: |level| match LOSSES.iter().find(|(name, _)| *name == level) {
         Some((_, seconds)) => vec![Box::new(BoundedLoss(Duration::from_secs(*seconds)))],
         None => vec![Box::new(FinalSet)],
@@ -29,11 +33,11 @@ const LOSSES: [(&str, u64); 4] = [("loses-1s", 1), ("loses-3s", 3), ("loses-10s"
 
 const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
-const MIX: [WeightedCall; 1] = [(1, add)];
+const MIX: [WeightedCall; 1] = [weighted(1, add)];
 
 /// Reads show which faults an element has survived. Only those of a single node do, because a replica may
 /// lag.
-const WITH_READS: [WeightedCall; 2] = [(1, add), (1, read_or_add)];
+const WITH_READS: [WeightedCall; 2] = [weighted(1, add), weighted(1, read_or_add)];
 
 fn add(key: Key, inputs: &mut CallInputs<'_>) -> Call {
     Call::Add { key, value: inputs.element() }
@@ -41,10 +45,4 @@ fn add(key: Key, inputs: &mut CallInputs<'_>) -> Call {
 
 fn read_or_add(key: Key, inputs: &mut CallInputs<'_>) -> Call {
     if inputs.context.nodes.len() == 1 { Call::Elements { key } } else { add(key, inputs) }
-}
-
-fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
-    let mix = if LOSSES.iter().any(|(name, _)| *name == level) { Mix(&WITH_READS) } else { Mix(&MIX) };
-    let main = main_phase(mix, Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_until_agreed(|key| Call::Elements { key }))
 }

@@ -1,13 +1,13 @@
 //! Sets that are read all the time: when does an added element appear, and does it stay?
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::main_phase;
-use crate::mix::{Mix, WeightedCall};
-use crate::{Edge, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
 use checkers::{Checker, Converged, SetFull};
-use history::{Call, CallKind, Rng};
+use history::{Call, CallKind};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "set-full",
@@ -16,7 +16,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::RepeatedElement],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "eventual"],
-    make,
+    main: |settings, _, rng| main_phase(Mix(&MIX), KEYS, settings, rng),
+    finale: |_| read_until_agreed(|key| Call::Elements { key }),
     checkers,
 };
 
@@ -33,10 +34,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// As many additions as reads.
-const MIX: [WeightedCall; 2] =
-    [(1, |key, inputs| Call::Add { key, value: inputs.element() }), (1, |key, _| Call::Elements { key })];
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_until_agreed(|key| Call::Elements { key }))
-}
+const MIX: [WeightedCall; 2] = [
+    weighted(1, |key, inputs| Call::Add { key, value: inputs.element() }),
+    weighted(1, |key, _| Call::Elements { key }),
+];

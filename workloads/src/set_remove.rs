@@ -1,14 +1,14 @@
 //! Sets with few elements that are added and removed repeatedly: does a removal remove earlier additions
 //! only?
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, main_phase};
-use crate::mix::{Mix, WeightedCall};
-use crate::{Edge, Settings};
+use crate::mix::{Mix, WeightedCall, weighted};
 use checkers::{Checker, Converged, checker_of};
-use history::{Call, CallKind, Rng, Value};
+use history::{Call, CallKind, Value};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "set-remove",
@@ -17,7 +17,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::RepeatedElement, Edge::MissingElement],
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable", "eventual"],
-    make,
+    main: |settings, _, rng| main_phase(Mix(&MIX), KEYS, settings, rng),
+    finale: |_| read_until_agreed(|key| Call::Elements { key }),
     checkers,
 };
 
@@ -29,9 +30,9 @@ const ELEMENTS: u64 = 6;
 
 /// Two additions and two reads for each removal.
 const MIX: [WeightedCall; 3] = [
-    (2, |key, inputs| Call::Add { key, value: element(inputs) }),
-    (1, |key, inputs| Call::Remove { key, value: element(inputs) }),
-    (2, |key, _| Call::Elements { key }),
+    weighted(2, |key, inputs| Call::Add { key, value: element(inputs) }),
+    weighted(1, |key, inputs| Call::Remove { key, value: element(inputs) }),
+    weighted(2, |key, _| Call::Elements { key }),
 ];
 
 fn element(inputs: &mut CallInputs<'_>) -> Value {
@@ -43,9 +44,4 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
         "eventual" => Box::new(Converged::default()),
         _ => checker_of("exact-set"),
     }]
-}
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, read_until_agreed(|key| Call::Elements { key }))
 }

@@ -6,8 +6,8 @@ use checkers::Isolation;
 use history::{Call, Key, Mop, ProcessId, Value};
 
 /// Transactions in which half of the micro-operations are reads. One in a hundred is empty.
-/// Each workload defines how the other micro-operations change a key.
 pub(crate) struct Transactions {
+    /// Creates a micro-operation that is no read.
     change: fn(Key, Value) -> Mop,
     /// The bounds of the number of micro-operations.
     min_length: u32,
@@ -15,9 +15,18 @@ pub(crate) struct Transactions {
 }
 
 impl Transactions {
-    /// Creates the generator of these transactions. `change` returns the micro-operation that changes a key.
+    /// Creates transactions that append to lists.
+    pub(crate) fn appends(settings: &Settings) -> Transactions {
+        Transactions::new(|key, value| Mop::Append { key, value }, settings)
+    }
+
+    /// Creates transactions that write registers.
+    pub(crate) fn writes(settings: &Settings) -> Transactions {
+        Transactions::new(|key, value| Mop::Write { key, value }, settings)
+    }
+
     /// Transactions have one to four micro-operations, unless the settings say otherwise.
-    pub(crate) fn new(change: fn(Key, Value) -> Mop, settings: &Settings) -> Transactions {
+    fn new(change: fn(Key, Value) -> Mop, settings: &Settings) -> Transactions {
         let (least, most) = settings.txn_length.unwrap_or((1, 4));
         Transactions { change, min_length: least.max(1), max_length: most.max(least).max(1) }
     }

@@ -1,12 +1,12 @@
 //! Watches of registers: each returns the changes since the last one that the client has received.
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::{Context, Edge, Generator, GeneratorStep, Settings};
+use crate::{Context, Edge, Generator, GeneratorStep};
 use checkers::Watch;
-use history::{Call, CallKind, Event, FailReason, Key, Outcome, ProcessId, Rng};
+use history::{Call, CallKind, Event, FailReason, Key, Outcome, ProcessId};
 use std::collections::BTreeMap;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -16,16 +16,12 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(Watchers::default(), KEYS, settings, rng),
+    finale: |_| Box::new(FinalReads::default()),
     checkers: |_| vec![Box::new(Watch)],
 };
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Watchers::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, Box::new(FinalReads::default()))
-}
 
 /// The last revision of each register that any client observed.
 #[derive(Default)]

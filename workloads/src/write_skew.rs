@@ -4,13 +4,13 @@
 //! different one. One of them must observe the other's write (G2-item: Adya, *Weak Consistency*, 1999, §4.2).
 //! Snapshot isolation allows that neither does.
 
-use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
+use crate::Edge;
+use crate::catalog::{SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::{isolation, levels, read_in_batches};
-use crate::{Edge, Settings};
-use history::{Call, CallKind, Key, Mop, ProcessId, Rng};
+use history::{Call, CallKind, Key, Mop, ProcessId};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "write-skew",
@@ -19,14 +19,10 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[Edge::UnwrittenKey, Edge::RepeatedKey],
     options: SupportedSettings::None,
     levels,
-    make,
+    main: |settings, _, rng| main_phase(Pairs::default(), KeyUse::DEFAULT, settings, rng),
+    finale: |_| final_calls(read_in_batches),
     checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Pairs::default(), Keys::new(KeyUse::DEFAULT), settings, &rng);
-    (main, final_calls(read_in_batches))
-}
 
 #[derive(Default)]
 struct Pairs {

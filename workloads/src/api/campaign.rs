@@ -5,8 +5,7 @@
 //! 2. If a database is configured, each write is repeated while its writes to the database fail one by one.
 //! 3. For the rest of the run, *pairs* are raced: first each write against itself and against the other
 //!    writes of its object, then also against the writes whose footprints overlap with its own. A first twin
-//!    finds two concrete requests, which subjects then get
-//!    concurrently. Further surveys are mixed in.
+//!    finds two concrete requests, which subjects then get concurrently. Further surveys are mixed in.
 //!
 //! Redis executes one command at a time, so there the run only fills spaces and compares them at rest.
 //! Throughout this file, a write is identified by its index in `Templates::writes`.
@@ -18,7 +17,7 @@ use super::session::{ACCEPTED, Session, Trial};
 use super::templates::Templates;
 use super::{ApiWorkload, objects, openapi, redis_commands};
 use checkers::own_model::values::ETAG;
-use checkers::own_model::{Answer, Outline, Progress, Role, Step};
+use checkers::own_model::{Answer, Outline, Progress, Role, Step, Wait};
 use history::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -378,7 +377,7 @@ impl Campaign<'_> {
         let writes = self.templates.writes.iter().zip(&self.knowledge);
         let without_id = writes.filter(|(_, known)| known.tries == 0 && known.without_id > 0);
         let without_id = without_id.map(|(write, _)| write.name.clone()).collect();
-        let was_held_back = self.session.held > time_limit / 5;
+        let was_held_back = self.session.rate_limited > time_limit / 5;
         Progress { pairs: pairs.len(), tried, seconds_for_all: time.as_secs(), without_id, was_held_back }
     }
 
@@ -599,17 +598,16 @@ impl Campaign<'_> {
     /// Replaces the reads of an episode, and returns the new ones.
     fn choose_reads(&mut self, episode: &mut Episode, is_wanted: impl Fn(&Operation) -> bool) -> Vec<Drawn> {
         let mut by_text = BTreeMap::new();
-        for operation in &self.templates.reads {
-            if !is_wanted(operation) {
-                continue;
-            }
+        for operation in self.templates.reads.iter().filter(|operation| is_wanted(operation)) {
             for drawn in self.drawer.variants(operation, &episode.scene) {
-                let step = Step { id: 0, operation: operation.name.clone(), text: drawn.text.clone() };
-                by_text.insert(drawn.text.clone(), (step, drawn));
+                by_text.insert(drawn.text.clone(), drawn);
             }
         }
-        let (steps, requests): (Vec<Step>, Vec<Drawn>) = by_text.into_values().unzip();
-        episode.trial.reads = steps;
+        let requests: Vec<Drawn> = by_text.into_values().collect();
+        episode.trial.reads = requests
+            .iter()
+            .map(|drawn| Step { id: 0, operation: drawn.operation.clone(), text: drawn.text.clone() })
+            .collect();
         requests
     }
 
@@ -815,7 +813,7 @@ impl Campaign<'_> {
         if let Some(twin) = self.session.prepare(&alone).await {
             self.session.read(&twin, &alone).await;
         }
-        self.session.race(&Arc::new(alone), 0, Duration::ZERO, true).await;
+        self.session.race(&Arc::new(alone), 0, Duration::ZERO, Wait::Settled).await;
     }
 
     /// Returns the reads and the fields that a write changes.
@@ -1053,7 +1051,7 @@ impl Campaign<'_> {
         self.read(&mut episode, |read| is_thorough || is_split || changed.contains(&read.name)).await;
         if !episode.is_broken && !episode.trial.reads.is_empty() {
             let trial = Arc::new(episode.trial);
-            self.session.race(&trial, 0, Duration::ZERO, true).await;
+            self.session.race(&trial, 0, Duration::ZERO, Wait::Settled).await;
 
             // Equal requests reach their critical steps together. Of different ones, either may need a head
             // start. The slower one gets it first, since it leaves the other more room.
@@ -1066,7 +1064,7 @@ impl Campaign<'_> {
             for (turn, longest) in (slower + round as usize..).zip(head_starts) {
                 let leader = turn % 2;
                 let gap = durations[leader].mul_f64(longest * self.drawer.rng.fraction());
-                self.session.race(&trial, leader, gap, false).await;
+                self.session.race(&trial, leader, gap, Wait::None).await;
             }
         }
         true

@@ -7,7 +7,7 @@
 use super::session::{Session, Trial};
 use super::{ApiWorkload, campaign};
 use crate::ScheduledCall;
-use checkers::own_model::{Outline, Request, Role};
+use checkers::own_model::{Outline, Request, Role, Wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,8 +90,8 @@ pub async fn run(
             session.interrupt(trial, 1.0).await;
         } else if !trial.pair.is_empty() {
             let gap = Duration::from_millis(GAPS[round % GAPS.len()]);
-            let is_thorough = round % 3 == 2;
-            session.race(trial, round, gap, is_thorough).await;
+            let wait = if round % 3 == 2 { Wait::Settled } else { Wait::None };
+            session.race(trial, round, gap, wait).await;
         } else if round * trials.len() < AT_REST
             && let Some(space) = session.prepare(trial).await
         {

@@ -73,7 +73,7 @@ pub struct Session {
     pub conditions: Conditions,
     pub evidence: Evidence,
     /// How long servers have asked to wait, in all.
-    pub held: Duration,
+    pub rate_limited: Duration,
     /// The requests of the login, which are repeated in each new epoch.
     pub login: Vec<Step>,
     /// The number of the user's requests that create a space.
@@ -101,7 +101,7 @@ pub struct Session {
     probe: Option<Sent>,
     clock: CalmClock,
     /// The time on `clock` of the last write or settled look of each space.
-    touched: BTreeMap<String, Duration>,
+    last_activity: BTreeMap<String, Duration>,
     /// The time on `clock` at which the last fault has ended.
     repaired: Duration,
 }
@@ -157,7 +157,7 @@ impl Session {
             clients,
             conditions,
             evidence: Evidence::default(),
-            held: Duration::ZERO,
+            rate_limited: Duration::ZERO,
             login: Vec::new(),
             setup_steps: 0,
             logged_out: BTreeSet::new(),
@@ -174,7 +174,7 @@ impl Session {
             last_answer: None,
             probe: None,
             clock: CalmClock::default(),
-            touched: BTreeMap::new(),
+            last_activity: BTreeMap::new(),
             repaired: Duration::ZERO,
         }
     }
@@ -223,9 +223,9 @@ impl Session {
 
     /// Returns the node for the request with this index in a pair. The second request goes to the second
     /// node, which may be another replica of an application.
-    fn node(&self, place: usize) -> NodeId {
+    fn node(&self, index_in_pair: usize) -> NodeId {
         let nodes = &self.clients.state().nodes;
-        nodes[place % nodes.len()]
+        nodes[index_in_pair % nodes.len()]
     }
 
     /// Feeds the events since the last call into the evidence and the clock.
@@ -240,7 +240,7 @@ impl Session {
                 Event::Complete { outcome, .. } => {
                     self.last_answer = Answer::of_any_status(&outcome);
                     if let Some(time) = self.last_answer.as_ref().and_then(Answer::retry_after) {
-                        self.held += time;
+                        self.rate_limited += time;
                         self.clients.hold(time);
                     }
                 }
@@ -302,7 +302,7 @@ impl Session {
             self.follow_events();
         }
         if !matches!(request.role, Role::Read { wait: Wait::None, .. }) {
-            self.touched.insert(request.space, self.clock.time);
+            self.last_activity.insert(request.space, self.clock.time);
         }
         if answer.is_none() {
             self.pause().await;
@@ -352,19 +352,19 @@ impl Session {
         format!("{operation} has failed: {excerpt}")
     }
 
-    /// Makes a write in a space. `place` is its index in the pair of a twin, or `None` for a setup write.
+    /// Makes a write in a space. `index_in_pair` is `None` for a write of the setup, and else for a twin.
     /// `is_drawn` says that the step is newly generated, and no repetition.
     pub async fn write(
         &mut self,
         space: &str,
         trial: u32,
         step: &Step,
-        place: Option<usize>,
+        index_in_pair: Option<usize>,
         is_drawn: bool,
     ) -> Option<Answer> {
-        let role = if place.is_some() { Role::Twin } else { Role::Setup };
+        let role = if index_in_pair.is_some() { Role::Twin } else { Role::Setup };
         let request = self.request(space, trial, step, role);
-        self.send(self.node(place.unwrap_or(0)), Request { is_drawn, ..request }).await
+        self.send(self.node(index_in_pair.unwrap_or(0)), Request { is_drawn, ..request }).await
     }
 
     /// Reads a space at once. Returns the answers; `None` if a read has none.
@@ -437,21 +437,21 @@ impl Session {
     }
 
     /// Sends the pair of a trial to a new subject: the request with the index `first` (modulo the length
-    /// of the pair), and the other one `gap` later. With `is_thorough`, the first look at the subject waits
-    /// for its background work.
-    pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, is_thorough: bool) {
+    /// of the pair), and the other one `gap` later. `wait` precedes the first look at the subject, unless the
+    /// status 202 announces background work.
+    pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, wait: Wait) {
         let Some(space) = self.prepare(trial).await else { return };
         let mut calls = Vec::new();
-        for (place, step) in trial.pair.iter().enumerate() {
+        for (index_in_pair, step) in trial.pair.iter().enumerate() {
             let request = self.request(&space, trial.number, step, Role::Subject);
-            calls.push((self.node(place), request.call()));
+            calls.push((self.node(index_in_pair), request.call()));
         }
         calls.rotate_left(first % trial.pair.len());
         self.clients.call(calls, gap).await;
         self.follow_events();
         let mut pair = self.evidence.spaces.get(&space).into_iter().flat_map(|space| &space.pair);
-        let is_thorough = is_thorough || pair.any(|write| write.answer.status == ACCEPTED);
-        self.add_subject(trial, space, if is_thorough { Wait::Settled } else { Wait::None });
+        let has_background_work = pair.any(|write| write.answer.status == ACCEPTED);
+        self.add_subject(trial, space, if has_background_work { Wait::Settled } else { wait });
     }
 
     /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each
@@ -489,7 +489,7 @@ impl Session {
 
     /// Schedules the assessment of a subject. It begins with a look after this wait.
     fn add_subject(&mut self, trial: &Arc<Trial>, space: String, wait: Wait) {
-        self.touched.insert(space.clone(), self.clock.time);
+        self.last_activity.insert(space.clone(), self.clock.time);
         let needs = vec![Need::Look { space: space.clone(), node: self.node(0), wait }];
         self.tasks.push_back(Task { trial: Arc::clone(trial), space, needs, epoch: self.evidence.epoch });
     }
@@ -534,8 +534,8 @@ impl Session {
             Wait::Again => self.conditions.settle / 2,
             Wait::Long => self.conditions.settle * 4,
         };
-        let touched = self.touched.get(space).copied().unwrap_or_default();
-        self.clock.time >= touched.max(self.repaired) + pause
+        let last_activity = self.last_activity.get(space).copied().unwrap_or_default();
+        self.clock.time >= last_activity.max(self.repaired) + pause
     }
 
     /// Makes the look or the twin that a task needs. Returns `None` if that was cut short.
@@ -545,12 +545,13 @@ impl Session {
                 self.look_logged_in(task, *node, *wait).await
             }
             Need::Look { space, node, wait } => self.look(space, &task.trial, *node, *wait).await,
-            Need::Twin(places) => {
+            Need::Twin(order) => {
                 let space = self.prepare(&task.trial).await?;
-                for place in places {
-                    let step = self.evidence.spaces[&task.space].pair[*place].step.clone();
-                    let place = task.trial.pair.iter().position(|original| original.id == step.id);
-                    self.write(&space, task.trial.number, &step, place, false).await?;
+                // `order` has indexes into the pair as the subject got it, which `race` may have rotated.
+                for index in order {
+                    let step = self.evidence.spaces[&task.space].pair[*index].step.clone();
+                    let index_in_pair = task.trial.pair.iter().position(|original| original.id == step.id);
+                    self.write(&space, task.trial.number, &step, index_in_pair, false).await?;
                 }
                 self.read(&space, &task.trial).await
             }

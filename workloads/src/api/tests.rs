@@ -24,13 +24,7 @@ fn after(request: &Request, balance: i64) -> Option<i64> {
     match request.sent.line.rsplit('/').next() {
         Some("deposit") => Some(balance + 3),
         Some("double") => Some(2 * balance),
-        Some("withdraw") => {
-            if balance >= 2 {
-                Some(balance - 2)
-            } else {
-                None
-            }
-        }
+        Some("withdraw") => (balance >= 2).then_some(balance - 2),
         _ => Some(balance),
     }
 }

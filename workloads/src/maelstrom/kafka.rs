@@ -3,12 +3,11 @@
 
 use super::rules::Unseen;
 use super::settle::{EachWorker, SETTLING, Script};
-use crate::Settings;
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
-use crate::keys::{KeyDistribution, KeyUse, Keys};
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::keys::{KeyDistribution, KeyUse};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use checkers::Log;
-use history::{Call, CallKind, Key, Mop, MopResult, Outcome, ProcessId, Reply, Rng};
+use history::{Call, CallKind, Key, Mop, MopResult, Outcome, ProcessId, Reply};
 use std::collections::BTreeSet;
 
 pub const INFO: WorkloadInfo = WorkloadInfo {
@@ -18,17 +17,13 @@ pub const INFO: WorkloadInfo = WorkloadInfo {
     edges: &[],
     options: SupportedSettings::Keys,
     levels: || vec![SINGLE_LEVEL],
-    make,
+    main: |settings, _, rng| main_phase(Consumers::default(), KEYS, settings, rng),
+    finale: |_| Box::new(EachWorker::new(SETTLING, ReadAll::default())),
     checkers: |_| vec![Box::new(Log), Box::new(Unseen)],
 };
 
 const KEYS: KeyUse =
     KeyUse { count: Some(10), distribution: KeyDistribution::Exponential, calls: 32, unknowns: u32::MAX };
-
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Consumers::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
-    (main, Box::new(EachWorker::new(SETTLING, ReadAll::default())))
-}
 
 fn poll() -> Call {
     Call::Txn { mops: vec![Mop::Poll] }

@@ -5,16 +5,15 @@ mod kafka;
 mod rules;
 mod settle;
 
-use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
-use crate::final_phase::{final_calls, read_each};
-use crate::keys::{KeyDistribution, KeyUse, Keys};
+use crate::catalog::{SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
-use crate::mix::{Mix, WeightedCall};
+use crate::mix::{Mix, WeightedCall, weighted};
 use crate::register::Registers;
-use crate::txns::{Transactions, read_in_batches};
-use crate::{Settings, append, register, rw};
+use crate::txns::Transactions;
+use crate::{Generator, append, register, rw};
 use checkers::{Checker, Converged};
-use history::{Call, CallKind, Key, Mop, Outcome, ProcessId, Rng, Value};
+use history::{Call, CallKind, Key, Outcome, ProcessId, Value};
 use serde_json::json;
 use settle::{EachWorker, SETTLING};
 use std::time::Duration;
@@ -24,26 +23,30 @@ pub const PREFIX: &str = "maelstrom-";
 
 /// The workloads. The first is the default.
 pub static WORKLOADS: &[WorkloadInfo] = &[
-    WorkloadInfo { name: "maelstrom-lin-kv", edges: &[], make: lin_kv, ..register::INFO },
+    WorkloadInfo {
+        name: "maelstrom-lin-kv",
+        edges: &[],
+        main: |settings, _, rng| main_phase(KeyValue::default(), KeyUse::DEFAULT, settings, rng),
+        ..register::INFO
+    },
     WorkloadInfo {
         name: "maelstrom-txn-list-append",
         edges: &[],
-        make: |settings, _, rng| txns(|key, value| Mop::Append { key, value }, settings, &rng),
+        main: |settings, _, rng| main_phase(Transactions::appends(settings), TXN_KEYS, settings, rng),
         ..append::INFO
     },
     WorkloadInfo {
         name: "maelstrom-txn-rw-register",
         edges: &[],
-        make: |settings, _, rng| txns(|key, value| Mop::Write { key, value }, settings, &rng),
+        main: |settings, _, rng| main_phase(Transactions::writes(settings), TXN_KEYS, settings, rng),
         ..rw::INFO
     },
     WorkloadInfo {
         name: "maelstrom-echo",
         about: "texts that a node must send back",
         calls: &[],
-        make: |settings, _, rng| {
-            single(&[(1, |_, inputs| echo(inputs.value()))], Duration::ZERO, echo(Value(0)), settings, &rng)
-        },
+        main: |settings, _, rng| main_phase(Mix(&[ECHO]), ONE_KEY, settings, rng),
+        finale: |_| on_each_worker(Duration::ZERO, echo(Value(0))),
         checkers: |_| vec![Box::new(rules::Echo)],
         ..SET
     },
@@ -51,9 +54,8 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         name: "maelstrom-unique-ids",
         about: "requests for ids of any form",
         calls: &[],
-        make: |settings, _, rng| {
-            single(&[(1, |_, _| generate())], Duration::ZERO, generate(), settings, &rng)
-        },
+        main: |settings, _, rng| main_phase(Mix(&[GENERATE]), ONE_KEY, settings, rng),
+        finale: |_| on_each_worker(Duration::ZERO, generate()),
         checkers: |_| vec![Box::new(rules::DistinctIds)],
         ..SET
     },
@@ -62,11 +64,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "maelstrom-g-counter",
         about: "a counter that only grows",
-        make: |settings, _, rng| {
-            const INCREMENT: WeightedCall =
-                (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(5) as i64 });
-            single(&[COUNT, INCREMENT], SETTLING, LAST_COUNT, settings, &rng)
-        },
+        main: |settings, _, rng| main_phase(Mix(&[COUNT, INCREMENT]), ONE_KEY, settings, rng),
         ..COUNTER
     },
     COUNTER,
@@ -75,8 +73,18 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
 
 /// The one set or counter of a cluster.
 const ONLY: Key = Key(0);
-const COUNT: WeightedCall = (1, |key, _| Call::Count { key });
-const LAST_COUNT: Call = Call::Count { key: ONLY };
+const ONE_KEY: KeyUse = KeyUse { count: Some(1), calls: u32::MAX, unknowns: u32::MAX, ..KeyUse::DEFAULT };
+const TXN_KEYS: KeyUse = KeyUse { calls: 32, ..append::KEYS };
+
+const ECHO: WeightedCall = weighted(1, |_, inputs| echo(inputs.value()));
+const GENERATE: WeightedCall = weighted(1, |_, _| generate());
+const ADD: WeightedCall = weighted(1, |key, inputs| Call::Add { key, value: inputs.value() });
+const ELEMENTS: WeightedCall = weighted(1, |key, _| Call::Elements { key });
+const COUNT: WeightedCall = weighted(1, |key, _| Call::Count { key });
+const INCREMENT: WeightedCall =
+    weighted(1, |key, inputs| Call::Increment { key, by: inputs.rng.below(5) as i64 });
+const CHANGE: WeightedCall =
+    weighted(1, |key, inputs| Call::Increment { key, by: inputs.rng.below(10) as i64 - 5 });
 
 const SET: WorkloadInfo = WorkloadInfo {
     name: "maelstrom-g-set",
@@ -85,13 +93,8 @@ const SET: WorkloadInfo = WorkloadInfo {
     edges: &[],
     options: SupportedSettings::None,
     levels: || vec![SINGLE_LEVEL],
-    make: |settings, _, rng| {
-        const MIX: [WeightedCall; 2] = [
-            (1, |key, inputs| Call::Add { key, value: inputs.value() }),
-            (1, |key, _| Call::Elements { key }),
-        ];
-        single(&MIX, SETTLING, Call::Elements { key: ONLY }, settings, &rng)
-    },
+    main: |settings, _, rng| main_phase(Mix(&[ADD, ELEMENTS]), ONE_KEY, settings, rng),
+    finale: |_| on_each_worker(SETTLING, Call::Elements { key: ONLY }),
     checkers: |_| vec![converged(), Box::new(rules::SettledSet)],
 };
 
@@ -99,11 +102,8 @@ const COUNTER: WorkloadInfo = WorkloadInfo {
     name: "maelstrom-pn-counter",
     about: "a counter that grows and shrinks",
     calls: &[CallKind::Increment, CallKind::Count],
-    make: |settings, _, rng| {
-        const CHANGE: WeightedCall =
-            (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(10) as i64 - 5 });
-        single(&[COUNT, CHANGE], SETTLING, LAST_COUNT, settings, &rng)
-    },
+    main: |settings, _, rng| main_phase(Mix(&[COUNT, CHANGE]), ONE_KEY, settings, rng),
+    finale: |_| on_each_worker(SETTLING, Call::Count { key: ONLY }),
     checkers: |_| vec![converged()],
     ..SET
 };
@@ -139,35 +139,9 @@ fn generate() -> Call {
     Call::own("generate", &json!({}))
 }
 
-/// Returns the generators of a workload with a single object. The main phase draws its calls from `mix`. In
-/// the final phase, each worker makes the call `last` after `pause`.
-fn single(
-    mix: &'static [WeightedCall],
-    pause: Duration,
-    last: Call,
-    settings: &Settings,
-    rng: &Rng,
-) -> Generators {
-    let keys = KeyUse {
-        count: Some(1),
-        distribution: KeyDistribution::Uniform,
-        calls: u32::MAX,
-        unknowns: u32::MAX,
-    };
-    (
-        main_phase(Mix(mix), Keys::new(keys), settings, rng),
-        Box::new(EachWorker::new(pause, settle::Once(last))),
-    )
-}
-
-fn txns(change: fn(Key, Value) -> Mop, settings: &Settings, rng: &Rng) -> Generators {
-    let keys = Keys::new(settings.key_use(KeyUse { calls: 32, ..append::KEYS }));
-    (main_phase(Transactions::new(change, settings), keys, settings, rng), final_calls(read_in_batches))
-}
-
-fn lin_kv(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let keys = Keys::new(settings.key_use(KeyUse::DEFAULT));
-    (main_phase(KeyValue::default(), keys, settings, &rng), read_each(|key| Call::Read { key }))
+/// Returns a final phase in which each worker makes this call after `pause`.
+fn on_each_worker(pause: Duration, call: Call) -> Box<dyn Generator> {
+    Box::new(EachWorker::new(pause, settle::Once(call)))
 }
 
 /// The calls of `register`. The protocol has no compare-and-set that expects an absent key, so such a call is

@@ -7,9 +7,8 @@
 use super::argument::Argument;
 use super::recovery::Recovery;
 use super::{Operation, OwnWorkload};
-use crate::catalog::Generators;
 use crate::combinators::{UntilOk, until_ok};
-use crate::keys::{KeyUse, Keys};
+use crate::keys::KeyUse;
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Context, Generator, GeneratorStep, Settings};
 use history::{Call, Event, Outcome, ProcessId, Rng};
@@ -24,25 +23,24 @@ const RECENT: usize = 64;
 const FINAL_OFFSET: i64 = 1_000_000_000;
 
 /// Returns the generators of the main and of the final phase.
-pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> Generators {
-    let usual = KeyUse {
+pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> [Box<dyn Generator>; 2] {
+    let keys = KeyUse {
         count: workload.keys,
         calls: workload.ops_per_key.unwrap_or(KeyUse::DEFAULT.calls),
         ..KeyUse::DEFAULT
     };
-    let key_use = settings.key_use(usual);
-    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), Keys::new(key_use), settings, rng);
+    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), keys, settings, rng);
 
     let slow = Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
     let final_operations: Box<dyn Generator> = if workload.finale.is_empty() {
         let calls = OwnCalls::new(workload.operations.clone(), FINAL_OFFSET);
-        let calls = main_phase(calls, Keys::new(key_use), &slow, &rng.split("final"));
+        let calls = main_phase(calls, keys, &slow, &rng.split("final"));
         Box::new(UntilOneSucceeds { calls, has_begun: false, has_succeeded: false })
     } else {
         Box::new(FinalOperations { workload: workload.clone(), keys: BTreeSet::new(), running: None })
     };
-    let recovery = Recovery::new(workload, final_operations, slow, Keys::new(key_use), rng.split("recovery"));
-    (main, Box::new(recovery))
+    let recovery = Recovery::new(workload, final_operations, slow, keys, rng.split("recovery"));
+    [main, Box::new(recovery)]
 }
 
 /// A call that has succeeded, from which later calls take arguments.

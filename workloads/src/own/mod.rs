@@ -138,7 +138,7 @@ impl OwnWorkload {
         if settings.txn_length.is_some() || settings.lease.is_some() {
             return Err("it has neither transactions (--txn-length) nor locks (--lease)".to_owned());
         }
-        let (main, finale) = generators::of(self, settings, rng);
+        let [main, finale] = generators::of(self, settings, rng);
         Ok(Workload { main, finale, ..for_checking(name, self.names()) })
     }
 }

@@ -7,7 +7,7 @@
 use super::OwnWorkload;
 use super::argument::Argument;
 use super::generators::OwnCalls;
-use crate::keys::Keys;
+use crate::keys::KeyUse;
 use crate::main_phase::main_phase;
 use crate::{Context, Generator, GeneratorStep, Settings};
 use history::{Call, Event, NodeId, Outcome, ProcessId, Rng, Time};
@@ -41,7 +41,7 @@ enum Stage {
     /// The main phase is running. The fields are kept to create the generator of the next stage.
     MainPhase {
         settings: Settings,
-        keys: Box<Keys>,
+        keys: KeyUse,
         rng: Box<Rng>,
     },
     /// Calls are made until the system has recovered.
@@ -54,13 +54,13 @@ impl Recovery {
         workload: &OwnWorkload,
         final_operations: Box<dyn Generator>,
         settings: Settings,
-        keys: Keys,
+        keys: KeyUse,
         rng: Rng,
     ) -> Recovery {
         Recovery {
             workload: workload.clone(),
             final_operations,
-            stage: Stage::MainPhase { settings, keys: Box::new(keys), rng: Box::new(rng) },
+            stage: Stage::MainPhase { settings, keys, rng: Box::new(rng) },
             has_fault: false,
             awaited: BTreeSet::new(),
             awaited_nodes: BTreeSet::new(),
@@ -93,7 +93,7 @@ impl Recovery {
         }
         let mut calls = OwnCalls::new(operations, OFFSET);
         calls.first_keys = std::mem::take(&mut self.recent_keys);
-        self.stage = Stage::Trying(main_phase(calls, *keys, &settings, &rng));
+        self.stage = Stage::Trying(main_phase(calls, keys, &settings, &rng));
     }
 
     fn has_recovered(&self) -> bool {
