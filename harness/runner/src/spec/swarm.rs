@@ -92,7 +92,7 @@ pub fn draw(spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         timeout: spec.timeout.or(Some(timeout)),
         retry: spec.retry || retry,
         delay_threads: spec.delay_threads || delay_threads,
-        ..args
+        ..spec
     };
     if let (Target::Sim(options), SystemSpec::Protocol(_)) = (&mut drawn.on, system) {
         // With retries, each snapshot has the last results of all clients, and takes long.
@@ -231,7 +231,7 @@ fn is_named(setting: &Setting, name: &str, system: &SystemSpec) -> bool {
 /// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from
 /// the seed when they are planned.
 fn with_theme(spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
-    let mut themed = TestSpec { seed: Some(seed), ..args.clone() };
+    let mut themed = TestSpec { seed: Some(seed), ..spec.clone() };
     let Some(theme) = Theme::of(&themed, system) else { return spec };
 
     let mut rng = Rng::new(seed).split("swarm theme");
@@ -282,7 +282,7 @@ fn with_settings(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
         spec.timeout = spec.timeout.or(timeout);
     }
     let late = Duration::from_secs(if spec.on.properties().is_simulated { 3 } else { 10 });
-    TestSpec { late_answers: spec.late_answers.or(Some(late)), ..args }
+    TestSpec { late_answers: spec.late_answers.or(Some(late)), ..spec }
 }
 
 #[cfg(test)]
