@@ -7,7 +7,7 @@
 
 use super::names::NameKind;
 use super::syntax::lexer::{Node, Syntax, Tape};
-use std::fmt::Write;
+use history::typed::whole_float;
 
 /// An EDN or JSON form (any value, such as a number, a string or a map), read as a key or a value.
 #[derive(Debug, PartialEq)]
@@ -28,18 +28,14 @@ pub(super) fn form(tape: &Tape, at: usize, syntax: Syntax) -> Result<Form, Strin
             let word = tape.text(at)?;
             match fraction(&word) {
                 // JSON has a single number type: 1.0 equals 1.
-                Some(number) => match whole(number) {
+                Some(number) => match whole_float(number) {
                     Some(integer) if syntax == Syntax::Json => Form::Integer(integer),
                     _ => Form::Name(NameKind::Fraction, format!("{number:?}")),
                 },
                 None => Form::Name(NameKind::Other, plain(&word)?.to_owned()),
             }
         }
-        _ => {
-            let mut name = String::new();
-            write(tape, at, syntax, &mut name)?;
-            Form::Name(NameKind::Other, name)
-        }
+        _ => Form::Name(NameKind::Other, written(tape, at, syntax)?),
     })
 }
 
@@ -48,7 +44,7 @@ pub(super) fn form(tape: &Tape, at: usize, syntax: Syntax) -> Result<Form, Strin
 pub(super) fn integer(tape: &Tape, at: usize) -> Option<i64> {
     match tape.node(at) {
         Node::Int(integer) => Some(integer),
-        Node::Word { .. } => tape.text(at).ok().and_then(|word| fraction(&word)).and_then(whole),
+        Node::Word { .. } => tape.text(at).ok().and_then(|word| fraction(&word)).and_then(whole_float),
         _ => None,
     }
 }
@@ -76,14 +72,6 @@ fn fraction(word: &str) -> Option<f64> {
     word.parse().ok().filter(|number: &f64| written && number.is_finite())
 }
 
-/// Above this, adjacent integers have the same floating-point value.
-const EXACT: f64 = (1u64 << 53) as f64;
-
-/// Returns a float as an integer, if it has no fraction and is small enough to be exact.
-fn whole(number: f64) -> Option<i64> {
-    if number.fract() == 0.0 && number.abs() < EXACT { Some(number as i64) } else { None }
-}
-
 /// Returns the canonical name of a word. A number loses its leading `+`, and a big integer loses the suffix
 /// `N` of Clojure. Ratios (`1/2`) and big decimals (`1.5M`) are valid numbers, too.
 fn plain(word: &str) -> Result<&str, String> {
@@ -102,20 +90,14 @@ fn plain(word: &str) -> Result<&str, String> {
     }
 }
 
-fn is_digits(text: &str) -> bool {
+/// Whether a text consists of one or more ASCII digits.
+pub(super) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Returns the canonical text of the form at position `at` of the tape.
 fn written(tape: &Tape, at: usize, syntax: Syntax) -> Result<String, String> {
-    let mut text = String::new();
-    write(tape, at, syntax, &mut text)?;
-    Ok(text)
-}
-
-/// Appends the canonical text of the form at position `at` to `into`.
-fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<(), String> {
-    match tape.node(at) {
+    Ok(match tape.node(at) {
         Node::Items { set, .. } => {
             let mut items =
                 tape.inside(at).map(|item| written(tape, item, syntax)).collect::<Result<Vec<_>, _>>()?;
@@ -123,7 +105,7 @@ fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<()
                 items.sort_unstable();
             }
             let (open, close) = if set { ("#{", "}") } else { ("[", "]") };
-            let _ = write!(into, "{open}{}{close}", items.join(" "));
+            format!("{open}{}{close}", items.join(" "))
         }
         Node::Map { .. } => {
             let mut pairs = Vec::new();
@@ -131,23 +113,16 @@ fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<()
                 pairs.push(format!("{} {}", written(tape, key, syntax)?, written(tape, value, syntax)?));
             }
             pairs.sort_unstable();
-            let _ = write!(into, "{{{}}}", pairs.join(", "));
+            format!("{{{}}}", pairs.join(", "))
         }
-        Node::Bool(truth) => {
-            let _ = write!(into, "{truth}");
-        }
+        Node::Bool(truth) => truth.to_string(),
         _ => match form(tape, at, syntax)? {
-            Form::Nil => into.push_str("nil"),
-            Form::Integer(integer) => {
-                let _ = write!(into, "{integer}");
-            }
-            Form::Name(NameKind::Text, text) => {
-                let _ = write!(into, "{text:?}");
-            }
-            Form::Name(_, name) => into.push_str(&name),
+            Form::Nil => "nil".to_owned(),
+            Form::Integer(integer) => integer.to_string(),
+            Form::Name(NameKind::Text, text) => format!("{text:?}"),
+            Form::Name(_, name) => name,
         },
-    }
-    Ok(())
+    })
 }
 
 #[cfg(test)]

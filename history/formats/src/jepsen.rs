@@ -25,7 +25,7 @@ pub(crate) mod stream;
 pub(crate) mod tests;
 
 use super::numbering::{LabelUnit, Numbering, RecordLabels};
-use super::syntax::lexer::{Syntax, Tape};
+use super::syntax::lexer::Tape;
 use super::{Interpreted, Options, ReadError, Reader, Scanned, forms};
 use calls::{CallParser, Request};
 use completions::DeferredEvent;
@@ -64,7 +64,6 @@ pub(super) struct Acquisitions {
 
 /// Converts records into events.
 pub(super) struct RecordConverter<'v> {
-    syntax: Syntax,
     pub(super) options: Options,
     /// Converts the values of records into calls and replies.
     pub(super) calls: CallParser,
@@ -104,9 +103,10 @@ pub(super) struct RecordConverter<'v> {
     pub(super) events: usize,
     /// Collects the label of each event: its number in the file.
     pub(super) numbering: Numbering,
+    /// The number of records of the nemesis.
     skipped: u64,
     /// The events of a file without invocations, which are ordered at its end.
-    pub(super) late: Vec<DeferredEvent>,
+    pub(super) deferred: Vec<DeferredEvent>,
     /// The number of reads in such a file whose nil may not be a result.
     pub(super) placeholders: usize,
     /// The number of failed or unknown transactions on logs whose results cannot be read, and the reason for
@@ -127,12 +127,10 @@ impl<'v> RecordConverter<'v> {
         reader: &Reader,
         visit: &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> RecordConverter<'v> {
-        let syntax = reader.syntax();
         let options = reader.options;
         RecordConverter {
-            syntax,
             options,
-            calls: CallParser::new(syntax, options.nil_is_unknown),
+            calls: CallParser::new(reader.syntax(), options.nil_is_unknown),
             survey: Survey::for_model(reader.model.as_deref()),
             is_mapped: false,
             is_exported: false,
@@ -153,7 +151,7 @@ impl<'v> RecordConverter<'v> {
             events: 0,
             numbering: Numbering::new(),
             skipped: 0,
-            late: Vec::new(),
+            deferred: Vec::new(),
             placeholders: 0,
             unread_results: None,
             stream: Stream::default(),
@@ -204,15 +202,11 @@ impl<'v> RecordConverter<'v> {
         let skipped = if torn.is_none() { self.add_fetched()? } else { None };
 
         let mut warnings = self.warnings();
-        if let Some(warning) = skipped {
-            warnings.push(warning);
-        }
+        warnings.extend(skipped);
         let doubts = self.doubts.finish(&self.survey, self.dialect() != self.calls.dialect);
         let needs_mapping = !doubts.is_empty() || self.doubts.has_leases;
         warnings.extend(doubts);
-        if let Some(warning) = self.doubts.unread_warning() {
-            warnings.push(warning);
-        }
+        warnings.extend(self.doubts.unread_warning());
 
         let names = self.calls.names;
         let labels = self.numbering.finish();
@@ -287,7 +281,7 @@ impl<'v> RecordConverter<'v> {
         self.calls.dialect = self.dialect();
         let mut tape = Tape::default();
         for (line, text) in buffered {
-            tape.parse_form(&text, self.syntax).map_err(|why| ReadError::Garbled { line, why })?;
+            tape.parse_form(&text, self.calls.syntax).map_err(|why| ReadError::Garbled { line, why })?;
             self.record(line, &tape)?;
         }
         Ok(())
@@ -320,7 +314,7 @@ impl<'v> RecordConverter<'v> {
         let processes = &mut self.calls.names.processes;
         let process = match actor {
             SourceProcess::Nemesis => {
-                self.is_exported |= record.f.and_then(|f| tape.word(f)) == Some(b"event");
+                self.is_exported |= record.function(tape) == b"event";
                 self.skipped += 1;
                 return Ok(());
             }

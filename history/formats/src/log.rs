@@ -43,6 +43,7 @@ pub(super) fn each(
         known: WrittenValues::default(),
         open: None,
         has_operations: false,
+        is_torn: false,
     };
     if let Some(initial) = options.initial {
         log.known.initial(initial);
@@ -52,7 +53,8 @@ pub(super) fn each(
         source,
         |line| Ok(Line::parse(line)),
         |number, line| {
-            if log.entry(number, line.entry, line.last)? == EntryResult::Torn {
+            log.entry(number, line.entry, line.last)?;
+            if log.is_torn {
                 torn = Some(Torn { line: number, bytes: line.bytes });
             }
             Ok(())
@@ -128,15 +130,6 @@ impl Entry {
     }
 }
 
-/// The result of reading an entry.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum EntryResult {
-    Whole,
-    /// It was left out: its line is the last one and lacks its newline, so it may be the beginning of a
-    /// longer one.
-    Torn,
-}
-
 /// An operation with a value that continues on the next line.
 struct PartialOperation {
     line: usize,
@@ -155,25 +148,24 @@ struct LogReader<'v> {
     open: Option<PartialOperation>,
     /// Whether any operation was passed to `receive`.
     has_operations: bool,
+    /// Whether an operation was left out: its line is the last one and lacks its newline, so it may be the
+    /// beginning of a longer one.
+    is_torn: bool,
 }
 
 impl LogReader<'_> {
     /// Reads the next entry, which is on this line; `last` if the line does not end in a newline.
-    fn entry(&mut self, number: usize, entry: Entry, last: bool) -> Result<EntryResult, ReadError> {
+    fn entry(&mut self, number: usize, entry: Entry, last: bool) -> Result<(), ReadError> {
         let operation = match entry {
             Entry::Operation(operation) => operation,
             Entry::Other(text) => {
                 self.continued(&text)?;
                 self.copies.note(number, &text);
-                return Ok(EntryResult::Whole);
+                return Ok(());
             }
             Entry::Invalid(why) => return Err(ReadError::Garbled { line: number, why }),
             Entry::Several(entries) => {
-                let mut worst = EntryResult::Whole;
-                for entry in entries {
-                    worst = worst.max(self.entry(number, entry, last)?);
-                }
-                return Ok(worst);
+                return entries.into_iter().try_for_each(|entry| self.entry(number, entry, last));
             }
         };
         if let Some(open) = &self.open {
@@ -184,33 +176,29 @@ impl LogReader<'_> {
             .classify(number, operation.origin, &operation.text)
             .map_err(ReadError::garbled_at(number))?
         {
-            Occurrence::Repeated => Ok(EntryResult::Whole),
+            Occurrence::Repeated => Ok(()),
             Occurrence::New => self.operation(number, operation, last),
         }
     }
 
     /// Passes an operation to `receive` if its value is complete, or else keeps it until the value ends.
-    fn operation(
-        &mut self,
-        number: usize,
-        operation: Operation,
-        last: bool,
-    ) -> Result<EntryResult, ReadError> {
+    fn operation(&mut self, number: usize, operation: Operation, last: bool) -> Result<(), ReadError> {
         let Operation { text, tape, parsed, .. } = operation;
         let fields = LoggedOperation::of(&text);
-        match parsed.map_err(|why| ReadError::Garbled { line: number, why })? {
-            Completeness::Whole if last && !self.known.completes(&fields) => return Ok(EntryResult::Torn),
-            Completeness::Whole => self.known.note(&fields),
-            Completeness::Open if last => return Ok(EntryResult::Torn),
-            Completeness::Open => {
-                self.open = Some(PartialOperation { line: number, lines: 1, text });
-                return Ok(EntryResult::Whole);
-            }
+        match parsed.map_err(ReadError::garbled_at(number))? {
+            Completeness::Whole if last && !self.known.completes(&fields) => self.is_torn = true,
+            Completeness::Whole => self.pass_on(number, &fields, &tape)?,
+            Completeness::Open if last => self.is_torn = true,
+            Completeness::Open => self.open = Some(PartialOperation { line: number, lines: 1, text }),
             Completeness::Shortened => return Err(cut_off(number)),
         }
+        Ok(())
+    }
+
+    fn pass_on(&mut self, line: usize, fields: &LoggedOperation<'_>, tape: &Tape) -> Result<(), ReadError> {
         self.has_operations = true;
-        (self.receive)(number, &tape)?;
-        Ok(EntryResult::Whole)
+        self.known.note(fields);
+        (self.receive)(line, tape)
     }
 
     /// Appends a line to an incomplete value, if there is one.
@@ -223,18 +211,13 @@ impl LogReader<'_> {
         open.text.push(b'\n');
         open.text.extend_from_slice(text);
         let mut tape = Tape::default();
-        match LoggedOperation::of(&open.text).record(&mut tape).map_err(ReadError::garbled_at(open.line))? {
-            Completeness::Whole => {
-                self.has_operations = true;
-                self.known.note(&LoggedOperation::of(&open.text));
-                (self.receive)(open.line, &tape)
-            }
-            Completeness::Shortened => Err(cut_off(open.line)),
-            Completeness::Open => {
-                self.open = Some(open);
-                Ok(())
-            }
+        let fields = LoggedOperation::of(&open.text);
+        match fields.record(&mut tape).map_err(ReadError::garbled_at(open.line))? {
+            Completeness::Whole => self.pass_on(open.line, &fields, &tape)?,
+            Completeness::Shortened => return Err(cut_off(open.line)),
+            Completeness::Open => self.open = Some(open),
         }
+        Ok(())
     }
 }
 

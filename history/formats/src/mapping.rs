@@ -146,7 +146,7 @@ impl Mapping {
                 let named =
                     all.clone().find(|role| word.is_none() && (role.name() == name || role.field() == name));
                 let role = named.ok_or_else(|| {
-let roles = all.map(Role::name).collect::<Vec<_>>().join(", ");
+                    let roles = all.map(Role::name).collect::<Vec<_>>().join(", ");
                     format!("before the = stands one of {roles}, ignore, nil, error-text, unwrap, order, unit, lease-unit, digits, decimal, last-line, function.NAME, applied.NAME and type.NAME")
                 })?;
                 self.fields.entry(role).or_default().push(value.to_owned());

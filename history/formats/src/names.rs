@@ -264,8 +264,7 @@ fn initial_mismatch(initial: i64, kind: NameKind, shown: &str) -> String {
 /// Whether this could be an integer that was converted to a string or a fraction.
 fn is_integer(name: &str) -> bool {
     let name = name.strip_suffix(".0").unwrap_or(name);
-    let digits = name.strip_prefix('-').unwrap_or(name);
-    !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+    super::forms::is_digits(name.strip_prefix('-').unwrap_or(name))
 }
 
 impl NameKind {

@@ -180,7 +180,9 @@ impl Reader {
 
     fn read_records(&self, mut source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
         if self.mapping.is_none() && !self.is_table {
-            return self.stream(source, visit);
+            let mut converter = RecordConverter::new(self, visit);
+            let torn = self.each_record(source, |line, tape| converter.read(line, tape))?;
+            return converter.finish(torn);
         }
         let mapping = self.mapping.clone().unwrap_or_default();
         let mut sheet = mapped::Sheet::new(self, &mapping);
@@ -191,13 +193,6 @@ impl Reader {
             table::Layout { torn, ..table::Layout::default() }
         };
         mapped::convert(sheet, &layout, &mapping, RecordConverter::new(self, visit))
-    }
-
-    /// Converts each record as soon as it is read.
-    fn stream(&self, source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
-        let mut converter = RecordConverter::new(self, visit);
-        let torn = self.each_record(source, |line, tape| converter.read(line, tape))?;
-        converter.finish(torn)
     }
 
     fn each_record(

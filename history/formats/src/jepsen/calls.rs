@@ -2,8 +2,6 @@
 //!
 //! For example, `:f :cas, :value [3 [1 2]]` becomes a compare-and-set of key 3 from 1 to 2. The same text can
 //! mean different things in different files, so the [`Dialect`] that was inferred for the file decides.
-//! Several functions here return `(Call, bool)`: the bool says whether the value named the object, as in
-//! `[key value]`.
 //!
 //! A record is parsed onto a [`Tape`], a flat array of EDN or JSON nodes. A `usize` named `place`, `at` or
 //! `value` is an index into that array.
@@ -28,7 +26,8 @@ pub(crate) struct CallParser {
     pub nil_is_unknown: bool,
     /// Whether an increment has completed with another number than its amount.
     pub increments_return_sums: bool,
-    syntax: Syntax,
+    /// The syntax of the file: EDN or JSON.
+    pub syntax: Syntax,
     /// The strings that were appended to texts, to split later reads of these texts.
     pieces: BTreeSet<Box<str>>,
     /// The number of requests of an echo test so far. Each writes a register of its own.
@@ -67,21 +66,27 @@ pub(crate) struct Invocation {
     pub number: Option<i64>,
 }
 
-/// The object and the value of a record.
+impl Invocation {
+    /// Creates the invocation of a call whose value does not name its object.
+    fn of(call: Call) -> Invocation {
+        Invocation { call, keyed: false, echo: false, number: None }
+    }
+}
+
+/// The positions of the object and of the value of a record.
 #[derive(Debug, Clone, Copy)]
 struct Target {
     key: Option<usize>,
     value: Option<usize>,
+    /// As [`Invocation::keyed`].
     keyed: bool,
 }
 
 impl CallParser {
     pub fn new(syntax: Syntax, nil_is_unknown: bool) -> CallParser {
-        let names = Names::default();
-        let dialect = Dialect::default();
         CallParser {
-            names,
-            dialect,
+            names: Names::default(),
+            dialect: Dialect::default(),
             nil_is_unknown,
             increments_return_sums: false,
             syntax,
@@ -91,35 +96,27 @@ impl CallParser {
         }
     }
 
-    /// Returns the syntax of the file: EDN or JSON.
-    pub fn syntax(&self) -> Syntax {
-        self.syntax
-    }
-
     /// Converts the function and the value of an invocation into a request. `tape` holds the parsed record,
     /// and `record` the positions of its fields.
     ///
     /// # Errors
     /// If the function is unknown, or the value does not fit it.
     pub fn request(&mut self, tape: &Tape, record: &Record) -> ParseResult<Request> {
-        let f = match record.f.filter(|f| tape.node(*f) != Node::Nil) {
+        let f = match tape.non_nil(record.f) {
             Some(f) => tape.word(f).ok_or("the :f of the record is not a name")?,
             None => b"txn",
         };
-        let (call, keyed) = match f {
+        let invocation = match f {
             b"add" | b"read" if self.dialect.rows => return Ok(Request::Rows),
-            b"txn" | b"send" | b"poll" => (self.txn(tape, record)?, false),
-            _ if record.value.is_some_and(|value| self.has_txn(tape, value)) => {
-                (self.txn(tape, record)?, false)
-            }
+            b"txn" | b"send" | b"poll" => self.txn(tape, record)?,
+            _ if record.value.is_some_and(|value| self.has_txn(tape, value)) => self.txn(tape, record)?,
             b"read" | b"read-init" | b"get" => self.read(f, tape, record)?,
             b"dequeue" | b"drain" | b"release" | b"unlock" | b"generate" => {
                 self.read_call(f, tape, record)?
             }
             b"acquire" | b"lock" => {
-                let (call, keyed) = self.read_call(f, tape, record)?;
                 let number = record.value.and_then(|value| forms::integer(tape, value));
-                return Ok(Request::Call(Invocation { call, keyed, echo: false, number }));
+                Invocation { number, ..self.read_call(f, tape, record)? }
             }
             b"write" | b"add" | b"broadcast" | b"remove" | b"contains" | b"append" | b"put" | b"enqueue" => {
                 self.change(f, tape, record)?
@@ -132,24 +129,26 @@ impl CallParser {
             b"next-message" if self.dialect.publishes_to_queue => self.read_call(b"dequeue", tape, record)?,
             b"cas" => self.cas(tape, record)?,
             b"insert" => self.insert(tape, record)?,
-            b"transfer" => (self.transfer(tape, record)?, false),
+            b"transfer" => Invocation::of(self.transfer(tape, record)?),
             b"assign" | b"subscribe" => {
                 let keys = record.value.into_iter().flat_map(|value| tape.inside(value));
                 let keys = keys.map(|key| self.log_key(tape, key)).collect::<ParseResult<_>>()?;
-                (Call::Assign { keys, shared: f == b"subscribe" }, false)
+                Invocation::of(Call::Assign { keys, shared: f == b"subscribe" })
             }
-            b"echo" => return self.echo(tape, record),
-            b"watch" | b"guarded" => (self.of_revision(f, tape, record)?, true),
-            b"leader" => (Call::Leader, false),
+            b"echo" => self.echo(tape, record)?,
+            b"watch" | b"guarded" => {
+                Invocation { keyed: true, ..Invocation::of(self.of_revision(f, tape, record)?) }
+            }
+            b"leader" => Invocation::of(Call::Leader),
             b"ledger" => {
                 let after =
                     natural(tape, record.value).ok_or("a read of a ledger needs a number of records")?;
-                (Call::Ledger { after }, false)
+                Invocation::of(Call::Ledger { after })
             }
             // NATS: every published message is fetched by some consumer in the end.
             b"publish" => {
                 let value = record.value.ok_or("the record has no :value")?;
-                (Call::Add { key: Key(0), value: self.written(tape, value)? }, false)
+                Invocation::of(Call::Add { key: Key(0), value: self.written(tape, value)? })
             }
             b"fetch" | b"next-message" => return Ok(Request::Fetch),
             b"crash" | b"debug-topic-partitions" | b"topology" => return Ok(Request::Ignored),
@@ -160,7 +159,7 @@ impl CallParser {
                 ));
             }
         };
-        Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }))
+        Ok(Request::Call(invocation))
     }
 
     /// Whether a value is a transaction, which may have a key around it.
@@ -183,7 +182,7 @@ impl CallParser {
         }
     }
 
-    fn read(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn read(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let target = match f {
             b"get" => self.read_target(tape, record),
             _ => self.target(tape, record, self.dialect.keyed)?,
@@ -196,7 +195,7 @@ impl CallParser {
             Object::Set => Call::Elements { key },
             Object::Bank => Call::Balances,
         };
-        Ok((call, target.keyed))
+        Ok(Invocation { keyed: target.keyed, ..Invocation::of(call) })
     }
 
     /// Returns the object of a read: `[key nil]`.
@@ -210,7 +209,7 @@ impl CallParser {
         }
     }
 
-    fn read_call(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn read_call(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let target = self.read_target(tape, record);
         let key = self.key_or_first(tape, target.key)?;
         let call = match f {
@@ -220,10 +219,10 @@ impl CallParser {
             b"release" | b"unlock" => Call::Release { key },
             _ => Call::NextId { key },
         };
-        Ok((call, target.keyed))
+        Ok(Invocation { keyed: target.keyed, ..Invocation::of(call) })
     }
 
-    fn change(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn change(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         if f == b"add" && self.dialect.object == Object::Counter {
             return self.count(f, tape, record);
         }
@@ -245,16 +244,16 @@ impl CallParser {
             b"append" => Call::Append { key, value },
             _ => Call::Enqueue { key, value },
         };
-        Ok((call, target.keyed))
+        Ok(Invocation { keyed: target.keyed, ..Invocation::of(call) })
     }
 
     /// A deletion writes the value that stands for nil.
-    fn delete(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn delete(&mut self, tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         // The value is the key, or a pair that begins with it.
-        let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
+        let value = tape.non_nil(record.value);
         let key_in_value = value.map(|value| tape.pair(value).map_or(value, |(key, _)| key));
         let key = record.key.or(key_in_value);
-        Ok((Call::Write { key: self.key_or_first(tape, key)?, value: self.absent()? }, false))
+        Ok(Invocation::of(Call::Write { key: self.key_or_first(tape, key)?, value: self.absent()? }))
     }
 
     /// Returns the value that stands for nil where nil is an ordinary value.
@@ -267,21 +266,21 @@ impl CallParser {
         if seen.is_none() && self.dialect.deletes { self.absent().map(Some) } else { Ok(seen) }
     }
 
-    fn count(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
-        let nothing = record.value.is_none_or(|value| tape.node(value) == Node::Nil);
-        let keyed = if nothing { Some(false) } else { self.dialect.keyed };
+    fn count(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<Invocation> {
+        let keyed = if tape.non_nil(record.value).is_some() { self.dialect.keyed } else { Some(false) };
         let target = self.target(tape, record, keyed)?;
-        let by = match target.value.filter(|value| tape.node(*value) != Node::Nil) {
+        let by = match tape.non_nil(target.value) {
             None => 1,
             Some(place) => forms::integer(tape, place).ok_or("the increment must be a 64-bit integer")?,
         };
         let by =
             if f.starts_with(b"dec") { by.checked_neg().ok_or("the decrement is too small")? } else { by };
-        Ok((Call::Increment { key: self.key_or_first(tape, target.key)?, by }, target.keyed))
+        let call = Call::Increment { key: self.key_or_first(tape, target.key)?, by };
+        Ok(Invocation { keyed: target.keyed, ..Invocation::of(call) })
     }
 
     /// `[old new]`, `[key [old new]]`, `[key old new]`, and with a version `[key [version [old new]]]`.
-    fn cas(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn cas(&mut self, tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let wrong = "cas needs [old new], [key [old new]] or [key old new]";
         let value = record.value.ok_or(wrong)?;
         let parts: Vec<usize> = tape.inside(value).take(4).collect();
@@ -302,11 +301,12 @@ impl CallParser {
         let expected = self.value(tape, old)?;
         let expected = self.content(expected)?;
         let new = self.value(tape, new)?.ok_or("cas cannot write nil")?;
-        Ok((Call::Cas { key: self.key_or_first(tape, key.or(record.key))?, expected, new }, key.is_some()))
+        let call = Call::Cas { key: self.key_or_first(tape, key.or(record.key))?, expected, new };
+        Ok(Invocation { keyed: key.is_some(), ..Invocation::of(call) })
     }
 
     /// Jepsen's G2 test inserts `[key [a b]]`, one of which is nil, if there is nothing for the key yet.
-    fn insert(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+    fn insert(&mut self, tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let wrong = "insert needs [key [a b]], of which a or b is nil";
         let (key, rows) = record.value.and_then(|value| tape.pair(value)).ok_or(wrong)?;
         let (a, b) = tape.pair(rows).ok_or(wrong)?;
@@ -314,7 +314,8 @@ impl CallParser {
             (Some(new), None) | (None, Some(new)) => new,
             _ => return Err(wrong.to_owned()),
         };
-        Ok((Call::Cas { key: self.key(tape, key)?, expected: None, new }, true))
+        let call = Call::Cas { key: self.key(tape, key)?, expected: None, new };
+        Ok(Invocation { keyed: true, ..Invocation::of(call) })
     }
 
     /// Parses `[key revision]` of a watch, and `[key [value token]]` of a write with a fencing token.
@@ -352,22 +353,22 @@ impl CallParser {
     }
 
     /// An echo is modelled as a transaction that writes a register of its own and reads it back.
-    fn echo(&mut self, tape: &Tape, record: &Record) -> ParseResult<Request> {
+    fn echo(&mut self, tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let value = self.written(tape, record.value.ok_or("the record has no :value")?)?;
         let key = Key(self.echoes);
         self.echoes += 1;
         let call = Call::Txn { mops: vec![Mop::Write { key, value }, Mop::Read { key }] };
-        Ok(Request::Call(Invocation { call, keyed: false, echo: true, number: None }))
+        Ok(Invocation { echo: true, ..Invocation::of(call) })
     }
 
-    fn txn(&mut self, tape: &Tape, record: &Record) -> ParseResult<Call> {
+    fn txn(&mut self, tape: &Tape, record: &Record) -> ParseResult<Invocation> {
         let value = record.value.ok_or("the record of the transaction has no :value")?;
         let value = self.enter_txn(tape, value)?;
         let mut mops = Vec::with_capacity(tape.inside(value).count());
         for mop in tape.inside(value) {
             mops.push(self.mop(tape, mop)?);
         }
-        Ok(Call::Txn { mops })
+        Ok(Invocation::of(Call::Txn { mops }))
     }
 
     /// Returns the position of the micro-operations in a transaction, and notes the key around them.

@@ -50,15 +50,15 @@ pub(super) fn without<T>(parts: Vec<T>, places: &[usize]) -> Vec<T> {
 impl RecordConverter<'_> {
     /// Adds the deferred events to the history.
     pub(super) fn add_deferred(&mut self) -> Result<(), ReadError> {
-        let Some(first) = self.late.first() else { return Ok(()) };
+        let Some(first) = self.deferred.first() else { return Ok(()) };
         // Each event gets a sort key: a position in the file, from 1, and a time. An invocation takes the key
         // of the previous completion of its process. The sort is stable, so the invocation follows that
         // completion.
         let beginning = (0, first.time);
 
         let mut completed = FxHashMap::default();
-        let mut placed = Vec::with_capacity(self.late.len());
-        for (at, deferred) in std::mem::take(&mut self.late).into_iter().enumerate() {
+        let mut placed = Vec::with_capacity(self.deferred.len());
+        for (at, deferred) in std::mem::take(&mut self.deferred).into_iter().enumerate() {
             let in_file = (at + 1, deferred.time);
             let place = match &deferred.event {
                 Event::Invoke { process, .. } => completed.get(process).copied().unwrap_or(beginning),

@@ -216,7 +216,7 @@ impl Survey {
     pub fn add(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         let invoke = kind == RecordType::Invoke;
         let ok = kind == RecordType::Ok;
-        self.processes |= record.process.is_some_and(|process| tape.node(process) != Node::Nil);
+        self.processes |= tape.non_nil(record.process).is_some();
         self.calls |= invoke;
         self.completions |= !invoke;
         if let Some(value) = record.value
@@ -229,7 +229,7 @@ impl Survey {
             return self.transaction(tape, txn);
         }
         self.single |= record.f.and_then(|f| tape.word(f)).is_some_and(|f| f != b"txn");
-        match record.f.and_then(|f| tape.word(f)).unwrap_or_default() {
+        match record.function(tape) {
             b"read" | b"read-init" if invoke => {
                 self.versioned |= names_object(tape, record, &mut self.objects);
             }
@@ -272,7 +272,7 @@ impl Survey {
         }
 
         self.rows |= ok && record.value.is_some_and(|value| has_rows(tape, value));
-        self.initial |= record.f.is_some_and(|f| tape.word(f) == Some(b"read-init"));
+        self.initial |= record.function(tape) == b"read-init";
     }
 
     fn transaction(&mut self, tape: &Tape, value: usize) {

@@ -66,7 +66,7 @@ impl Doubts {
 
     /// Examines an invocation that has a `:key`.
     pub fn keyed_call(&mut self, tape: &Tape, record: &Record) {
-        self.calls_have_others |= record.f.and_then(|f| tape.word(f)) != Some(b"cas")
+        self.calls_have_others |= record.function(tape) != b"cas"
             && record.value.is_some_and(|value| matches!(tape.node(value), Node::Items { .. }));
     }
 
@@ -76,8 +76,7 @@ impl Doubts {
             return;
         }
         self.calls_have_others |= matches!(kind, RecordType::Invoke | RecordType::Ok);
-        self.reads_have_others |=
-            kind == RecordType::Ok && matches!(record.f.and_then(|f| tape.word(f)), Some(b"read" | b"get"));
+        self.reads_have_others |= kind == RecordType::Ok && matches!(record.function(tape), b"read" | b"get");
         for (field, value) in tape.pairs(tape.root()).filter(|(_, value)| !record.is_defined(*value)) {
             self.unread_field(tape, record, kind, tape.word(field).unwrap_or_default(), value);
         }
@@ -87,7 +86,8 @@ impl Doubts {
     /// map around the data of a read or a transfer.
     pub fn value(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         self.has_leases |= record.lease.is_some();
-        let (Some(f), Some(value)) = (record.f.and_then(|f| tape.word(f)), record.value) else { return };
+        let Some(value) = record.value else { return };
+        let f = record.function(tape);
         let is_of_lock = matches!(f, b"acquire" | b"lock" | b"release" | b"unlock");
         if !is_of_lock && !matches!(f, b"read" | b"get" | b"transfer") {
             return;
@@ -123,10 +123,9 @@ impl Doubts {
     /// Examines one field that Jepsen does not define, and the fields inside it.
     fn unread_field(&mut self, tape: &Tape, record: &Record, kind: RecordType, name: &[u8], value: usize) {
         let node = tape.node(value);
-        let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
-        let f = str::from_utf8(f).unwrap_or_default();
+        let f = str::from_utf8(record.function(tape)).unwrap_or_default();
         let is_answer = kind == RecordType::Ok && vocabulary::is_conditional(f);
-        let counts = matches!(kind, RecordType::Invoke | RecordType::Ok);
+        let in_call_or_success = matches!(kind, RecordType::Invoke | RecordType::Ok);
         // A conditional call may have had no effect although its type is `:ok`. Signs of that are a number
         // that is not positive, an HTTP error status, `false`, or a word such as "conflict".
         let may_deny = is_answer
@@ -142,12 +141,15 @@ impl Doubts {
         }
         // A value that may deny a success is examined each time, any other once for each field.
         if !may_deny
-            && self.seen.iter().any(|seen| *seen.name == *name && (seen.in_call_or_success || !counts))
+            && self
+                .seen
+                .iter()
+                .any(|seen| *seen.name == *name && (seen.in_call_or_success || !in_call_or_success))
         {
             return;
         }
         if self.seen.len() < MAX_NAMES && !may_deny {
-            self.seen.push(SeenField { name: name.into(), in_call_or_success: counts });
+            self.seen.push(SeenField { name: name.into(), in_call_or_success });
         }
 
         // Examine the fields of a nested map, down to paths of four names.
@@ -171,13 +173,13 @@ impl Doubts {
             Role::Time => record.time.is_none(),
             Role::Process => record.process.is_none(),
             Role::Version | Role::Token => {
-                counts && (vocabulary::is_of_register(f) || vocabulary::is_of_lock(f))
+                in_call_or_success && (vocabulary::is_of_register(f) || vocabulary::is_of_lock(f))
             }
-            Role::Applied | Role::Lease => counts,
+            Role::Applied | Role::Lease => in_call_or_success,
             _ => false,
         });
         let role = roles.find(|role| vocabulary::rank(&path, *role).is_some());
-        let is_harmless = !counts || vocabulary::is_harmless(&path);
+        let is_harmless = !in_call_or_success || vocabulary::is_harmless(&path);
         let meaning = match role {
             Some(Role::Applied) => Some("outcome"),
             Some(role) => Some(role.name()),
@@ -200,10 +202,7 @@ impl Doubts {
 
     /// Returns the warning that names the fields which were not read, and seem to have no role.
     pub fn unread_warning(&self) -> Option<String> {
-        if self.unread.is_empty() {
-            return None;
-        }
-        Some(vocabulary::unread_warning(&self.unread))
+        (!self.unread.is_empty()).then(|| vocabulary::unread_warning(&self.unread))
     }
 
     /// Returns a warning for each sign. `has_changed` is whether the whole file suggests another dialect than

@@ -49,12 +49,8 @@ impl RecordConverter<'_> {
         keys: Vec<Key>,
     ) -> Result<(), ReadError> {
         let call = Call::Assign { keys, shared: true };
-        let reply = Resume::Rebalanced.reply();
-        if !self.calls.dialect.completions_only {
-            return self.add_operation(line, process, call, reply);
-        }
         self.add_event(line, Event::Invoke { process, node: NodeId(0), call })?;
-        self.add_event(line, Event::Complete { process, outcome: Outcome::Ok(reply) })
+        self.add_event(line, Event::Complete { process, outcome: Outcome::Ok(Resume::Rebalanced.reply()) })
     }
 
     /// Adds the offsets and messages in a record to the outcome of a transaction on logs that did not

@@ -42,7 +42,7 @@ impl RecordConverter<'_> {
         let seeks = is_true(tape, record.seek_to_beginning);
         self.open.insert(process, Pending { line, time: self.time, request: request.clone(), seeks });
         if request == Request::Ignored {
-            let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
+            let f = record.function(tape);
             *self.ignored.entry(String::from_utf8_lossy(f).into_owned()).or_default() += 1;
         }
         if request == Request::Rows {
@@ -51,7 +51,7 @@ impl RecordConverter<'_> {
         let Request::Call(invocation) = request else { return Ok(()) };
         self.note_call(invocation.call.kind(), tape, record);
         if let Call::Add { value, .. } = invocation.call
-            && record.f.and_then(|f| tape.word(f)) == Some(b"publish")
+            && record.function(tape) == b"publish"
         {
             self.stream.publish(process, value);
         }
@@ -173,8 +173,7 @@ impl RecordConverter<'_> {
     fn identify(&mut self, process: u32, tape: &Tape, record: &Record) {
         let Some(value) = record.value else { return };
         let result = tape.pair(value).map_or(value, |(_, result)| result);
-        let named = tape.pairs(result).find(|(field, _)| tape.word(*field) == Some(b"client"));
-        if let Some(Ok(client)) = named.map(|(_, client)| forms::name(tape, client)) {
+        if let Some(Ok(client)) = tape.field(result, b"client").map(|client| forms::name(tape, client)) {
             self.calls.names.processes.identify(process, &client);
         }
     }
@@ -249,7 +248,7 @@ impl RecordConverter<'_> {
 
     /// Collects the messages of a stream that a consumer fetched.
     fn fetch(&mut self, process: u32, kind: RecordType, tape: &Tape, record: &Record) -> Result<(), String> {
-        let is_batch = record.f.and_then(|f| tape.word(f)) == Some(b"fetch");
+        let is_batch = record.function(tape) == b"fetch";
         let messages = match (kind, record.value) {
             (RecordType::Ok, Some(value)) if is_batch => self.calls.values(tape, value)?,
             (RecordType::Ok, Some(value)) => vec![self.calls.element(tape, value)?],
@@ -266,7 +265,7 @@ impl RecordConverter<'_> {
         }
         self.is_final = is_final;
         let phase = if is_final { Phase::Final } else { Phase::Main };
-        self.add_event_of(line, self.numbering.source_record(), Event::Phase(phase))
+        self.add_event(line, Event::Phase(phase))
     }
 
     /// Writes the initial value of each register before its first operation.
@@ -323,7 +322,7 @@ impl RecordConverter<'_> {
     pub(super) fn add_event(&mut self, line: usize, event: Event) -> Result<(), ReadError> {
         let source_record = self.numbering.source_record();
         if self.calls.dialect.completions_only {
-            self.late.push(DeferredEvent { line, source_record, time: self.last, event });
+            self.deferred.push(DeferredEvent { line, source_record, time: self.last, event });
             return Ok(());
         }
         self.add_event_of(line, source_record, event)
@@ -339,7 +338,7 @@ impl RecordConverter<'_> {
         self.events += 1;
         self.numbering.event(source_record);
         // While events are deferred, those that the reader adds come before all of them.
-        let time = if self.late.is_empty() { self.last } else { self.late[0].time };
+        let time = self.deferred.first().map_or(self.last, |first| first.time);
         (self.visit)(line, TimedEvent { time, event })
     }
 

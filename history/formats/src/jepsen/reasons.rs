@@ -41,8 +41,8 @@ fn is_timeout(reason: &str) -> bool {
 
 /// Returns the reason that a record gives: its error, or a keyword instead of a value.
 fn reason(calls: &mut CallParser, tape: &Tape, record: &Record) -> Option<String> {
-    if let Some(error) = record.error.filter(|error| tape.node(*error) != Node::Nil) {
-        return error_kind(tape, error).or_else(|| match forms::form(tape, error, calls.syntax()) {
+    if let Some(error) = tape.non_nil(record.error) {
+        return error_kind(tape, error).or_else(|| match forms::form(tape, error, calls.syntax) {
             Ok(forms::Form::Name(_, name)) => Some(name),
             Ok(forms::Form::Integer(code)) => Some(code.to_string()),
             _ => None,
@@ -63,10 +63,7 @@ fn error_kind(tape: &Tape, error: usize) -> Option<String> {
         Node::Word { .. } => tape.word(error).map(|word| String::from_utf8_lossy(word).into_owned()),
         Node::Text { .. } => tape.text(error).ok().map(|text| text.into_owned()),
         Node::Items { .. } => tape.inside(error).find_map(|part| error_kind(tape, part)),
-        Node::Map { .. } => FIELDS.iter().find_map(|name| {
-            let (_, value) = tape.pairs(error).find(|(field, _)| tape.word(*field) == Some(*name))?;
-            error_kind(tape, value)
-        }),
+        Node::Map { .. } => FIELDS.iter().find_map(|name| error_kind(tape, tape.field(error, name)?)),
         _ => None,
     }
 }

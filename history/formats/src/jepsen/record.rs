@@ -126,14 +126,18 @@ impl Record {
         }
     }
 
+    /// Returns the name in the field `:f`; an empty one if there is none.
+    pub fn function<'t>(&self, tape: &'t Tape) -> &'t [u8] {
+        self.f.and_then(|f| tape.word(f)).unwrap_or_default()
+    }
+
     /// Returns the process of the record. The program that wrote the file may have changed the type of its
     /// number, so `"0"` and `0.0` are process 0.
     ///
     /// # Errors
     /// If the record has no process.
     pub fn source_process(&self, tape: &Tape) -> Result<SourceProcess, String> {
-        let process = self.process.filter(|process| tape.node(*process) != Node::Nil);
-        let process = process.ok_or("the record has no :process")?;
+        let process = tape.non_nil(self.process).ok_or("the record has no :process")?;
         if let Some(number) = forms::integer(tape, process) {
             return Ok(SourceProcess::Integer(number));
         }

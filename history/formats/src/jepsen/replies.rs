@@ -30,23 +30,23 @@ impl CallParser {
     /// If the value is no possible reply to the call.
     pub fn reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
         // EDN keeps the types of the client, so there it is the system that returned "1" for 1.
-        self.names.expect_any_type(self.syntax() == Syntax::Edn);
+        self.names.expect_any_type(self.syntax == Syntax::Edn);
         let reply = self.parse_reply(invocation, tape, record);
         self.names.expect_any_type(false);
         reply
     }
 
     fn parse_reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
-        let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
+        let value = tape.non_nil(record.value);
         let call = &invocation.call;
-        if let Some(sum) = self.new_sum(invocation, tape, record)? {
-            return Ok(Reply::Count(sum));
-        }
         let inner = if invocation.keyed && !matches!(call, Call::Cas { .. }) {
             self.without_key(call, tape, value)?
         } else {
             value
         };
+        if let Some(sum) = self.new_sum(call, tape, record, inner) {
+            return Ok(Reply::Count(sum));
+        }
         Ok(match call {
             Call::Txn { .. } if invocation.echo => self.echoed(tape, value)?,
             Call::Txn { mops } => return self.txn_reply(mops, tape, record),
@@ -84,10 +84,7 @@ impl CallParser {
             // The value does not matter: an acknowledged release has no result.
             Call::Release { .. } => Reply::Done,
             Call::Watch { .. } => Reply::Changes(self.changes(tape, inner)?),
-            Call::Leader => match inner {
-                Some(inner) => Reply::Leader(Some(leader(tape, inner)?)),
-                None => Reply::Leader(None),
-            },
+            Call::Leader => Reply::Leader(inner.map(|inner| leader(tape, inner)).transpose()?),
             Call::Balances => Reply::Balances(self.balances(tape, inner)?),
             Call::Ledger { .. } => {
                 let json = tape.text(inner.ok_or("the result of a read of a ledger is missing")?)?;
@@ -104,18 +101,17 @@ impl CallParser {
 
     /// Returns the sum with which an increment completes, as in Jepsen's test of Dgraph. Most clients repeat
     /// the amount instead, so a number that equals it is a sum only after the file has had one that does not.
-    fn new_sum(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Option<i64>> {
-        let Call::Increment { by, .. } = invocation.call else { return Ok(None) };
-        let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
-        let value = if invocation.keyed { self.without_key(&invocation.call, tape, value)? } else { value };
-        let Some(number) = value.and_then(|value| forms::integer(tape, value)) else { return Ok(None) };
+    /// `value` is that of the completion, without its key.
+    fn new_sum(&mut self, call: &Call, tape: &Tape, record: &Record, value: Option<usize>) -> Option<i64> {
+        let Call::Increment { by, .. } = *call else { return None };
+        let number = forms::integer(tape, value?)?;
 
-        let is_decrement = record.f.and_then(|f| tape.word(f)).is_some_and(|f| f.starts_with(b"dec"));
+        let is_decrement = record.function(tape).starts_with(b"dec");
         let amount = if is_decrement { by.wrapping_neg() } else { by };
         if number != amount {
             self.increments_return_sums = true;
         }
-        if self.increments_return_sums { Ok(Some(number)) } else { Ok(None) }
+        self.increments_return_sums.then_some(number)
     }
 
     /// Returns whether a read outside of transactions returned nil, and nil stands for an unknown result.
@@ -166,12 +162,12 @@ impl CallParser {
         if call.key() != Some(self.key(tape, key)?) {
             return Err("the result names another object than the call".to_owned());
         }
-        if tape.node(inner) == Node::Nil { Ok(None) } else { Ok(Some(inner)) }
+        Ok(tape.non_nil(Some(inner)))
     }
 
     /// Checks that a completion repeats the arguments of the invocation.
     fn check_same_call(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<()> {
-        let Some(value) = record.value.filter(|value| tape.node(*value) != Node::Nil) else { return Ok(()) };
+        let Some(value) = tape.non_nil(record.value) else { return Ok(()) };
         // A completed transfer may describe its accounts, where the invocation named them.
         if matches!(invocation.call, Call::Transfer { .. })
             && tape
@@ -196,10 +192,7 @@ impl CallParser {
     /// Parses what was echoed: the value itself, or the field `echo` of the whole message.
     fn echoed(&mut self, tape: &Tape, value: Option<usize>) -> ParseResult<Reply> {
         let echo = match value {
-            Some(value) => {
-                let field = tape.pairs(value).find(|(name, _)| tape.word(*name) == Some(b"echo"));
-                self.value(tape, field.map_or(value, |(_, inner)| inner))?
-            }
+            Some(value) => self.value(tape, tape.field(value, b"echo").unwrap_or(value))?,
             None => None,
         };
         Ok(Reply::Txn(vec![MopResult::Done, MopResult::Value(echo)]))
@@ -230,7 +223,7 @@ impl CallParser {
 
     /// Parses the result of a micro-operation, which is at this place of the tape.
     pub(super) fn result(&mut self, mop: &Mop, tape: &Tape, place: Option<usize>) -> ParseResult<MopResult> {
-        let place = place.filter(|place| tape.node(*place) != Node::Nil);
+        let place = tape.non_nil(place);
         Ok(match mop {
             Mop::Write { .. } | Mop::Append { .. } => MopResult::Done,
             Mop::Read { .. } => match place.map(|place| (place, tape.node(place))) {
@@ -243,11 +236,8 @@ impl CallParser {
                 Some((place, _)) => MopResult::Value(self.value(tape, place)?),
             },
             Mop::Send { .. } => {
-                let offset = place.and_then(|place| tape.pair(place)).map(|(offset, _)| tape.node(offset));
-                match offset {
-                    Some(Node::Int(offset)) => MopResult::Offset(u64::try_from(offset).ok()),
-                    _ => MopResult::Offset(None),
-                }
+                let offset = place.and_then(|place| tape.pair(place)).map(|(offset, _)| offset);
+                MopResult::Offset(natural(tape, offset))
             }
             Mop::Poll => MopResult::Messages(self.messages(tape, place)?),
         })

@@ -52,20 +52,16 @@ pub(crate) struct Rows {
 /// Whether the value at position `at` of the tape is a row with a timestamp.
 pub(crate) fn is_row(tape: &Tape, at: usize) -> bool {
     matches!(tape.node(at), Node::Map { .. })
-        && field(tape, at, b"val").is_some()
-        && field(tape, at, b"sts").is_some()
-}
-
-fn field(tape: &Tape, at: usize, name: &[u8]) -> Option<usize> {
-    tape.pairs(at).find(|(field, _)| tape.word(*field) == Some(name)).map(|(_, value)| value)
+        && tape.field(at, b"val").is_some()
+        && tape.field(at, b"sts").is_some()
 }
 
 fn number(tape: &Tape, at: usize, name: &[u8]) -> Option<i64> {
-    forms::integer(tape, field(tape, at, name)?)
+    forms::integer(tape, tape.field(at, name)?)
 }
 
 fn row(tape: &Tape, at: usize) -> Result<Row, String> {
-    let stamp = field(tape, at, b"sts").and_then(|stamp| match tape.node(stamp) {
+    let stamp = tape.field(at, b"sts").and_then(|stamp| match tape.node(stamp) {
         Node::Int(stamp) => u128::try_from(stamp).ok(),
         // Timestamps have up to 96 bits.
         _ => tape.text(stamp).ok()?.trim_end_matches('N').parse().ok(),

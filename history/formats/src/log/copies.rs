@@ -18,38 +18,27 @@ pub(super) enum Occurrence {
     Repeated,
 }
 
-/// The last operation of each process, while it is unknown whether operations are logged twice.
-type Last = FxHashMap<Vec<u8>, Vec<u8>>;
-
 /// Whether two appenders logged every operation, as on the console in August 2016.
-#[derive(Debug)]
+#[derive(Debug, Default, PartialEq, Eq)]
 enum Doubled {
-    Undecided(Last),
+    #[default]
+    Undecided,
     No,
-    Yes(Last),
+    Yes,
 }
 
 /// Distinguishes copies from new operations.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CopyDetector {
     /// The format of the first operation.
     origin: Option<Origin>,
     doubled: Doubled,
+    /// The last operation of each process, until its copy is seen.
+    last: FxHashMap<Vec<u8>, Vec<u8>>,
     /// Whether the log prints the whole history again after the run.
     printed: bool,
     /// The line that ended the run, after which no operation belongs to it.
     ended_at: Option<usize>,
-}
-
-impl Default for CopyDetector {
-    fn default() -> CopyDetector {
-        CopyDetector {
-            origin: None,
-            doubled: Doubled::Undecided(Last::default()),
-            printed: false,
-            ended_at: None,
-        }
-    }
 }
 
 impl CopyDetector {
@@ -99,21 +88,17 @@ impl CopyDetector {
 
     fn detect_doubling(&mut self, number: usize, operation: &[u8]) -> Result<Occurrence, String> {
         let process = operation.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-        let certain = matches!(self.doubled, Doubled::Yes(_));
-        let last = match &mut self.doubled {
-            Doubled::No => return Ok(Occurrence::New),
-            // The nemesis may repeat an operation.
-            Doubled::Undecided(_) if process.starts_with(b":") => return Ok(Occurrence::New),
-            Doubled::Undecided(last) | Doubled::Yes(last) => last,
-        };
-        match last.remove(process) {
+        // The nemesis may repeat an operation.
+        if self.doubled == Doubled::No || self.doubled == Doubled::Undecided && process.starts_with(b":") {
+            return Ok(Occurrence::New);
+        }
+        match self.last.remove(process) {
             Some(before) if before == operation => {
                 // A client never invokes or completes twice in a row, so this is a copy.
-                let last = std::mem::take(last);
-                self.doubled = Doubled::Yes(last);
+                self.doubled = Doubled::Yes;
                 Ok(Occurrence::Repeated)
             }
-            Some(_) if certain => Err(format!(
+            Some(_) if self.doubled == Doubled::Yes => Err(format!(
                 "every operation before line {number} was logged twice, except the previous one: lines \
                      are missing, so check the test's history.edn instead"
             )),
@@ -122,7 +107,7 @@ impl CopyDetector {
                 Ok(Occurrence::New)
             }
             None => {
-                last.insert(process.to_vec(), operation.to_vec());
+                self.last.insert(process.to_vec(), operation.to_vec());
                 Ok(Occurrence::New)
             }
         }

@@ -13,8 +13,7 @@ const LISTS: [&str; 8] =
 /// Returns the position of the value of a field in the map at `map`.
 pub(super) fn field(tape: &Tape, map: usize, name: &str) -> Option<usize> {
     let Node::Map { .. } = tape.node(map) else { return None };
-    let found = tape.pairs(map).find(|(field, _)| tape.word(*field) == Some(name.as_bytes()));
-    found.map(|(_, value)| value).filter(|value| tape.node(*value) != Node::Nil)
+    tape.non_nil(tape.field(map, name.as_bytes()))
 }
 
 /// Returns the text of the value at `at`.

@@ -50,10 +50,7 @@ fn is_set(tape: &Tape, at: usize, name: &str) -> bool {
 
 /// Returns the positions of the items of the list with this path; none if the list is missing.
 fn items(tape: &Tape, at: usize, name: &str) -> Vec<usize> {
-    match path(tape, at, name) {
-        Some(list) => tape.inside(list).collect(),
-        None => Vec::new(),
-    }
+    path(tape, at, name).into_iter().flat_map(|list| tape.inside(list)).collect()
 }
 
 impl Etcd {
@@ -62,7 +59,7 @@ impl Etcd {
         let input = field(tape, at, "Input")?;
         let output = field(tape, at, "Output")?;
         // A request of etcd is recognised by its field `LeaseGrant`, which may be null.
-        tape.pairs(input).find(|(name, _)| tape.word(*name) == Some(b"LeaseGrant"))?;
+        tape.field(input, b"LeaseGrant")?;
 
         self.clients.insert(text(tape, field(tape, at, "ClientId")));
         let start = text(tape, field(tape, at, "Call"));

@@ -21,7 +21,7 @@ pub(super) fn key<'c>(values: &Values<'_>, operation: &Operation<'c>) -> Cell<'c
 
 /// Returns the key and the value of a record. If values name objects themselves, the key becomes a part of
 /// those names.
-pub(super) fn place<'c>(
+pub(super) fn key_and_value<'c>(
     values: &Values<'_>,
     operation: &Operation<'c>,
     value: Cell<'c>,

@@ -5,6 +5,7 @@
 //! day, an offset or a zone, and the parts are then assembled. For example, `Sat, 14 Mar 2026 09:26:53 +0100`
 //! becomes `2026-03-14 09:26:53+0100`.
 
+use crate::forms::is_digits;
 use crate::syntax::times;
 
 const MONTHS: &str = "january february march april may june july august september october november december";
@@ -87,7 +88,7 @@ impl<'t> Parts<'t> {
         for part in word.split(['-', '/', '.', ',']).filter(|part| !part.is_empty()) {
             let number =
                 ["st", "nd", "rd", "th"].iter().find_map(|end| part.strip_suffix(end)).unwrap_or(part);
-            if !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()) {
+            if is_digits(number) {
                 self.numbers.push(number);
             } else if self.month.is_none() && number_in(WEEKDAYS, part).is_none() {
                 self.month = Some(number_in(MONTHS, part)?);

@@ -4,8 +4,9 @@
 //! A table has no types. `1,200` is a time of 1200 or of 1.2, and `1.10` is the time 1.1, but another key
 //! than `1.1`.
 
+use super::super::Mapping;
+use super::super::forms::{self, is_digits};
 use super::super::vocabulary::{self, Role};
-use super::super::{Mapping, forms};
 use super::Notes;
 use super::fields::Columns;
 use super::sheet::{Row, Sheet, word};
@@ -41,15 +42,8 @@ fn plain(text: &str, mark: char) -> Option<String> {
         _ => true,
     };
     let fraction_text = fraction.map(|fraction| format!(".{fraction}")).unwrap_or_default();
-    if are_thousands && groups.iter().chain(&fraction).all(|part| is_digits(part)) {
-        Some(format!("{sign}{}{fraction_text}", groups.concat()))
-    } else {
-        None
-    }
-}
-
-fn is_digits(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+    let is_valid = are_thousands && groups.iter().chain(&fraction).all(|part| is_digits(part));
+    is_valid.then(|| format!("{sign}{}{fraction_text}", groups.concat()))
 }
 
 /// Whether a text lacks the letters and colons of names and dates.
@@ -290,7 +284,7 @@ fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, note
     }
     notes.warnings.push(format!("the values {example} are both written, so they count as different texts"));
     sheet.rewrite(&columns, |cell| {
-        if is_fraction(cell) && !cell.ends_with(".0") { Some(format!("\"{cell}\"")) } else { None }
+        (is_fraction(cell) && !cell.ends_with(".0")).then(|| format!("\"{cell}\""))
     });
 }
 

@@ -175,7 +175,7 @@ impl<'r> Records<'r> {
         let operation = &self.timeline.operations[step.operation];
         let (kind, value) =
             if step.is_call { ("invoke", values.argument(operation)) } else { values.outcome(operation) };
-        let (key, value) = keys::place(values, operation, value);
+        let (key, value) = keys::key_and_value(values, operation, value);
         Content { kind, key, value }
     }
 

@@ -22,6 +22,13 @@ use history::Malformed;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::borrow::Cow;
 
+/// The other reading of a file whose `:index` and times give different orders.
+const INSTEAD_OF_FILE_ORDER: OtherReading =
+    OtherReading { chosen: "order=file", entry: "order=time", is_as_likely: true };
+/// The other reading of a file that was sorted by its times, because nothing states its order.
+const INSTEAD_OF_TIME_ORDER: OtherReading =
+    OtherReading { chosen: "order=time", entry: "order=file", is_as_likely: false };
+
 /// The records of one operation.
 pub(super) struct Operation<'e> {
     /// The invocation, or the only record.
@@ -82,13 +89,20 @@ struct Placement<'e> {
     lane: Option<Lane<'e>>,
 }
 
+/// The order of steps that have the same time.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Rank {
+    Invocation,
+    /// A step of the lane that ends a call and begins the next at this time.
+    Turn,
+    Completion,
+}
+
 /// A step, with what sorts it.
 #[derive(Clone, Copy)]
 struct RankedStep {
     time: Moment,
-    /// Orders steps with the same time: 0 for invocations, 1 for the steps of the lane that ends a call and
-    /// begins the next at that time, and 2 for completions.
-    rank: u8,
+    rank: Rank,
     operation: usize,
     is_call: bool,
 }
@@ -224,28 +238,18 @@ impl<'e> Timeline<'e> {
             (None, Some(line)) => {
                 let in_file = in_file.and_then(|timeline| index.map(|_| timeline));
                 // Sorting must not turn a completion into that of a call before the file.
-                let by_time = Timeline::sorted(entries, fields)
-                    .ok()
-                    .filter(|sorted| in_file.as_ref().map_or(true, |file| sorted.cut() <= file.cut()));
+                let by_time = Timeline::sorted(entries, fields).ok().filter(|sorted| {
+                    in_file
+                        .as_ref()
+                        .map_or(true, |file| sorted.missing_invocations() <= file.missing_invocations())
+                });
                 let (timeline, used) = match (in_file, by_time) {
                     (Ok(timeline), Some(_)) if is_stated => {
-                        notes.other = Some(OtherReading {
-                            chosen: "order=file",
-                            entry: "order=time",
-                            is_as_likely: true,
-                        });
+                        notes.other = Some(INSTEAD_OF_FILE_ORDER);
                         (timeline, "that of the file (--map order=file)")
                     }
                     (in_file, Some(timeline)) => {
-                        notes.other = if in_file.is_ok() {
-                            Some(OtherReading {
-                                chosen: "order=time",
-                                entry: "order=file",
-                                is_as_likely: is_stated,
-                            })
-                        } else {
-                            None
-                        };
+                        notes.other = in_file.is_ok().then_some(INSTEAD_OF_TIME_ORDER);
                         (timeline, "that of the times, as if all came from one clock (--map order=time)")
                     }
                     (in_file, None) => {
@@ -259,9 +263,9 @@ impl<'e> Timeline<'e> {
             }
         };
 
-        if timeline.cut() > 0 {
+        let cut = timeline.missing_invocations();
+        if cut > 0 {
             notes.is_excerpt = true;
-            let cut = timeline.cut();
             notes
                 .warnings
                 .push(format!("the file is an excerpt: {cut} of its calls began before its first record"));
@@ -270,7 +274,7 @@ impl<'e> Timeline<'e> {
     }
 
     /// Returns the number of operations whose invocation was cut off.
-    fn cut(&self) -> usize {
+    fn missing_invocations(&self) -> usize {
         self.operations.iter().filter(|operation| !operation.has_call()).count()
     }
 
@@ -445,18 +449,12 @@ impl<'e> Timeline<'e> {
             operations.push(operation);
         }
 
-        // At one time, calls come first, then the steps of the lane that has the turn, and then completions.
         let mut steps = Vec::with_capacity(2 * places.len());
         for (operation, Placement { start, end, lane }) in places.into_iter().enumerate() {
-            for (time, is_call) in [(start, true), (end, false)] {
+            for (time, usual_rank) in [(start, Rank::Invocation), (end, Rank::Completion)] {
+                let is_call = usual_rank == Rank::Invocation;
                 let has_turn = !turns.is_empty() && lane.is_some() && turns.get(&time) == lane.as_ref();
-                let rank = if has_turn {
-                    1
-                } else if is_call {
-                    0
-                } else {
-                    2
-                };
+                let rank = if has_turn { Rank::Turn } else { usual_rank };
                 steps.push(RankedStep { time, rank, operation, is_call });
             }
         }

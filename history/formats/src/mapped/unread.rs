@@ -44,14 +44,11 @@ pub(super) fn note(
 
         let is_weakened = cells(column, entries).any(|cell| !vocabulary::is_strict(word(cell)));
         let effect = if vocabulary::limits_lifetime(path) {
-            if is_weakened && may_have_expired(values, operations) {
-                Some("may let a value or a lock expire")
-            } else {
-                None
-            }
+            let may_expire = is_weakened && may_have_expired(values, operations);
+            may_expire.then_some("may let a value or a lock expire")
         } else if vocabulary::rank(path, Role::Version).is_some() {
             let is_requested = entries.iter().any(|entry| entry.is_read_call_with(column));
-            if is_requested { Some("may request an old version") } else { None }
+            is_requested.then_some("may request an old version")
         } else if vocabulary::qualifies_call(path) && is_weakened {
             Some("may change what a call promises")
         } else {

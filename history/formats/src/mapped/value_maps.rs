@@ -53,11 +53,9 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
         let map = pair.map_or(tape.root(), |(_, map)| map);
 
         let is_register = !are_data && matches!(function, "read" | "get" | "write" | "put" | "cas");
-        let inner = if is_register {
-            tape.pairs(map).find(|(name, _)| matches!(tape.word(*name), Some(b"value" | b"val")))
-        } else {
-            None
-        };
+        let inner = tape
+            .pairs(map)
+            .find(|(name, _)| is_register && matches!(tape.word(*name), Some(b"value" | b"val")));
         // Replace the map of a register by the value inside it, and keep the key of a `[key map]` pair.
         match (inner, pair) {
             (Some((_, inner)), Some((key, _))) => {

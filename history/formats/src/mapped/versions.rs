@@ -31,10 +31,11 @@ pub(super) fn fits(column: usize, entries: &[Entry<'_>]) -> bool {
     let successes = entries.iter().filter(|entry| matches!(entry.kind, Kind::Ok | Kind::Return));
     let versions: Option<FxHashSet<u64>> =
         successes.filter_map(|entry| entry.row.cell(column)).map(number).collect();
+    // A read that names a version requests an old one.
+    let is_requested = entries.iter().any(|entry| entry.is_read_call_with(column));
     are_of_registers
-&& entries.iter().any(|entry| vocabulary::is_of_register(entry.function))
-// A read that names a version requests an old one.
-&& !entries.iter().any(|entry| entry.is_read_call_with(column))
+        && entries.iter().any(|entry| vocabulary::is_of_register(entry.function))
+        && !is_requested
         && versions.is_some_and(|versions| versions.len() > 1)
 }
 
@@ -112,13 +113,11 @@ pub(super) fn check(
     let is_proven = writes_agree
         && all.values().any(|one| !one.is_read)
         && found.iter().any(|violation| !deleted.contains(&violation.register));
-    let doubt = if !is_given && !is_proven && !found.is_empty() {
-        Some(format!(
+    let doubt = (!is_given && !is_proven && !found.is_empty()).then(|| {
+        format!(
             "if the field {name:?} is a version that rises with each write, add {given}, or else {ignore}"
-        ))
-    } else {
-        None
-    };
+        )
+    });
     let found = found
         .into_iter()
         .filter(|violation| is_given || !is_proven || !deleted.contains(&violation.register));

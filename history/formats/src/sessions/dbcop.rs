@@ -75,35 +75,19 @@ pub(crate) fn scan(
     let read = source.by_ref().take(HEAD).read_to_end(&mut head);
     read.map_err(|source| ReadError::Io { line: 0, source })?;
     // Only the binary format contains zero bytes.
-    let text = !head.contains(&0);
+    let is_binary = head.contains(&0);
     let json = is_json(&head);
     let source = Cursor::new(head).chain(source);
-    if text {
-        let mut names = Names::default();
-        if json {
-            json::scan(source, &mut sessions)?;
-        } else {
-            names = notation::scan(source, &mut sessions)?;
-        }
-        sessions.finish()?;
-        return Ok(Scanned { names, ..Scanned::default() });
+    let mut names = Names::default();
+    if is_binary {
+        BinaryReader { source, offset: 0 }.history(&mut sessions)?;
+    } else if json {
+        json::scan(source, &mut sessions)?;
+    } else {
+        names = notation::scan(source, &mut sessions)?;
     }
-
-    let mut file = BinaryReader { source, offset: 0 };
-    match file.history(&mut sessions) {
-        Ok(()) => sessions.finish()?,
-        // The missing transactions may have written values that others read, and no real-time order shows
-        // what preceded them.
-        Err(Stop::Torn) => {
-            let why = format!(
-                "it ends after {} bytes, in the middle of a session: copy the whole file again",
-                file.offset
-            );
-            return Err(ReadError::Garbled { line: 0, why });
-        }
-        Err(Stop::Error(error)) => return Err(error),
-    }
-    Ok(Scanned::default())
+    sessions.finish()?;
+    Ok(Scanned { names, ..Scanned::default() })
 }
 
 struct BinaryReader<R> {
@@ -112,27 +96,15 @@ struct BinaryReader<R> {
     offset: usize,
 }
 
-/// Why reading the binary format ended early. `Torn` means that the file is truncated.
-enum Stop {
-    Torn,
-    Error(ReadError),
-}
-
-impl From<ReadError> for Stop {
-    fn from(error: ReadError) -> Stop {
-        Stop::Error(error)
-    }
-}
-
 impl<R: Read> BinaryReader<R> {
-    fn history(&mut self, sessions: &mut Sessions<'_>) -> Result<(), Stop> {
+    fn history(&mut self, sessions: &mut Sessions<'_>) -> Result<(), ReadError> {
         for _ in 0..PARAMETERS {
             self.count(MAX_PARAMETER)?;
         }
         for _ in 0..STRINGS {
             let length = self.count(MAX_STRING)?;
             for _ in 0..length {
-                self.byte()?;
+                self.bytes::<1>()?;
             }
         }
         let mut mops = Vec::new();
@@ -155,15 +127,15 @@ impl<R: Read> BinaryReader<R> {
         match self.source.read(&mut [0]) {
             Ok(0) => Ok(()),
             Ok(_) => Err(self.garbled("unexpected data after the last session")),
-            Err(error) => Err(self.failed(error)),
+            Err(source) => Err(ReadError::Io { line: 0, source }),
         }
     }
 
-    fn signed(&self, number: u64) -> Result<i64, Stop> {
+    fn signed(&self, number: u64) -> Result<i64, ReadError> {
         i64::try_from(number).map_err(|_| self.garbled("a number is too large"))
     }
 
-    fn count(&mut self, max: u64) -> Result<u64, Stop> {
+    fn count(&mut self, max: u64) -> Result<u64, ReadError> {
         let count = self.number()?;
         if count > max {
             Err(self.garbled(&format!("the count {count} is larger than the maximum of {max}")))
@@ -172,42 +144,39 @@ impl<R: Read> BinaryReader<R> {
         }
     }
 
-    fn number(&mut self) -> Result<u64, Stop> {
-        let mut bytes = [0; 8];
-        self.bytes(&mut bytes)?;
-        Ok(u64::from_le_bytes(bytes))
+    fn number(&mut self) -> Result<u64, ReadError> {
+        self.bytes().map(u64::from_le_bytes)
     }
 
-    fn flag(&mut self) -> Result<bool, Stop> {
-        match self.byte()? {
-            0 => Ok(false),
-            1 => Ok(true),
-            other => Err(self.garbled(&format!("a flag is 0 or 1, not {other}"))),
+    fn flag(&mut self) -> Result<bool, ReadError> {
+        match self.bytes()? {
+            [0] => Ok(false),
+            [1] => Ok(true),
+            [other] => Err(self.garbled(&format!("a flag is 0 or 1, not {other}"))),
         }
     }
 
-    fn byte(&mut self) -> Result<u8, Stop> {
-        let mut bytes = [0];
-        self.bytes(&mut bytes)?;
-        Ok(bytes[0])
-    }
-
-    fn bytes(&mut self, bytes: &mut [u8]) -> Result<(), Stop> {
-        match self.source.read_exact(bytes) {
+    fn bytes<const COUNT: usize>(&mut self) -> Result<[u8; COUNT], ReadError> {
+        let mut bytes = [0; COUNT];
+        match self.source.read_exact(&mut bytes) {
             Ok(()) => {
-                self.offset += bytes.len();
-                Ok(())
+                self.offset += COUNT;
+                Ok(bytes)
             }
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Stop::Torn),
-            Err(error) => Err(self.failed(error)),
+            // The missing transactions may have written values that others read, and no real-time order shows
+            // what preceded them.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                let offset = self.offset;
+                let why = format!(
+                    "it ends after {offset} bytes, in the middle of a session: copy the whole file again"
+                );
+                Err(ReadError::Garbled { line: 0, why })
+            }
+            Err(source) => Err(ReadError::Io { line: 0, source }),
         }
     }
 
-    fn failed(&self, source: io::Error) -> Stop {
-        Stop::Error(ReadError::Io { line: 0, source })
-    }
-
-    fn garbled(&self, why: &str) -> Stop {
-        Stop::Error(ReadError::Garbled { line: 0, why: format!("at byte {}: {why}", self.offset) })
+    fn garbled(&self, why: &str) -> ReadError {
+        ReadError::Garbled { line: 0, why: format!("at byte {}: {why}", self.offset) }
     }
 }

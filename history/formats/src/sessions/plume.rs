@@ -7,7 +7,7 @@
 
 use super::{RegisterMop, Sessions};
 use crate::syntax::lines;
-use crate::{ReadError, Scanned, shown};
+use crate::{ReadError, Scanned, forms, shown};
 use history::TimedEvent;
 use history::pieces::PieceSource;
 use rustc_hash::FxHashMap;
@@ -101,8 +101,11 @@ fn parse(line: &[u8]) -> Result<Option<Line>, String> {
     for number in &mut numbers {
         let word = words.next().ok_or_else(|| unexpected(text))?;
         *number = word.parse().map_err(|_| {
-            let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
-            if is_number { format!("{word} is larger than {}", i64::MAX) } else { unexpected(text) }
+            if forms::is_digits(word) {
+                format!("{word} is larger than {}", i64::MAX)
+            } else {
+                unexpected(text)
+            }
         })?;
     }
     if words.next().is_some() {

@@ -156,12 +156,11 @@ impl Tape {
         let mut next = at + 1;
         std::iter::from_fn(move || {
             let form = next;
-            if form < end {
-                next = self.after(form);
-                Some(form)
-            } else {
-                None
+            if form >= end {
+                return None;
             }
+            next = self.after(form);
+            Some(form)
         })
     }
 
@@ -169,6 +168,16 @@ impl Tape {
     pub fn pairs(&self, at: usize) -> impl Iterator<Item = (usize, usize)> + '_ {
         let mut forms = self.inside(at);
         std::iter::from_fn(move || Some((forms.next()?, forms.next()?)))
+    }
+
+    /// Returns the position of the value of the first field with this name in the map at `at`.
+    pub fn field(&self, at: usize, name: &[u8]) -> Option<usize> {
+        self.pairs(at).find(|(key, _)| self.word(*key) == Some(name)).map(|(_, value)| value)
+    }
+
+    /// Returns a position again, unless its form is nil. So a missing field and nil can be treated alike.
+    pub fn non_nil(&self, at: Option<usize>) -> Option<usize> {
+        at.filter(|at| self.nodes[*at] != Node::Nil)
     }
 
     /// Returns the positions of the two items of the vector, list or set at `at`; `None` if it is no pair.
@@ -666,19 +675,5 @@ impl<'t, 'n> Lexer<'t, 'n> {
 
 /// Parses a 64-bit integer, with an optional `N` after it.
 fn integer(token: &[u8]) -> Option<i64> {
-    let token = token.strip_suffix(b"N").unwrap_or(token);
-    let (negative, digits) = match token {
-        [b'-', digits @ ..] => (true, digits),
-        [b'+', digits @ ..] => (false, digits),
-        digits => (false, digits),
-    };
-    if digits.is_empty() {
-        return None;
-    }
-    let mut number: i64 = 0;
-    for digit in digits {
-        let digit = i64::from(digit.checked_sub(b'0').filter(|digit| *digit < 10)?);
-        number = number.checked_mul(10)?.checked_add(if negative { -digit } else { digit })?;
-    }
-    Some(number)
+    str::from_utf8(token.strip_suffix(b"N").unwrap_or(token)).ok()?.parse().ok()
 }

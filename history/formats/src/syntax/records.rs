@@ -34,39 +34,37 @@ fn pass_on(
 ) -> Result<Option<Torn>, ReadError> {
     let mut count = 0;
     let mut last_line = 0;
-    let end = loop {
-        // Where records share a line, the line alone does not show which one is invalid.
-        let next = records.next().map_err(|error| match error {
-            ReadError::Garbled { line, .. } if line == last_line => in_record(count, error),
-            error => error,
-        });
-        match next? {
-            Ok((line, tape)) => {
-                receive(line, tape)?;
-                last_line = line;
+    loop {
+        let line = match records.select_next() {
+            Ok(Some(line)) => line,
+            Ok(None) => break,
+            // Where records share a line, the line alone does not show which one is invalid.
+            Err(error @ ReadError::Garbled { line, .. }) if line == last_line => {
+                return Err(in_record(count, error));
             }
-            Err(end) => break end,
-        }
+            Err(error) => return Err(error),
+        };
+        receive(line, &records.piece.tape)?;
+        last_line = line;
         count += 1;
-    };
-
-    match end {
-        FileEnd::Whole if count == 0 => Err(ReadError::Alien { found: "the file has no records".to_owned() }),
-        FileEnd::Whole => Ok(None),
-        FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
     }
+
+    if count == 0 && records.torn.is_none() {
+        return Err(ReadError::Alien { found: "the file has no records".to_owned() });
+    }
+    Ok(records.torn)
 }
 
 /// A piece of a file, with the maps in it that are probably records.
 #[derive(Default)]
-pub(crate) struct Piece {
+struct Piece {
     tape: Tape,
     parsed: Vec<Place>,
 }
 
 impl Piece {
     /// Parses a piece of a file.
-    pub fn parse(text: Vec<u8>, syntax: Syntax) -> Piece {
+    fn parse(text: Vec<u8>, syntax: Syntax) -> Piece {
         let mut piece = Piece { parsed: Vec::with_capacity(text.len() / 64), tape: Tape::new(text) };
         let mut at = 0;
         while let Some(start) = next_map(piece.tape.all_text(), at) {
@@ -110,17 +108,8 @@ fn is_blank(byte: u8) -> bool {
     byte == b',' || byte.is_ascii_whitespace()
 }
 
-/// How the records of a file end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FileEnd {
-    /// The last record is complete.
-    Whole,
-    /// The file ends inside the form that starts at this line, after this many bytes of it.
-    Torn { line: usize, bytes: usize },
-}
-
 /// The records of a file, in order.
-pub(crate) struct Records<'r, 'p> {
+struct Records<'r, 'p> {
     pieces: &'r mut ParsedPieces<'p, Piece>,
     syntax: Syntax,
     /// The current piece, after the rest of the one before it.
@@ -138,10 +127,12 @@ pub(crate) struct Records<'r, 'p> {
     close: Option<u8>,
     /// Whether the first record or the opening bracket around the records was read.
     begun: bool,
+    /// The form inside which the file has ended.
+    torn: Option<Torn>,
 }
 
 impl<'r, 'p> Records<'r, 'p> {
-    pub fn new(pieces: &'r mut ParsedPieces<'p, Piece>, syntax: Syntax) -> Records<'r, 'p> {
+    fn new(pieces: &'r mut ParsedPieces<'p, Piece>, syntax: Syntax) -> Records<'r, 'p> {
         Records {
             pieces,
             syntax,
@@ -153,6 +144,7 @@ impl<'r, 'p> Records<'r, 'p> {
             line: 1,
             close: None,
             begun: false,
+            torn: None,
         }
     }
 
@@ -161,18 +153,14 @@ impl<'r, 'p> Records<'r, 'p> {
         self.piece.tape.all_text().get(self.at).copied()
     }
 
-    /// Returns the next record with the number of its first line, or how the file ended.
-    pub fn next(&mut self) -> Result<Result<(usize, &Tape), FileEnd>, ReadError> {
+    /// Selects the next record on the tape of `piece`, and returns its first line; `None` after the last one.
+    fn select_next(&mut self) -> Result<Option<usize>, ReadError> {
         loop {
             self.skip_blank()?;
             let Some(byte) = self.peek() else {
                 // The file ends. If the vector around the records is still open, it was cut off.
-                let end = if self.close.is_some() {
-                    FileEnd::Torn { line: self.line, bytes: 0 }
-                } else {
-                    FileEnd::Whole
-                };
-                return Ok(Err(end));
+                self.torn = self.close.is_some().then_some(Torn { line: self.line, bytes: 0 });
+                return Ok(None);
             };
             match byte {
                 b'[' | b'(' if !self.begun => {
@@ -189,7 +177,7 @@ impl<'r, 'p> Records<'r, 'p> {
                     self.close = None;
                     self.skip_blank()?;
                     return match self.peek() {
-                        None => Ok(Err(FileEnd::Whole)),
+                        None => Ok(None),
                         Some(_) => Err(self.garbled("unexpected data after the end of the records")),
                     };
                 }
@@ -201,8 +189,8 @@ impl<'r, 'p> Records<'r, 'p> {
         }
     }
 
-    /// Returns the record that begins here.
-    fn record(&mut self) -> Result<Result<(usize, &Tape), FileEnd>, ReadError> {
+    /// Selects the record that begins here, and returns its line; `None` if the file ends inside it.
+    fn record(&mut self) -> Result<Option<usize>, ReadError> {
         loop {
             let place = match self.parsed() {
                 Some(place) => Ok(place),
@@ -215,9 +203,10 @@ impl<'r, 'p> Records<'r, 'p> {
                 _ if length as u64 >= MAX_LINE_BYTES => {
                     return Err(self.garbled("a record is longer than 16 MiB"));
                 }
-                Ok(place) => return self.select(place).map(Ok),
+                Ok(place) => return self.select(place).map(Some),
                 Err((LexError::Incomplete, _)) if self.eof => {
-                    return Ok(Err(FileEnd::Torn { line: self.line, bytes: available }));
+                    self.torn = Some(Torn { line: self.line, bytes: available });
+                    return Ok(None);
                 }
                 Err((LexError::Incomplete, _)) => self.read_on()?,
             }
@@ -231,8 +220,8 @@ impl<'r, 'p> Records<'r, 'p> {
         self.piece.parsed.get(self.passed).filter(|place| place.start == self.at).copied()
     }
 
-    /// Consumes a record and returns it with its line.
-    fn select(&mut self, place: Place) -> Result<(usize, &Tape), ReadError> {
+    /// Consumes and selects a record, and returns its line.
+    fn select(&mut self, place: Place) -> Result<usize, ReadError> {
         self.piece.tape.select(place);
         let Node::Map { .. } = self.piece.tape.node(self.piece.tape.root()) else {
             return Err(self.garbled("a record is a map {…}, but this is another value"));
@@ -240,7 +229,7 @@ impl<'r, 'p> Records<'r, 'p> {
         let line = self.line;
         self.line += self.piece.tape.bytes().iter().filter(|byte| **byte == b'\n').count();
         self.at = place.end;
-        Ok((line, &self.piece.tape))
+        Ok(line)
     }
 
     fn skip_blank(&mut self) -> Result<(), ReadError> {

@@ -75,11 +75,8 @@ fn first_pairs(lines: &[&str]) -> Option<(usize, usize)> {
     let at = lines.iter().position(|line| !is_preamble(line))?;
     let (names, _) = pairs(lines[at])?;
     // A title may be a pair, such as Excel's `sep=;`, or several.
-    if names.len() > 1 && header::find(lines, &[]).is_none_or(|header| header.roles == 0) {
-        Some((at, names.len()))
-    } else {
-        None
-    }
+    let is_logfmt = names.len() > 1 && header::find(lines, &[]).is_none_or(|header| header.roles == 0);
+    is_logfmt.then_some((at, names.len()))
 }
 
 /// Whether a line is empty, a comment or a fence of Markdown.
@@ -290,11 +287,8 @@ fn remark<'c>(cells: &'c [Cell<'_>], columns: usize, named: &[String]) -> Option
         return Some(first);
     }
 
-    if (count <= 2 || is_total) && !cells.iter().any(|cell| has_meaning(cell, columns, named)) {
-        Some(first)
-    } else {
-        None
-    }
+    let is_note = (count <= 2 || is_total) && !cells.iter().any(|cell| has_meaning(cell, columns, named));
+    is_note.then_some(first)
 }
 
 /// Whether a cell could belong to an operation, or is a whole row with another separator.

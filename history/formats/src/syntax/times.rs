@@ -78,31 +78,11 @@ fn usual_number(text: &[u8]) -> Option<Moment> {
 
 /// Parses a date such as `2031-04-05T08:15:10.25Z`. Like [`usual_number`], this is a fast path.
 fn usual_date(text: &[u8]) -> Option<Moment> {
-    let [
-        y1,
-        y2,
-        y3,
-        y4,
-        b'-',
-        m1,
-        m2,
-        b'-',
-        d1,
-        d2,
-        b'T' | b' ',
-        h1,
-        h2,
-        b':',
-        n1,
-        n2,
-        b':',
-        s1,
-        s2,
-        ref rest @ ..,
-    ] = *text
-    else {
+    let (head, rest) = text.split_first_chunk::<{ "2031-04-05T08:15:10".len() }>()?;
+    let separators = [head[4], head[7], head[10], head[13], head[16]];
+    if !matches!(separators, [b'-', b'-', b'T' | b' ', b':', b':']) {
         return None;
-    };
+    }
     let fraction = match rest {
         [] | [b'Z'] => 0,
         [b'.', digits @ .., b'Z'] | [b'.', digits @ ..] => billionths(digits)?,
@@ -110,10 +90,10 @@ fn usual_date(text: &[u8]) -> Option<Moment> {
     };
 
     let date =
-        Date::new(natural(&[y1, y2, y3, y4])? as i16, natural(&[m1, m2])? as i8, natural(&[d1, d2])? as i8)
+        Date::new(natural(&head[..4])? as i16, natural(&head[5..7])? as i8, natural(&head[8..10])? as i8)
             .ok()?;
     let (hour @ 0..24, minute @ 0..60, second @ 0..60) =
-        (natural(&[h1, h2])?, natural(&[n1, n2])?, natural(&[s1, s2])?)
+        (natural(&head[11..13])?, natural(&head[14..16])?, natural(&head[17..])?)
     else {
         return None;
     };
