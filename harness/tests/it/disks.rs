@@ -46,7 +46,9 @@ impl TestCluster {
             bug.map(str::to_owned),
         ));
         let home = directory.path().canonicalize().expect("it is there");
-        let mut cluster = LocalCluster::new(system, 3, home, 7).with_lossy_disks().with_disk_model(model);
+        let mut cluster = LocalCluster::new(system, 3, home, 7);
+        cluster.options.lossy_disks = true;
+        cluster.options.disk_model = model;
         cluster.start().expect("it starts");
         let next = 1;
         let acknowledged = 0;

@@ -27,7 +27,8 @@ pub use earlier_runs::is_run_directory;
 pub use faults::clock::ClocksBeforeAfter;
 pub use faults::data::DataDirectory;
 pub use faults::node_faults::NodeFaults;
-pub use faults::resource_limit::Group;
+pub use faults::resource_limit::{Group, check_limits};
+pub use faults::source_addresses::preferred_source;
 pub use ports::closed_ports;
 
 use std::process::ExitCode;

@@ -19,7 +19,7 @@ fn able(fault: FaultKind, home: &Path) -> Result<(), String> {
         FaultKind::Kill | FaultKind::Pause | FaultKind::Damage | FaultKind::Members => Ok(()),
         FaultKind::Clock => linux::clock::check_support(),
         FaultKind::Crash | FaultKind::Disk => linux::disk::check_support_at(home),
-        FaultKind::Pressure => resource_limit::check_support(),
+        FaultKind::Pressure => resource_limit::check_limits(&resource_limit::name("probe")?),
         other => Err(format!("an agent does not inject {other}")),
     }
 }

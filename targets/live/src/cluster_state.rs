@@ -104,7 +104,7 @@ impl ClusterState {
                 parent,
                 data: node_directory.join("data"),
                 ready: node_directory.join("ready"),
-                messages: if records_messages { Some(node_directory.join(message_logs::FILE)) } else { None },
+                messages: records_messages.then(|| node_directory.join(message_logs::FILE)),
                 seed: rng.split(&format!("node {id}")).bits(),
             };
             prepare(&config)?;
@@ -176,14 +176,12 @@ impl ClusterState {
             if Instant::now() >= deadline {
                 let why = format!("none of {count} nodes became leader within {} s", limit.as_secs());
                 let error = HarnessError::new("start the cluster", why);
-                return Err(if self.system.starts_other_programs() {
-                    let probe = self.nodes.keys().find_map(|node| self.system.leader_probe(*node));
-                    match probe {
-                        Some(probe) => error.advise(format!("{NO_LEADER}\n  `leader` of [cluster]: {probe}")),
-                        None => error.advise(NO_LEADER),
-                    }
-                } else {
-                    error
+                if !self.system.starts_other_programs() {
+                    return Err(error);
+                }
+                return Err(match self.nodes.keys().find_map(|node| self.system.leader_probe(*node)) {
+                    Some(probe) => error.advise(format!("{NO_LEADER}\n  `leader` of [cluster]: {probe}")),
+                    None => error.advise(NO_LEADER),
                 });
             }
             self.calm.end();
@@ -360,31 +358,15 @@ fn prepare(config: &NodeConfig) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::EXIT_TIMEOUT;
-    use crate::platform::Platform;
-    use crate::platforms::local::LocalPlatform;
-    use crate::sleeper::SlowSystem;
-    use cluster::{Framing, Ports};
+    use crate::sleeper::{Bench, Sleeper};
+    use cluster::Ports;
     use history::Value;
     use std::net::{IpAddr, Ipv4Addr};
 
     #[test]
     fn the_status_of_a_node_is_requested_while_others_start() {
-        let directory = tempfile::tempdir().unwrap();
-        let rng = Rng::new(1);
-        let ids = [NodeId(1), NodeId(2)];
-        let (runtime, hosts) = LocalPlatform.set_up(&ids, Framing::Opaque, &rng).unwrap();
-        let system = Arc::new(SlowSystem::default());
-        let (events, _receiver) = mpsc::channel();
-        let cluster =
-            ClusterState::set_up(system, hosts, (&ids, &[]), directory.path(), &rng, false, events).unwrap();
-        let started = runtime.block_on(cluster.start(None));
-        for node in cluster.nodes.values() {
-            node.kill().unwrap();
-            runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-            node.join_thread();
-        }
-        started.unwrap();
+        let bench = Bench::new(2, Sleeper::default());
+        bench.runtime.block_on(bench.cluster.start(None)).unwrap();
     }
 
     #[test]

@@ -52,14 +52,14 @@ pub use control::node_control::NodeControl;
 pub use earlier_runs::clean_groups;
 pub use faults::first_start::FirstStart;
 pub use faults::{failure_of, is_repaired_alone};
-pub use live_cluster::LiveCluster;
+pub use live_cluster::{ClusterOptions, LiveCluster};
 pub use message_logs::{TRACE_FILE, read_traces};
 pub use node::cause_in_log;
 pub use platform::{Hosts, Platform};
 pub use platforms::docker::{
-    ComposeFile, ComposePlatform, ComposeRun, ComposeService, ContainerizedSystem, DockerOptions,
-    DockerPlatform, FILE_FOR_SUITES, HELPER_COMMAND, Purpose, SUITE_DIRECTORY, ServiceNode, SimulatedProject,
-    cached_files, clean_images, compose_files, serve_as_helper, unpack_any,
+    ComposeFile, ComposePlatform, ComposeService, ContainerizedSystem, DockerOptions, DockerPlatform,
+    FILE_FOR_SUITES, HELPER_COMMAND, Purpose, SUITE_DIRECTORY, ServiceNode, SimulatedProject, cached_files,
+    clean_images, compose_files, serve_as_helper, unpack_any,
 };
 pub use platforms::kubernetes;
 pub use platforms::netns::netns_ability;
@@ -86,10 +86,3 @@ pub type NetnsCluster = LiveCluster<platforms::netns::NetnsPlatform>;
 
 /// The cluster of `--on sim` for servers: machines in virtual time, of which this process is the controller.
 pub type SimulatedCluster = LiveCluster<SimulatedPlatform>;
-
-/// The cluster of `--on docker`: a container on this machine for every node.
-pub type DockerCluster = LiveCluster<DockerPlatform>;
-
-/// The cluster of `--on ssh`: one node on each of several hosts that are reached over SSH.
-#[cfg(feature = "ssh")]
-pub type SshCluster = LiveCluster<SshPlatform>;

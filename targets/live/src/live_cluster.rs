@@ -15,7 +15,7 @@ use crate::lost_hosts::LostHosts;
 use crate::node::EXIT_TIMEOUT;
 use crate::node::calm::CLOSE_INTERVAL;
 use crate::node::log_lines::LogLines;
-use crate::platform::Platform;
+use crate::platform::{Platform, Simulation};
 use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
 use crate::{earlier_runs, message_logs};
@@ -23,6 +23,7 @@ use cluster::{
     Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Readings, Records, ResourceUsage,
     Retry, SentMessage, System, Zones,
 };
+use history::wording::joined;
 use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
 use std::collections::BTreeMap;
@@ -58,22 +59,42 @@ pub struct LiveCluster<G> {
     directory: PathBuf,
     seed: u64,
     clock: Instant,
-    lossy_disks: bool,
-    disk_model: DiskModel,
-    first_start: FirstStart,
-    records_messages: bool,
-    measures_resources: bool,
+    /// The options, which must be set before the start.
+    pub options: ClusterOptions,
+    /// Whether to try which faults this host permits.
     checks_faults: bool,
     /// The results of the probes of lossy disks and of resource limits, which take tenths of a second.
     disk_support: OnceLock<Result<(), String>>,
     limit_support: OnceLock<Result<(), String>>,
-    thread_delays: Option<Duration>,
-    /// A read that finds nothing in an empty system; `None` if it need not be empty.
-    first_read: Option<Call>,
-    /// The number of clients to get ready during the start.
-    clients: u32,
-    client_options: ClientOptions,
     running: Option<Running>,
+}
+
+/// The options of a [`LiveCluster`].
+#[derive(Debug, Clone, Default)]
+pub struct ClusterOptions {
+    /// Whether every node gets a lossy disk: it loses unsynced data when its power is cut, and can inject I/O
+    /// errors. Without these disks, power cuts ([`FaultKind::Crash`]) and disk faults are skipped. They slow
+    /// down every sync, so they are not the default.
+    pub lossy_disks: bool,
+    /// What lossy disks keep in a power cut.
+    pub disk_model: DiskModel,
+    /// Whether lossy disks are synced when the cluster is ready.
+    pub first_start: FirstStart,
+    /// Which calls the clients send again.
+    pub retry: Retry,
+    /// The zones between which the messages of nodes and clients are delayed, once the cluster has started.
+    pub zones: Option<Arc<Zones>>,
+    /// Whether the messages between nodes are recorded, as far as they can be observed.
+    pub records_messages: bool,
+    /// Whether resource usage is measured also where that slows the nodes down.
+    pub measures_resources: bool,
+    /// A read that finds nothing in an empty system. The start fails if it finds data of an earlier run, as
+    /// it may in containers that the user has started.
+    pub first_read: Option<Call>,
+    /// How many clients the start prepares, so that their start takes no time from the workload.
+    pub clients: u32,
+    /// For how long after the start single threads of the nodes are delayed at random moments.
+    pub thread_delays: Option<Duration>,
 }
 
 /// What exists only between the start and the stop of a cluster.
@@ -89,7 +110,7 @@ struct Running {
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
     thread_delays: Option<ThreadDelays>,
     /// The triggers of faults that are searched for in the logs of the nodes.
-    awaited: Vec<MessageKind>,
+    log_triggers: Vec<MessageKind>,
     /// How far the log of each node was searched for them.
     logs: BTreeMap<NodeId, LogLines>,
 }
@@ -114,97 +135,20 @@ impl<G> LiveCluster<G> {
         directory: PathBuf,
         seed: u64,
     ) -> LiveCluster<G> {
-        let nodes = NodeId::all(nodes);
-        let clock = Instant::now();
-        let spares = Vec::new();
         LiveCluster {
             platform,
             system,
-            nodes,
-            spares,
+            nodes: NodeId::all(nodes),
+            spares: Vec::new(),
             directory,
             seed,
-            clock,
-            lossy_disks: false,
-            disk_model: DiskModel::default(),
-            first_start: FirstStart::default(),
-            records_messages: false,
-            measures_resources: false,
+            clock: Instant::now(),
+            options: ClusterOptions::default(),
             checks_faults: true,
             disk_support: OnceLock::new(),
             limit_support: OnceLock::new(),
-            thread_delays: None,
-            first_read: None,
-            clients: 0,
-            client_options: ClientOptions::default(),
             running: None,
         }
-    }
-
-    /// Gives every node a lossy disk: it loses unsynced data when its power is cut, and can inject I/O
-    /// errors. Without these disks, power cuts ([`FaultKind::Crash`]) and disk faults are skipped. They slow
-    /// down every sync, so they are not the default.
-    #[must_use]
-    pub fn with_lossy_disks(mut self) -> LiveCluster<G> {
-        self.lossy_disks = true;
-        self
-    }
-
-    /// Selects what lossy disks keep in a power cut.
-    #[must_use]
-    pub fn with_disk_model(mut self, model: DiskModel) -> LiveCluster<G> {
-        self.disk_model = model;
-        self
-    }
-
-    /// Selects whether lossy disks are synced when the cluster is ready.
-    #[must_use]
-    pub fn with_first_start(mut self, first_start: FirstStart) -> LiveCluster<G> {
-        self.first_start = first_start;
-        self
-    }
-
-    /// Selects which calls the clients send again.
-    #[must_use]
-    pub fn with_retry(mut self, retry: Retry) -> LiveCluster<G> {
-        self.client_options.retry = retry;
-        self
-    }
-
-    /// Delays the messages of nodes and clients between zones, once the cluster has started.
-    #[must_use]
-    pub fn with_zones(mut self, zones: Option<Arc<Zones>>) -> LiveCluster<G> {
-        self.client_options.zones = zones;
-        self
-    }
-
-    /// Selects whether the messages between nodes are recorded, as far as they can be observed.
-    #[must_use]
-    pub fn recording_messages(mut self, is_on: bool) -> LiveCluster<G> {
-        self.records_messages = is_on;
-        self
-    }
-
-    /// Selects whether resource usage is measured also where that slows the nodes down.
-    #[must_use]
-    pub fn measuring_resources(mut self, is_on: bool) -> LiveCluster<G> {
-        self.measures_resources = is_on;
-        self
-    }
-
-    /// Makes the start fail if `read` finds data of an earlier run, as it may in containers that the user has
-    /// started.
-    #[must_use]
-    pub fn with_first_read(mut self, read: Option<Call>) -> LiveCluster<G> {
-        self.first_read = read;
-        self
-    }
-
-    /// Makes the start prepare this many clients, so that their start takes no time from the workload.
-    #[must_use]
-    pub fn with_clients(mut self, clients: u32) -> LiveCluster<G> {
-        self.clients = clients;
-        self
     }
 
     /// Makes the cluster report that it supports all faults, without trying which of them this host permits.
@@ -212,13 +156,6 @@ impl<G> LiveCluster<G> {
     #[must_use]
     pub fn without_fault_checks(mut self) -> LiveCluster<G> {
         self.checks_faults = false;
-        self
-    }
-
-    /// Delays single threads of the nodes at random moments during this time after the start of the cluster.
-    #[must_use]
-    pub fn with_thread_delays(mut self, time: Duration) -> LiveCluster<G> {
-        self.thread_delays = Some(time);
         self
     }
 
@@ -253,8 +190,7 @@ impl<G> LiveCluster<G> {
         }
 
         let unknown = fault.victims().into_iter().find(|node| !self.nodes.contains(node))?;
-        let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
-        Some(format!("{unknown} is not a node of this cluster ({})", nodes.join(" ")))
+        Some(format!("{unknown} is not a node of this cluster ({})", joined(&self.nodes, " ")))
     }
 }
 
@@ -312,10 +248,17 @@ impl<G: Platform> LiveCluster<G> {
         let (sender, events) = mpsc::channel();
         let system = Arc::clone(&self.system);
         let nodes = (&self.nodes[..], &self.spares[..]);
-        let cluster =
-            ClusterState::set_up(system, hosts, nodes, &self.directory, rng, self.records_messages, sender)?;
+        let cluster = ClusterState::set_up(
+            system,
+            hosts,
+            nodes,
+            &self.directory,
+            rng,
+            self.options.records_messages,
+            sender,
+        )?;
         let cluster = Arc::new(cluster);
-        if self.measures_resources {
+        if self.options.measures_resources {
             for node in cluster.nodes.values() {
                 node.count_syncs();
             }
@@ -343,14 +286,14 @@ impl<G: Platform> LiveCluster<G> {
             tasks,
             workers: BTreeMap::new(),
             thread_delays: None,
-            awaited: Vec::new(),
+            log_triggers: Vec::new(),
             logs: BTreeMap::new(),
         })
     }
 
     /// Moves the nodes of a cluster that has started to their zones, if it has zones.
     fn place_nodes(&self) -> Result<(), HarnessError> {
-        let (Some(zones), Some(running)) = (&self.client_options.zones, &self.running) else { return Ok(()) };
+        let (Some(zones), Some(running)) = (&self.options.zones, &self.running) else { return Ok(()) };
         zones.place_leader(&running.cluster.primaries(), &self.initial_members());
         let delays = Delays::of(zones, &self.nodes);
 
@@ -366,12 +309,9 @@ impl<G: Platform> LiveCluster<G> {
     /// Mounts the disks, and starts nodes and clients. After an error, the cluster must be stopped.
     fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
         // A platform without lossy disks reports crash and disk faults as unavailable.
-        let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
-        let disk_model = self.disk_model;
-        let first_start = self.first_start;
-        let thread_delays = self.thread_delays;
-        let first_read = self.first_read.take();
-        let clients = self.clients;
+        let has_lossy_disks = self.options.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
+        let ClusterOptions { disk_model, first_start, thread_delays, clients, .. } = self.options;
+        let first_read = self.options.first_read.take();
         let running = self.running("start the cluster")?;
         let cluster = Arc::clone(&running.cluster);
         let injector = &running.injector;
@@ -402,24 +342,28 @@ impl<G: Platform> LiveCluster<G> {
         started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
         injector.lossy_disks.end_first_start(first_start, disk_model)?;
 
-        if let Some(simulation) = running.cluster.hosts.simulation()
-            && let Some(time) = thread_delays
-        {
-            return simulation
-                .delay_threads(time)
-                .map_err(|why| HarnessError::new("delay threads of the nodes", why));
+        let Some(time) = thread_delays else { return Ok(()) };
+        if let Some(simulation) = running.cluster.hosts.simulation() {
+            let delayed = simulation.delay_threads(time);
+            return delayed.map_err(|why| HarnessError::new("delay threads of the nodes", why));
         }
-        if let Some(time) = thread_delays {
-            running.thread_delays = Some(ThreadDelays::start(&running.cluster, rng.split("delays"), time)?);
-        }
+        running.thread_delays = Some(ThreadDelays::start(&running.cluster, rng.split("delays"), time)?);
         Ok(())
+    }
+
+    /// Returns the simulator, if the cluster is running in one.
+    fn simulation(&self) -> Option<&dyn Simulation> {
+        self.running.as_ref()?.cluster.hosts.simulation()
     }
 
     /// Returns the recorded messages between nodes.
     fn take_messages(&mut self) -> Vec<SentMessage> {
-        if let Some(simulation) = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation())
-        {
-            return if self.records_messages { simulation.take_packets(&|| self.now()) } else { Vec::new() };
+        if let Some(simulation) = self.simulation() {
+            return if self.options.records_messages {
+                simulation.take_packets(&|| self.now())
+            } else {
+                Vec::new()
+            };
         }
 
         let epoch_ns =
@@ -430,9 +374,9 @@ impl<G: Platform> LiveCluster<G> {
     /// Returns what the user should know about the run.
     fn remarks(&self) -> Vec<String> {
         let Some(Running { injector, .. }) = &self.running else { return Vec::new() };
-        let has_disk_faults = self.lossy_disks || injector.data_corruption.was_attempted();
+        let has_disk_faults = self.options.lossy_disks || injector.data_corruption.was_attempted();
         let mut remarks = self.system.outside_file_warnings(has_disk_faults);
-        remarks.extend(injector.lossy_disks.limit());
+        remarks.extend(injector.lossy_disks.caveat());
         remarks
     }
 }
@@ -537,7 +481,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         call: Call,
         timeout: Duration,
     ) -> Result<(), HarnessError> {
-        let options = self.client_options.clone();
+        let options = ClientOptions { retry: self.options.retry, zones: self.options.zones.clone() };
         let running = self.running("send a call")?;
         let Running { runtime, cluster, workers, .. } = running;
         let worker = workers.entry(process).or_insert_with(|| {
@@ -576,37 +520,38 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             delays.reseed(rng.split("delays"));
         }
 
-        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        if let Some(simulation) = simulation {
+        if let Some(simulation) = self.simulation() {
             simulation.reseed(rng.split("world"));
         }
     }
 
     fn watch(&mut self, mut kinds: Vec<MessageKind>) {
-        let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
+        let Some(Running { cluster, injector, log_triggers, logs, .. }) = &mut self.running else {
             return;
         };
         injector.crash_points.set(cluster, &kinds);
 
         kinds.retain(|kind| cluster.system.crash_point(*kind).is_none());
-        if awaited.is_empty() && !kinds.is_empty() {
+        if log_triggers.is_empty() && !kinds.is_empty() {
             *logs = cluster.nodes.iter().map(|(id, node)| (*id, LogLines::at_end(node.log()))).collect();
         }
-        *awaited = kinds;
+        *log_triggers = kinds;
     }
 
     fn take_watched(&mut self) -> Vec<(MessageKind, NodeId)> {
-        let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
+        let Some(Running { cluster, injector, log_triggers, logs, .. }) = &mut self.running else {
             return Vec::new();
         };
         let mut seen = injector.crash_points.take(cluster);
-        if awaited.is_empty() {
+        if log_triggers.is_empty() {
             return seen;
         }
         for (id, log) in logs {
             let lines = log.read(cluster.nodes[id].log());
             let triggers = lines.lines().flat_map(|line| self.system.triggers_in(line));
-            seen.extend(triggers.filter(|trigger| awaited.contains(trigger)).map(|trigger| (trigger, *id)));
+            seen.extend(
+                triggers.filter(|trigger| log_triggers.contains(trigger)).map(|trigger| (trigger, *id)),
+            );
         }
         seen
     }
@@ -618,7 +563,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         let counts = cluster.hosts.network().counts(&links).unwrap_or_default();
         // Nothing is counted if the nodes' traffic does not pass the proxies. Delayed links count no bytes.
         let bytes: u64 = counts.iter().map(|link| link.bytes).sum();
-        let bytes_sent = if bytes > 0 && self.client_options.zones.is_none() { Some(bytes) } else { None };
+        let bytes_sent = (bytes > 0 && self.options.zones.is_none()).then_some(bytes);
         ResourceUsage {
             messages: None,
             bytes_sent,
@@ -688,8 +633,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     fn take_records(&mut self) -> Records {
         let remarks = self.remarks();
         let messages = self.take_messages();
-        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        let traffic = simulation.map_or_else(Vec::new, |simulation| simulation.traffic());
+        let traffic = self.simulation().map_or_else(Vec::new, |simulation| simulation.traffic());
         Records { remarks, messages, traffic, longest_time_in_doubt: None }
     }
 
@@ -744,7 +688,7 @@ impl Running {
 
         // Ends all tasks and closes every proxy's port.
         runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        left.extend(injector.lossy_disks.control.unmount_disks());
+        left.extend(cluster.control.unmount_disks());
         left.extend(cluster.hosts.clean_up().err());
 
         if left.is_empty() {

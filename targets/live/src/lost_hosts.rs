@@ -111,20 +111,13 @@ impl LostHosts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_state::ClusterState;
     use crate::network::Network;
-    use crate::node::EXIT_TIMEOUT;
-    use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
-    use crate::platforms::local::LocalPlatform;
-    use crate::sleeper::Sleeper;
-    use cluster::{ClusterEvent, Framing};
-    use history::Rng;
+    use crate::platform::{ChildProcess, Endpoint, Hosts, Placement};
+    use crate::sleeper::{Bench, Sleeper};
     use std::io;
     use std::net::SocketAddr;
     use std::process::Command;
     use std::sync::atomic::{AtomicU32, Ordering};
-    use std::sync::mpsc;
-    use tokio::runtime::Runtime;
 
     /// Hosts that are disconnected. After the first reconnect, the connection is lost again at once.
     struct FlappingHosts {
@@ -175,74 +168,50 @@ mod tests {
         }
     }
 
-    /// Creates a cluster of one node that sleeps for this number of seconds, and passes it with its events
-    /// and its hosts to `test`.
-    fn with_flapping_hosts(
-        seconds: u32,
-        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<ClusterEvent>, &FlappingHosts),
-    ) {
-        let directory = tempfile::tempdir().unwrap();
-        let rng = Rng::new(1);
-        let id = NodeId(1);
-        let system = Arc::new(Sleeper(seconds));
-        let place = directory.path();
-        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let reconnects = AtomicU32::new(0);
-        let busy = AtomicU32::new(0);
-        let hosts = Arc::new(FlappingHosts { hosts, reconnects, busy });
-        let (events, receiver) = mpsc::channel();
-        let shared = Arc::clone(&hosts);
-        let cluster = ClusterState::set_up(system, shared, (&[id], &[]), place, &rng, false, events);
-        test(&runtime, &Arc::new(cluster.unwrap()), &receiver, &hosts);
+    /// Creates a cluster of one node that sleeps for this number of seconds, and returns it with its hosts.
+    fn flapping(seconds: u32) -> (Bench, Arc<FlappingHosts>) {
+        let mut wrapped = None;
+        let bench = Bench::on_wrapped_hosts(1, Sleeper { seconds, ..Sleeper::default() }, |hosts| {
+            let hosts = Arc::new(FlappingHosts { hosts, reconnects: 0.into(), busy: 0.into() });
+            wrapped = Some(Arc::clone(&hosts));
+            hosts
+        });
+        (bench, wrapped.unwrap())
     }
 
-    fn lost_hosts(cluster: &Arc<ClusterState>) -> LostHosts {
-        LostHosts::new(Arc::new(Injector::new(Arc::clone(cluster), &Rng::new(1))))
+    fn restore(bench: &Bench) {
+        let lost_hosts = LostHosts::new(Arc::clone(&bench.injector));
+        bench.runtime.block_on(lost_hosts.restore(NodeId(1))).unwrap();
     }
 
     #[test]
     fn a_node_is_restarted_even_if_its_connection_is_lost_twice() {
-        with_flapping_hosts(60, |runtime, cluster, _, _| {
-            runtime.block_on(lost_hosts(cluster).restore(NodeId(1))).unwrap();
-            let node = &cluster.nodes[&NodeId(1)];
-            assert!(node.kill().unwrap().is_some(), "it runs");
-            runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-            node.join_thread();
-        });
+        let (bench, _) = flapping(60);
+        restore(&bench);
+        assert!(bench.node.kill().unwrap().is_some(), "it runs");
     }
 
     #[test]
     fn a_node_that_exited_before_its_connection_was_lost_stays_down() {
-        with_flapping_hosts(0, |runtime, cluster, events, hosts| {
-            let node = &cluster.nodes[&NodeId(1)];
-            let wait_for_exit = || {
-                runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-                node.join_thread();
-            };
-            hosts.reconnects.store(2, Ordering::SeqCst);
-            runtime.block_on(node.start(cluster.members.joined_cluster(NodeId(1)))).unwrap();
-            wait_for_exit();
-            hosts.reconnects.store(0, Ordering::SeqCst);
-            runtime.block_on(lost_hosts(cluster).restore(NodeId(1))).unwrap();
-            wait_for_exit();
-            assert_eq!(events.try_iter().count(), 1, "it was started once");
-        });
+        let (bench, hosts) = flapping(0);
+        hosts.reconnects.store(2, Ordering::SeqCst);
+        bench.start_node();
+        bench.wait_for_exit(&bench.node);
+        hosts.reconnects.store(0, Ordering::SeqCst);
+        restore(&bench);
+        bench.wait_for_exit(&bench.node);
+        assert_eq!(bench.events.try_iter().count(), 1, "it was started once");
     }
 
     #[test]
     fn a_node_may_exit_late_while_its_host_is_busy() {
-        with_flapping_hosts(60, |runtime, cluster, _, hosts| {
-            let node = &cluster.nodes[&NodeId(1)];
-            let limit = Duration::from_millis(10);
-            hosts.reconnects.store(2, Ordering::SeqCst);
-            runtime.block_on(node.start(cluster.members.joined_cluster(NodeId(1)))).unwrap();
-            hosts.busy.store(5, Ordering::SeqCst);
-            let begin = Instant::now();
-            assert!(runtime.block_on(node.wait_until_down(limit)).is_err(), "it was not killed");
-            assert!(hosts.busy.load(Ordering::SeqCst) == 0 && begin.elapsed() >= 4 * limit);
-            node.kill().unwrap();
-            runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-            node.join_thread();
-        });
+        let (bench, hosts) = flapping(60);
+        let limit = Duration::from_millis(10);
+        hosts.reconnects.store(2, Ordering::SeqCst);
+        bench.start_node();
+        hosts.busy.store(5, Ordering::SeqCst);
+        let begin = Instant::now();
+        assert!(bench.runtime.block_on(bench.node.wait_until_down(limit)).is_err(), "it was not killed");
+        assert!(hosts.busy.load(Ordering::SeqCst) == 0 && begin.elapsed() >= 4 * limit);
     }
 }

@@ -313,7 +313,7 @@ impl Node {
             tracing::warn!("{}, process {pid}: {why}", self.id());
         }
         let mut ended = None;
-        let last_line = self.last_log_line();
+        let last_line = cause_in_log(&self.log);
         // Reaped under the lock. Signals are sent under the same lock, so the PID cannot have been reused.
         self.state.send_modify(|state| {
             if lost.is_none() {
@@ -528,10 +528,11 @@ impl Node {
             };
             match announced {
                 Ok(Some(addresses)) => {
-                    self.locate(pid, addresses.peers);
+                    self.announce_peer_address(pid, addresses.peers);
                     match self.read_status(addresses.control, Duration::from_millis(500)).await {
                         Some(status) => {
-                            let opened = self.open(pid, addresses.clients, addresses.control, status.clone());
+                            let opened =
+                                self.begin_serving(pid, addresses.clients, addresses.control, status.clone());
                             return opened.map(|()| status);
                         }
                         None => {
@@ -566,7 +567,7 @@ impl Node {
     }
 
     /// Tells the network at which address the process `pid` listens for its peers, unless it has exited.
-    fn locate(&self, pid: Pid, peers: SocketAddr) {
+    fn announce_peer_address(&self, pid: Pid, peers: SocketAddr) {
         self.state.send_if_modified(|state| {
             if state.is(pid) {
                 self.hosts.set_peer_address(self.id(), Some(peers));
@@ -577,7 +578,13 @@ impl Node {
 
     /// Marks the process `pid` as serving, and opens the endpoint through which clients reach its address
     /// `to`.
-    fn open(&self, pid: Pid, to: SocketAddr, control: SocketAddr, status: NodeStatus) -> Result<(), String> {
+    fn begin_serving(
+        &self,
+        pid: Pid,
+        to: SocketAddr,
+        control: SocketAddr,
+        status: NodeStatus,
+    ) -> Result<(), String> {
         let clients = self.hosts.open_endpoint(to);
         let clients = clients.map_err(|error| format!("cannot open a proxy for its clients: {error}"))?;
         let serving = Serving { clients, control, status: Some(status), wall_clock_offset: None };
@@ -704,12 +711,8 @@ impl Node {
     }
 
     fn exit_summary(&self) -> String {
-        let last_line = self.last_log_line();
+        let last_line = cause_in_log(&self.log);
         self.state(|state| describe_exit(state, &last_line))
-    }
-
-    fn last_log_line(&self) -> String {
-        cause_in_log(&self.log)
     }
 
     /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB
@@ -719,14 +722,14 @@ impl Node {
     }
 }
 
-fn last_lines(log: &std::path::Path, count: usize) -> Vec<String> {
+fn last_lines(log: &Path, count: usize) -> Vec<String> {
     let tail = without_colours(&String::from_utf8_lossy(&log_file::tail(log, 4096).unwrap_or_default()));
     let lines: Vec<&str> = tail.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(count)..].iter().map(|line| (*line).to_owned()).collect()
 }
 
 /// Returns the message of the last panic in a log, or else its last line.
-pub fn cause_in_log(log: &std::path::Path) -> String {
+pub fn cause_in_log(log: &Path) -> String {
     let tail = log_file::tail(log, TRACE_BYTES).unwrap_or_default();
     if let Some(message) = panics::message(&without_colours(&String::from_utf8_lossy(&tail))) {
         return message;

@@ -109,9 +109,10 @@ pub trait Hosts: Send + Sync {
         config.clone()
     }
 
-    /// Returns the interface that injects faults into the nodes' processes.
+    /// Returns the interface that injects faults into the nodes' processes. The default suits only processes
+    /// that this program has started on this machine, outside of containers.
     fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {
-        Arc::new(LocalControl::new(self.has_own_cgroups()))
+        Arc::new(LocalControl::default())
     }
 
     /// If a node runs on another machine, copies its ready file to this one. In that file the node announces
@@ -194,11 +195,6 @@ pub trait Hosts: Send + Sync {
     /// affect. May block.
     fn unaffected_connections(&self) -> Vec<String> {
         Vec::new()
-    }
-
-    /// Whether each host has its own cgroups, in which only the node runs.
-    fn has_own_cgroups(&self) -> bool {
-        false
     }
 
     /// Whether the user expects a node to be started again after it has exited by itself, as with `restart`
@@ -385,6 +381,21 @@ pub struct Placement {
     /// The PID of the process that starts the node, as seen in the node's PID namespace; 0 if the node cannot
     /// see it. Nodes exit when this process does.
     pub parent: u32,
+}
+
+impl Placement {
+    /// Returns the placement of `node` if each of `nodes` has an address of its own, at which the others
+    /// reach it directly, and all listen on the same `ports`. The node cannot see its parent process.
+    pub(crate) fn direct<'n>(
+        node: NodeId,
+        nodes: impl IntoIterator<Item = &'n NodeId>,
+        ports: Ports,
+        address: impl Fn(NodeId) -> IpAddr,
+    ) -> Placement {
+        let peers = nodes.into_iter().copied().filter(|peer| *peer != node);
+        let peers = peers.map(|peer| (peer, SocketAddr::new(address(peer), ports.peers)));
+        Placement { peers: peers.collect(), listen: address(node), ports, parent: 0 }
+    }
 }
 
 /// A process of a node that was started by this program, on this machine or another one.

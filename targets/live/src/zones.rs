@@ -1,10 +1,10 @@
 //! Delays the packets between nodes of different zones.
 //!
 //! The platform knows only one impairment for each link. So that impairment is the sum of the zones' delay
-//! and of any fault, and [`ZonedNetwork`] shows faults only their own part.
+//! and of any fault, and [`Delays::links_where`] and [`Delays::change`] show faults only their own part.
 
-use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit};
+use crate::link::LinkCondition;
+use crate::network::Network;
 use cluster::Zones;
 use history::{Link, NodeId};
 use std::collections::BTreeMap;
@@ -48,48 +48,31 @@ impl Delays {
     fn values(&self) -> impl Iterator<Item = u32> {
         [0].into_iter().chain(self.0.keys().copied())
     }
-}
 
-/// A network without the delays of its zones.
-pub struct ZonedNetwork<'n> {
-    pub network: &'n dyn Network,
-    /// `None` if there are no zones.
-    pub delays: Option<&'n Delays>,
-}
-
-fn without(delay: u32, mut condition: LinkCondition) -> LinkCondition {
-    condition.impairment.delay_ms = condition.impairment.delay_ms.saturating_sub(delay);
-    condition
-}
-
-impl Network for ZonedNetwork<'_> {
-    fn traffic_unit(&self) -> TrafficUnit {
-        self.network.traffic_unit()
-    }
-
-    fn has_client_links(&self) -> bool {
-        self.network.has_client_links()
-    }
-
-    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let Some(delays) = self.delays else { return self.network.links_where(which) };
+    /// Like [`Network::links_where`], but `which` gets each condition without the delay of the zones.
+    pub fn links_where(&self, network: &dyn Network, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
         let mut links = Vec::new();
-        for delay in delays.values() {
-            let selected = self.network.links_where(&|condition| which(without(delay, condition)));
-            links.extend(selected.into_iter().filter(|link| delays.of_link(link) == delay));
+        for delay in self.values() {
+            let selected = network.links_where(&|condition| which(without(delay, condition)));
+            links.extend(selected.into_iter().filter(|link| self.of_link(link) == delay));
         }
         links
     }
 
-    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let Some(delays) = self.delays else { return self.network.change(links, change) };
-        for delay in delays.values() {
+    /// Like [`Network::change`], but `change` gets each condition without the delay of the zones.
+    pub fn change(
+        &self,
+        network: &dyn Network,
+        links: &[Link],
+        change: &dyn Fn(&mut LinkCondition),
+    ) -> Result<(), String> {
+        for delay in self.values() {
             let mut with_delay = links.to_vec();
-            with_delay.retain(|link| delays.of_link(link) == delay);
+            with_delay.retain(|link| self.of_link(link) == delay);
             if with_delay.is_empty() {
                 continue;
             }
-            self.network.change(&with_delay, &|condition| {
+            network.change(&with_delay, &|condition| {
                 *condition = without(delay, *condition);
                 change(condition);
                 condition.impairment.delay_ms = condition.impairment.delay_ms.saturating_add(delay);
@@ -97,8 +80,9 @@ impl Network for ZonedNetwork<'_> {
         }
         Ok(())
     }
+}
 
-    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        self.network.counts(links)
-    }
+fn without(delay: u32, mut condition: LinkCondition) -> LinkCondition {
+    condition.impairment.delay_ms = condition.impairment.delay_ms.saturating_sub(delay);
+    condition
 }

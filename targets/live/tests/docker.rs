@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tiers::wait_until;
 use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start};
-use tribunal_live::{DOCKER_LABEL, DockerCluster, DockerOptions, DockerPlatform};
+use tribunal_live::{DOCKER_LABEL, DockerOptions, DockerPlatform, LiveCluster};
+
+type DockerCluster = LiveCluster<DockerPlatform>;
 
 /// The tests count what is in the engine, so only one may run at a time.
 static ALONE: Mutex<()> = Mutex::new(());

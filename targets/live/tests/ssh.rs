@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use tiers::wait_until;
 use toy::{CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy};
 use tribunal_live::ssh::{HostLine, SshOptions, clean, probe};
-use tribunal_live::{LiveCluster, SshCluster, SshPlatform};
+use tribunal_live::{LiveCluster, SshPlatform};
 
 type Test = (&'static str, fn(&Path));
 
@@ -124,7 +124,7 @@ fn options(machines: &Path) -> SshOptions {
     }
 }
 
-type Bench = toy::Bench<SshCluster>;
+type Bench = toy::Bench<LiveCluster<SshPlatform>>;
 
 fn prepare(machines: &Path) -> Bench {
     prepare_on(hosts(machines), machines)
@@ -488,7 +488,7 @@ fn mounts(machine: u16) -> String {
 
 fn lossy(machines: &Path) {
     let mut bench = prepare(machines);
-    bench.cluster = bench.cluster.with_lossy_disks();
+    bench.cluster.options.lossy_disks = true;
     bench.cluster.start().unwrap();
     assert_eq!(mounts(2), "1");
     let slow = DiskFault::SlowSyncs { delay_ms: 1 };
@@ -543,7 +543,7 @@ fn lost(machines: &Path) {
 /// Runs the controller that another test starts and kills.
 fn wait_to_be_killed(machines: &Path) -> ! {
     let mut bench = prepare(machines);
-    bench.cluster = bench.cluster.with_lossy_disks();
+    bench.cluster.options.lossy_disks = true;
     bench.cluster.start().unwrap();
     installed(bench.inject(cut(vec![link(1, 2), link(2, 1)])));
     let trouble = LinkFault { hold: true, ..LinkFault::default() };

@@ -86,15 +86,14 @@ impl ResourceLimit {
 }
 
 /// Checks whether limits on CPU time and memory, and freezes, work on this machine. Each is tried on a
-/// process that is started for this purpose.
+/// process that is started for this purpose, in a new cgroup with this name.
 ///
 /// # Errors
 /// If not: why, and what to do about it.
-pub fn check_support() -> Result<(), String> {
-    let name = name("probe")?;
+pub fn check_limits(name: &str) -> Result<(), String> {
     let limits = [Limit::Cpu { permille: 100 }, Limit::Memory { spare: 1 << 30 }, Limit::Freeze];
     for limit in limits {
-        cgroup::check_support(&name, limit)?;
+        cgroup::check_support(name, limit)?;
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ pub fn check_source(from: IpAddr, peers: &[IpAddr], port: u16, node_runs: bool) 
         let open = connections().map_err(|why| format!("cannot read the list of TCP connections: {why}"))?;
         let found = peers.iter().map(|peer| {
             let to = SocketAddr::new(*peer, port);
-            (to, source(from, to, &open, || preferred(to)))
+            (to, source(from, to, &open, || preferred_source(to)))
         });
         let found: Vec<(SocketAddr, Source)> = found.collect();
         if let Some((to, other)) = found.iter().find_map(|(to, source)| match source {
@@ -96,7 +96,7 @@ fn source(
 
 /// Returns the source address that the kernel gives to connections of a program that does not choose one.
 /// Nothing is sent.
-fn preferred(to: SocketAddr) -> Option<IpAddr> {
+pub fn preferred_source(to: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect(to).ok()?;

@@ -14,20 +14,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Injects faults into nodes that run on this machine.
-#[derive(Debug)]
+/// Injects faults into nodes that run on this machine. A resource limit moves its node into a new cgroup.
+#[derive(Debug, Default)]
 pub struct LocalControl {
-    /// Whether each node already has its own cgroups, as containers do; otherwise a resource limit
-    /// creates one.
-    has_cgroups: bool,
     nodes: Mutex<BTreeMap<NodeId, Arc<NodeFaults>>>,
 }
 
 impl LocalControl {
-    pub fn new(has_cgroups: bool) -> LocalControl {
-        LocalControl { has_cgroups, nodes: Mutex::default() }
-    }
-
     /// Returns the faults of a node.
     pub fn faults(&self, node: NodeId) -> Arc<NodeFaults> {
         Arc::clone(self.nodes.lock().entry(node).or_default())
@@ -39,12 +32,7 @@ impl NodeControl for LocalControl {
         let Request::LimitResources { pid, limit } = request else {
             return self.faults(node).run(request, data.unwrap_or(Path::new("")));
         };
-        let group = if self.has_cgroups {
-            Group::Existing(&|_| Ok(()))
-        } else {
-            Group::New(RunId::group_name(node)?)
-        };
-        self.faults(node).limit(pid, limit, group)
+        self.faults(node).limit(pid, limit, Group::New(RunId::group_name(node)?))
     }
 
     fn signal(&self, _: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
@@ -67,7 +55,6 @@ impl NodeControl for LocalControl {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::node_control::NodeControl;
     use history::FileCorruption;
     use linux::disk::DiskFaults;
     use std::fs;
@@ -80,7 +67,7 @@ mod tests {
         let node = NodeId(1);
         let data = directory.path().join("data");
         fs::create_dir(&data).unwrap();
-        let control = LocalControl::new(false);
+        let control = LocalControl::default();
         control.mount_disk(node, &data).unwrap();
         let file = data.join("file");
         fs::write(&file, "content").unwrap();

@@ -10,9 +10,12 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Instant;
+
+/// The port with which routes are looked up. Nothing is sent to it.
+const DISCARD_PORT: u16 = 9;
 
 /// What is to be done. Nodes that are down are left out.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -182,15 +185,6 @@ impl State {
     }
 }
 
-/// Returns the address from which this thread reaches another one.
-fn source_address(to: IpAddr) -> Option<IpAddr> {
-    const DISCARD_PORT: u16 = 9;
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    // Connecting a UDP socket sends nothing. It only makes the kernel choose a route and a source address.
-    socket.connect((to, DISCARD_PORT)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
-}
-
 /// Describes a network. `known_client` is the address of the clients, if they are not where this thread is.
 fn view(network: &Namespace, known_client: Option<IpAddr>) -> Result<NetworkView, Box<dyn Error>> {
     let addresses = network.inside(local_addresses)??;
@@ -201,7 +195,9 @@ fn view(network: &Namespace, known_client: Option<IpAddr>) -> Result<NetworkView
 
     let mut clients = BTreeSet::new();
     for address in &addresses {
-        if let Some(IpAddr::V4(client)) = known_client.or_else(|| source_address(*address)) {
+        if let Some(IpAddr::V4(client)) =
+            known_client.or_else(|| agent::preferred_source((*address, DISCARD_PORT).into()))
+        {
             clients.insert(client);
         }
     }

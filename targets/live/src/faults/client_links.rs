@@ -1,15 +1,15 @@
 //! Cuts the links between clients and nodes, by a packet filter in the network namespace of each node.
 //!
-//! [`AllLinks`] wraps the platform's [`Network`]. If that network has no links of clients, `AllLinks` handles
-//! them itself, and passes on only the links between nodes. A filter can only cut a link, not impair it.
+//! [`AllLinks`] has the methods of the platform's [`Network`], and hides the delays between zones. If that
+//! network has no links of clients, `AllLinks` handles them itself, and passes on only the links between
+//! nodes. A filter can only cut a link, not impair it.
 
 use super::Injector;
 use super::namespaces::in_namespaces;
 use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit};
+use crate::network::Network;
 use crate::platform::PORTS;
-use crate::zones::ZonedNetwork;
 use history::{End, Link, NodeId};
 use std::collections::BTreeSet;
 
@@ -30,8 +30,8 @@ fn node_of(link: &Link) -> Option<NodeId> {
 }
 
 impl AllLinks<'_> {
-    fn of_platform(&self) -> ZonedNetwork<'_> {
-        ZonedNetwork { network: self.0.cluster.hosts.network(), delays: self.0.zone_delays.get() }
+    fn of_platform(&self) -> &dyn Network {
+        self.0.cluster.hosts.network()
     }
 
     /// Replaces the filter of a node. A container that is started again has a new network namespace, and
@@ -44,15 +44,12 @@ impl AllLinks<'_> {
         in_namespaces(&self.0.cluster, NamespaceRequest::CutClients { node, cuts, spared: PORTS.control })
             .map_err(|why| format!("cannot cut {node} off from its clients: {why}"))
     }
-}
 
-impl Network for AllLinks<'_> {
-    fn traffic_unit(&self) -> TrafficUnit {
-        self.of_platform().traffic_unit()
-    }
-
-    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let mut links = self.of_platform().links_where(which);
+    pub fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
+        let mut links = match self.0.zone_delays.get() {
+            Some(delays) => delays.links_where(self.of_platform(), which),
+            None => self.of_platform().links_where(which),
+        };
         let cut = LinkCondition { cut: true, ..LinkCondition::default() };
         if which(cut) {
             links.extend(self.0.client_links.lock().iter());
@@ -60,11 +57,14 @@ impl Network for AllLinks<'_> {
         links
     }
 
-    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+    pub fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let needs_filter = !self.of_platform().has_client_links();
         let (of_clients, others): (Vec<Link>, Vec<Link>) =
             links.iter().partition(|link| needs_filter && node_of(link).is_some());
-        self.of_platform().change(&others, change)?;
+        match self.0.zone_delays.get() {
+            Some(delays) => delays.change(self.of_platform(), &others, change)?,
+            None => self.of_platform().change(&others, change)?,
+        }
         for link in &of_clients {
             let mut cut = self.0.client_links.lock();
             let mut condition = LinkCondition { cut: cut.remove(link), ..LinkCondition::default() };
@@ -84,7 +84,7 @@ impl Network for AllLinks<'_> {
         result
     }
 
-    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+    pub fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         if self.of_platform().has_client_links() {
             return self.of_platform().counts(links);
         }

@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 /// Changes the clocks that nodes read, and records these faults so that they also apply after a restart. All
@@ -164,6 +163,11 @@ impl ClockFaults {
         Ok(change)
     }
 
+    /// Returns the number of the latest change or repair of a node's clocks.
+    fn latest_change(&self, node: NodeId) -> Option<u64> {
+        self.changes.lock().get(&node).copied()
+    }
+
     /// Returns the nodes with a clock fault.
     pub fn nodes(&self) -> Vec<NodeId> {
         self.skewed.lock().keys().copied().collect()
@@ -214,7 +218,7 @@ pub struct SkewedNode {
     before: Option<ClockSample>,
     /// What its clocks showed right after the change, before the next fault could change them again.
     after: Option<ClockSample>,
-    faults: Arc<ClockFaults>,
+    injector: Arc<Injector>,
     /// Which change of the node's clocks this is.
     number: Option<u64>,
 }
@@ -240,18 +244,17 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
             continue;
         };
         let before = read_before_change(node, pid).await;
-        let clocks = Arc::clone(&injector.clock_faults);
-        let changing = spawn_blocking(move || {
-            clocks.change_clocks(id, pid, jump_ms.saturating_mul(1_000_000), rate_ppm, monotonic_rate_ppm)
+        let jump_ns = jump_ms.saturating_mul(1_000_000);
+        let changing = injector.run_blocking(move |injector| {
+            injector.clock_faults.change_clocks(id, pid, jump_ns, rate_ppm, monotonic_rate_ppm)
         });
         match changing.await {
-            Ok(Ok(change)) => {
+            Ok(change) => {
                 // A node that did not respond before would delay later faults a second time.
                 let after = if before.is_some() { node.read_clocks(pid).await } else { None };
                 skewed.push(SkewedNode { before, after, ..SkewedNode::new(injector, node, pid, change) });
             }
-            Ok(Err(error)) => skipped.push(format!("{id} was skipped: {error}")),
-            Err(panic) => skipped.push(format!("{id} was skipped: {panic}; please report this bug")),
+            Err(why) => skipped.push(format!("{id} was skipped: {why}")),
         }
     }
     if skewed.is_empty() {
@@ -272,16 +275,15 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
             Some(pid) => read_before_change(node, pid).await,
             None => None,
         };
-        let clocks = Arc::clone(&injector.clock_faults);
-        match (spawn_blocking(move || clocks.repair(id)).await, pid) {
-            (Ok(Some(Ok(change))), Some(pid)) => {
+        let repaired = injector.run_blocking(move |injector| injector.clock_faults.repair(id).transpose());
+        match (repaired.await, pid) {
+            (Ok(Some(change)), Some(pid)) => {
                 restored.push(SkewedNode { before, ..SkewedNode::new(injector, node, pid, change) });
             }
             (_, was) if running(node) != was => seen.push(starts_with_true_clocks(id)),
             (_, None) => seen.push(starts_with_true_clocks(id)),
-            (Ok(Some(Err(error))), _) => doubts.push(format!("{id}: {error}")),
             (Ok(None), _) => {}
-            (Err(panic), _) => doubts.push(format!("{id}: {panic}; please report this bug")),
+            (Err(why), _) => doubts.push(format!("{id}: {why}")),
         }
     }
     if restored.is_empty() && doubts.is_empty() && seen.is_empty() {
@@ -316,13 +318,9 @@ pub async fn reapply(
     node: &Arc<Node>,
     pid: Pid,
 ) -> Option<Result<SkewedNode, String>> {
-    let clocks = Arc::clone(&injector.clock_faults);
     let id = node.id();
-    let changed = match spawn_blocking(move || clocks.reapply(id, pid)).await {
-        Ok(changed) => changed?,
-        Err(panic) => Err(format!("{panic}; please report this bug")),
-    };
-    Some(match changed {
+    let changing = injector.run_blocking(move |injector| injector.clock_faults.reapply(id, pid).transpose());
+    Some(match changing.await.transpose()? {
         Ok(change) => Ok(SkewedNode::new(injector, node, pid, change)),
         Err(why) => Err(format!("{id} runs with true clocks, because they could not be changed: {why}")),
     })
@@ -348,10 +346,10 @@ async fn observe_all(nodes: Vec<SkewedNode>, mut seen: Vec<Evidence>, mut doubts
 
 impl SkewedNode {
     /// Begins to observe the latest change of a node's clocks.
-    fn new(injector: &Injector, node: &Arc<Node>, pid: Pid, change: AppliedClockChange) -> SkewedNode {
-        let faults = Arc::clone(&injector.clock_faults);
-        let number = faults.changes.lock().get(&node.id()).copied();
-        SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None, faults, number }
+    fn new(injector: &Arc<Injector>, node: &Arc<Node>, pid: Pid, change: AppliedClockChange) -> SkewedNode {
+        let number = injector.clock_faults.latest_change(node.id());
+        let injector = Arc::clone(injector);
+        SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None, injector, number }
     }
 
     /// Reads the node's clocks until they show a time that they would not show without the change. Returns
@@ -369,7 +367,7 @@ impl SkewedNode {
             let sample = self.node.read_clocks(self.pid).await;
             // A reading after the next change is no evidence of this one, even if a strobe has returned to
             // the same state.
-            let is_replaced = self.faults.changes.lock().get(&self.node.id()).copied() != self.number;
+            let is_replaced = self.injector.clock_faults.latest_change(self.node.id()) != self.number;
             if is_replaced {
                 return readings.result().map_err(|why| format!("{why} before the next change"));
             }
@@ -384,6 +382,7 @@ impl SkewedNode {
         }
     }
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

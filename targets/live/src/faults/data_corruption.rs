@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 /// Corrupts the data files of nodes and restores them. It records which nodes have served clients since a
@@ -37,15 +36,6 @@ impl DataCorruption {
             control,
             state: Mutex::new(State { rng, damaged: BTreeSet::new(), was_attempted: false }),
         }
-    }
-
-    /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by
-    /// the copy.
-    ///
-    /// # Errors
-    /// If it cannot be copied.
-    pub fn copy(&self, node: NodeId, data: &Path) -> Result<(), String> {
-        self.control.copy_data(node, data)
     }
 
     /// Corrupts the data directory `data` of a stopped node, and returns a description of exactly what was
@@ -106,18 +96,17 @@ pub async fn corrupt(
 ) -> PendingResult {
     let mut seen = Vec::new();
     let mut corrupted = Vec::new();
-    let mut copies = Vec::new();
     let nodes: Vec<&Arc<Node>> = nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)).collect();
+    let mut copies = vec![Ok(()); nodes.len()];
     if let FileCorruption::Rollback { after_ms } = corruption {
-        for node in &nodes {
-            copies.push(copy_data(injector, node).await);
+        for (node, copy) in nodes.iter().zip(&mut copies) {
+            *copy = copy_data(injector, node).await;
         }
         sleep(Duration::from_millis(u64::from(*after_ms))).await;
     }
-    let mut copies = copies.into_iter();
-    for node in nodes {
+    for (node, copy) in nodes.into_iter().zip(copies) {
         let id = node.id();
-        match corrupt_data(injector, node, corruption, copies.next()).await {
+        match corrupt_data(injector, node, corruption, copy).await {
             Ok(change) => {
                 corrupted.push(id);
                 seen.push(fact!("files-damaged", "{change}", change).of_node(id));
@@ -147,11 +136,9 @@ pub async fn corrupt(
 }
 
 async fn copy_data(injector: &Arc<Injector>, node: &Node) -> Result<(), String> {
-    let shared = Arc::clone(injector);
     let id = node.id();
     let data = node.data_dir().to_owned();
-    let copied = spawn_blocking(move || shared.data_corruption.copy(id, &data)).await;
-    copied.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+    injector.run_blocking(move |injector| injector.cluster.control.copy_data(id, &data)).await
 }
 
 /// Kills a node and corrupts its data. `copy` is the result of the copy that a rollback needs.
@@ -159,23 +146,19 @@ async fn corrupt_data(
     injector: &Arc<Injector>,
     node: &Node,
     corruption: &FileCorruption,
-    copy: Option<Result<(), String>>,
+    copy: Result<(), String>,
 ) -> Result<String, String> {
-    if let Some(Err(why)) = copy {
-        return Err(why);
-    }
+    copy?;
     let _blocked = node.block_starts().await;
     injector.resource_limits.thaw(node.id());
     node.kill()?;
     // Also if it was killed before: it may not have exited yet.
     let down = node.wait_until_down(EXIT_TIMEOUT).await;
     down.map_err(|why| format!("{why} after SIGKILL"))?;
-    let shared = Arc::clone(injector);
     let id = node.id();
     let data = node.data_dir().to_owned();
     let corruption = corruption.clone();
-    let done = spawn_blocking(move || shared.data_corruption.corrupt(id, &data, &corruption)).await;
-    done.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+    injector.run_blocking(move |injector| injector.data_corruption.corrupt(id, &data, &corruption)).await
 }
 
 /// Restores the data of nodes that do not start with corrupted files, and starts them. Nodes that have served
@@ -213,12 +196,11 @@ async fn restore_data(injector: &Arc<Injector>, node: &Node) -> Result<bool, Str
     }
     // A terminated process may write to its files until it has exited.
     node.wait_until_down(EXIT_TIMEOUT).await.map_err(|why| why.to_string())?;
-    let shared = Arc::clone(injector);
     let id = node.id();
     let data = node.data_dir().to_owned();
-    let restored = spawn_blocking(move || shared.data_corruption.restore_data(id, &data)).await;
-    restored.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+    injector.run_blocking(move |injector| injector.data_corruption.restore_data(id, &data)).await
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,6 +14,7 @@ use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
 use agent::protocol::{DiskAnswer, DiskRequest};
 use cluster::HarnessError;
+use history::wording::joined;
 use history::{DiskFault, Evidence, Injection, NodeId, Rng, Unsynced, fact};
 use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
@@ -22,13 +23,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::task::spawn_blocking;
 
 /// The lossy disks of the nodes: file systems over the data directories that lose unsynced data on a power
 /// cut and can inject I/O errors. All methods may block.
 pub struct LossyDisks {
     /// Mounts the disks and injects their faults.
-    pub control: Arc<dyn NodeControl>,
+    control: Arc<dyn NodeControl>,
     mounted: Mutex<Mounted>,
 }
 
@@ -130,11 +130,8 @@ impl LossyDisks {
     }
 
     /// Returns a remark if a limitation of the lossy disks may have made the verdict wrong.
-    pub fn limit(&self) -> Option<String> {
-        if !self.mounted.lock().may_have_missed_syncs {
-            return None;
-        }
-        Some(UNSEEN_SYNCS.to_owned())
+    pub fn caveat(&self) -> Option<String> {
+        self.mounted.lock().may_have_missed_syncs.then(|| UNSEEN_SYNCS.to_owned())
     }
 
     /// Whether a node has a lossy disk, which power cuts and disk faults need.
@@ -238,8 +235,7 @@ const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk,
 pub async fn watch(injector: Arc<Injector>) {
     while !injector.lossy_disks.mounted.lock().lossy.is_empty() && injector.lossy_disks.failure().is_none() {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let shared = Arc::clone(&injector);
-        let _recorded = spawn_blocking(move || shared.lossy_disks.check()).await;
+        let _recorded = injector.run_blocking(|injector| Ok(injector.lossy_disks.check())).await;
     }
 }
 
@@ -261,7 +257,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     // The power fails now: neither the network nor the disk gets anything from a node while it is being
     // killed.
     let limits = super::silence::begin(&injector.cluster, &lossy);
-    set_off(injector, lossy.clone(), true).await;
+    set_switched_off(injector, lossy.clone(), true).await;
     for id in &lossy {
         injector.resource_limits.thaw(*id);
     }
@@ -270,7 +266,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     skipped.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
     // The disks of nodes that were not killed are switched on again.
     let spared = lossy.iter().copied().filter(|id| killed.iter().all(|(node, _)| node.id() != *id));
-    set_off(injector, spared.collect(), false).await;
+    set_switched_off(injector, spared.collect(), false).await;
     if killed.is_empty() {
         return at_once(Injection::skipped(&skipped));
     }
@@ -286,7 +282,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
             Some(end) => doubts.push(format!("{id}, process {pid}, exited before it was killed: {end}")),
             None => {
                 doubts.push(format!("{id}, process {pid}, did not exit within {} s", EXIT_TIMEOUT.as_secs()));
-                set_off(injector, vec![id], false).await;
+                set_switched_off(injector, vec![id], false).await;
                 continue;
             }
         }
@@ -305,13 +301,12 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
 
 /// Begins a power cut of the disks of these nodes, or calls it off. If that fails, so does the power cut
 /// itself, which reports it.
-async fn set_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
-    let shared = Arc::clone(injector);
-    let setting = spawn_blocking(move || {
+async fn set_switched_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
+    let setting = injector.run_blocking(move |injector| {
         for node in nodes {
-            let _reported_later =
-                shared.lossy_disks.control.request_of_disk(node, DiskRequest::SetOff(is_off));
+            let _reported_later = injector.cluster.control.request_of_disk(node, DiskRequest::SetOff(is_off));
         }
+        Ok(())
     });
     let _reported_later = setting.await;
 }
@@ -321,13 +316,12 @@ async fn power_cut(
     node: NodeId,
     unsynced: Option<Unsynced>,
 ) -> Result<(Evidence, Reach), String> {
-    let shared = Arc::clone(injector);
     let may_sync_all = injector.cluster.system.starts_other_programs();
-    let cut = spawn_blocking(move || {
-        let (lost, cut) = shared.lossy_disks.cut_power(node, unsynced, may_sync_all)?;
-        Ok((lost, reach_of(&shared, node, &cut)))
+    let cut = injector.run_blocking(move |injector| {
+        let (lost, cut) = injector.lossy_disks.cut_power(node, unsynced, may_sync_all)?;
+        Ok((lost, reach_of(injector, node, &cut)))
     });
-    cut.await.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+    cut.await
 }
 
 /// Returns whether a power cut had any files of a node to act on, and if not, why. May block.
@@ -359,11 +353,9 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
             skipped.push(format!("{node} {ORDINARY}"));
             continue;
         }
-        let shared = Arc::clone(injector);
-        match spawn_blocking(move || shared.lossy_disks.set_disk_faults(node, fault)).await {
-            Ok(Ok(before)) => faulty.push((node, before)),
-            Ok(Err(error)) => skipped.push(format!("{node} was skipped: {error}")),
-            Err(panic) => skipped.push(format!("{node} was skipped: {panic}; please report this bug")),
+        match injector.run_blocking(move |injector| injector.lossy_disks.set_disk_faults(node, fault)).await {
+            Ok(before) => faulty.push((node, before)),
+            Err(why) => skipped.push(format!("{node} was skipped: {why}")),
         }
     }
     if faulty.is_empty() {
@@ -400,8 +392,8 @@ async fn observe_effect(
     watched: &mut Watched,
 ) -> Option<Evidence> {
     loop {
-        let shared = Arc::clone(injector);
-        let now = spawn_blocking(move || shared.lossy_disks.control.disk_counters(node)).await.ok()?.ok()?;
+        let now =
+            injector.run_blocking(move |injector| injector.cluster.control.disk_counters(node)).await.ok()?;
         match now.effect_since(&before) {
             None if watched.0 < OBSERVATION_TIMEOUT => watched.pause(Duration::from_millis(10)).await,
             effect => return effect,
@@ -412,10 +404,9 @@ async fn observe_effect(
 /// Repairs every disk, and starts the nodes that have exited because of a disk fault. The result is known
 /// when they serve clients; it is doubtful if a disk could not be repaired or a node not started.
 pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
-    let shared = Arc::clone(injector);
-    let disks = match spawn_blocking(move || shared.lossy_disks.repair()).await {
+    let disks = match injector.run_blocking(|injector| Ok(injector.lossy_disks.repair())).await {
         Ok(disks) => disks,
-        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
+        Err(why) => return at_once(Injection::Doubtful(why)),
     };
     let mut repaired = Vec::new();
     let mut doubts = Vec::new();
@@ -425,7 +416,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
             Err(why) => doubts.push(format!("the disk of {node} could not be repaired: {why}")),
         }
     }
-    let names = repaired.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+    let names = joined(&repaired, " ");
     let mut seen = Vec::new();
     if !repaired.is_empty() {
         seen.push(fact!("repaired", "the disks of {names} work again", nodes = &repaired));
@@ -439,6 +430,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     stopped.retain(|node| ever_repaired.contains(node));
     processes::start_after_repair(injector, stopped, seen, doubts).await
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,15 +3,9 @@
 //! nothing: it records each hit of a place as a fault in the history.
 
 use crate::cluster_state::ClusterState;
-use crate::platform::Platform;
 use cluster::ClusterEvent;
 use history::{Fault, Injection, NodeId, StrikeHit, fact};
 use linux::virtual_time::{Answer, PlaceHit, Request};
-
-pub fn check(platform: &dyn Platform) -> Result<(), String> {
-    let advice = "it needs --on sim and a system with a definition";
-    if platform.is_simulated() { Ok(()) } else { Err(advice.to_owned()) }
-}
 
 /// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this
 /// process.

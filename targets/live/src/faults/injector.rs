@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use tokio::task::spawn_blocking;
 
 /// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets
 /// again.
@@ -22,7 +23,7 @@ pub struct Injector {
     /// The nodes and hosts that the faults affect.
     pub cluster: Arc<ClusterState>,
     /// Changes the nodes' clocks, and records these faults.
-    pub clock_faults: Arc<ClockFaults>,
+    pub clock_faults: ClockFaults,
     /// The nodes' lossy disks, which lose unsynced data on a power cut, if the cluster was started with them.
     pub lossy_disks: LossyDisks,
     /// Corrupts and restores the nodes' data files.
@@ -54,7 +55,7 @@ impl Injector {
         let control = Arc::clone(&cluster.control);
         Injector {
             cluster,
-            clock_faults: Arc::new(ClockFaults::new(Arc::clone(&control))),
+            clock_faults: ClockFaults::new(Arc::clone(&control)),
             lossy_disks: LossyDisks::new(Arc::clone(&control), rng.split("disks")),
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
@@ -67,6 +68,19 @@ impl Injector {
             pod_turns: Turns::default(),
             pausing: Arc::default(),
         }
+    }
+
+    /// Runs `action` outside of the asynchronous runtime's threads.
+    ///
+    /// # Errors
+    /// Those of `action`, or if it panics.
+    pub async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        action: impl FnOnce(&Injector) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
+        let injector = Arc::clone(self);
+        let done = spawn_blocking(move || action(&injector)).await;
+        done.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
     }
 
     /// Gives every node a lossy disk, which loses unsynced data on a power cut.

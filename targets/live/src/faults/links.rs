@@ -8,7 +8,7 @@
 use super::client_links::AllLinks;
 use super::{Injector, PendingResult, Watched, at_once, nothing_to_do};
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit};
+use crate::network::TrafficUnit;
 use history::{Injection, Link, LinkFault, fact};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -
     if links.is_empty() {
         return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
-    let is_stream = AllLinks(injector).traffic_unit() == TrafficUnit::Chunks;
+    let is_stream = injector.cluster.hosts.network().traffic_unit() == TrafficUnit::Chunks;
     if is_stream && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0 {
         let why = "this system's streams cannot be split into messages, so none can be lost, duplicated, reordered or corrupted";
         return at_once(Injection::Skipped(why.to_owned()));
@@ -192,7 +192,7 @@ fn change(
     let links = links.to_vec();
     Box::pin(async move {
         match watch(&injector, &links, &before, expected).await {
-            Ok(seen) => conclude(&seen, AllLinks(&injector).traffic_unit()),
+            Ok(seen) => conclude(&seen, injector.cluster.hosts.network().traffic_unit()),
             Err(why) => Injection::Doubtful(why),
         }
     })

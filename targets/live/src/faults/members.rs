@@ -122,8 +122,8 @@ impl ChangeInProgress {
             if !self.is_superseded() && self.read_members().await {
                 // `read_members` has reported the exits of nodes that are still members. The others have
                 // left.
-                for daemon in &exited {
-                    daemon.set_transition(None);
+                for node in &exited {
+                    node.set_transition(None);
                 }
             }
         }
@@ -157,7 +157,7 @@ impl ChangeInProgress {
     /// responds. Returns false if none does.
     async fn read_members(&mut self) -> bool {
         if !self.reads_members() {
-            for membership in self.cluster.nodes.values().filter_map(|daemon| daemon.reported_members()) {
+            for membership in self.cluster.nodes.values().filter_map(|node| node.reported_members()) {
                 self.cluster.members.roster(|roster| roster.observe(membership));
             }
             return true;
@@ -168,9 +168,9 @@ impl ChangeInProgress {
             let role = if self.cluster.system.has_leader() { "is leader" } else { "serves clients" };
             self.problem = Some(format!("no node {role}"));
         }
-        for daemon in administrators {
+        for node in administrators {
             let members =
-                self.ask(daemon, "report the members", |control| self.cluster.system.read_members(control));
+                self.ask(node, "report the members", |control| self.cluster.system.read_members(control));
             match members.await {
                 Ok(current) => {
                     self.cluster.members.roster(|roster| roster.observe_latest(current));
@@ -191,13 +191,13 @@ impl ChangeInProgress {
     fn administrators(&self) -> Vec<Arc<Node>> {
         let has_leader = self.cluster.system.has_leader();
         let nodes = if has_leader { self.cluster.primaries() } else { self.cluster.serving() };
-        let nodes: Vec<_> = nodes.iter().filter_map(|node| self.cluster.nodes.get(node)).cloned().collect();
+        let nodes: Vec<_> = nodes.iter().filter_map(|id| self.cluster.nodes.get(id)).cloned().collect();
         let (mut steady, mut changing): (Vec<_>, Vec<_>) =
-            nodes.into_iter().partition(|daemon| has_leader || daemon.transition_kind().is_none());
+            nodes.into_iter().partition(|node| has_leader || node.transition_kind().is_none());
         if steady.is_empty() {
-            changing.retain(|daemon| {
-                let is_member = self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id()));
-                is_member && daemon.transition_kind() == Some(TransitionKind::Leaving)
+            changing.retain(|node| {
+                let is_member = self.cluster.members.roster(|roster| roster.is_reported_voter(node.id()));
+                is_member && node.transition_kind() == Some(TransitionKind::Leaving)
             });
             steady = changing;
         }
@@ -207,11 +207,11 @@ impl ChangeInProgress {
     /// Sends a request to the control address of a node, and waits for the response.
     async fn ask<T>(
         &self,
-        daemon: Arc<Node>,
+        node: Arc<Node>,
         action: &str,
         request: impl FnOnce(SocketAddr) -> BoxFuture<Result<T, String>>,
     ) -> Result<T, String> {
-        let response = match daemon.control_address() {
+        let response = match node.control_address() {
             None => Err("it is down".to_owned()),
             Some(control) => {
                 let limit = if self.reads_members() { ADMINISTRATION_TIMEOUT } else { REQUEST_TIMEOUT };
@@ -220,23 +220,23 @@ impl ChangeInProgress {
                     .unwrap_or_else(|_| Err(format!("no response within {limit:?}")))
             }
         };
-        response.map_err(|why| format!("{} did not {action}: {why}", daemon.id()))
+        response.map_err(|why| format!("{} did not {action}: {why}", node.id()))
     }
 
     /// Requests the change from every node that reports to be leader or, in a system without leaders, from
     /// one node after the other until one accepts it.
     async fn request_change(&mut self, change: MembershipChange) {
-        if let MembershipChange::Remove(node) = change
+        if let MembershipChange::Remove(id) = change
             && self.reads_members()
-            && let Some(daemon) = self.cluster.nodes.get(&node)
-            && daemon.transition_kind() != Some(TransitionKind::Leaving)
+            && let Some(node) = self.cluster.nodes.get(&id)
+            && node.transition_kind() != Some(TransitionKind::Leaving)
         {
-            daemon.set_transition(Some(TransitionKind::Leaving));
+            node.set_transition(Some(TransitionKind::Leaving));
         }
-        for daemon in self.administrators() {
+        for node in self.administrators() {
             let action = change.to_string();
             let accepted =
-                self.ask(daemon, &action, |control| self.cluster.system.request_change(control, change));
+                self.ask(node, &action, |control| self.cluster.system.request_change(control, change));
             match accepted.await {
                 Ok(()) if !self.cluster.system.has_leader() => return,
                 Ok(()) => {}
@@ -248,18 +248,18 @@ impl ChangeInProgress {
         }
     }
 
-    async fn start(&mut self, node: NodeId) {
+    async fn start(&mut self, id: NodeId) {
         if self.reads_members()
-            && let Some(daemon) = self.cluster.nodes.get(&node)
+            && let Some(node) = self.cluster.nodes.get(&id)
         {
-            daemon.set_transition(Some(TransitionKind::Joining));
+            node.set_transition(Some(TransitionKind::Joining));
         }
-        self.wait_for_start(node).await;
+        self.wait_for_start(id).await;
     }
 
     /// Starts a node and waits until it serves clients or the change is over.
-    async fn wait_for_start(&mut self, node: NodeId) {
-        let mut serving = tokio::spawn(processes::start(&self.injector, &[node]).await);
+    async fn wait_for_start(&mut self, id: NodeId) {
+        let mut serving = tokio::spawn(processes::start(&self.injector, &[id]).await);
         while !self.is_over() {
             let Ok(result) = timeout(POLL_INTERVAL, &mut serving).await else { continue };
             if let Ok(Injection::Doubtful(why)) = result {
@@ -269,9 +269,9 @@ impl ChangeInProgress {
         }
     }
 
-    async fn stop(&mut self, node: NodeId) {
-        let result = processes::kill(&self.injector, &[node]).await;
-        tracing::debug!("stopped {node}, which has left: {result:?}");
+    async fn stop(&mut self, id: NodeId) {
+        let result = processes::kill(&self.injector, &[id]).await;
+        tracing::debug!("stopped {id}, which has left: {result:?}");
     }
 
     /// Returns the nodes in this transition with a process that exited on its own. Those that a fault has
@@ -279,29 +279,29 @@ impl ChangeInProgress {
     fn exited_nodes(&self, kind: TransitionKind) -> Vec<Arc<Node>> {
         let exited =
             self.cluster.members_where(|state| !state.killed && !state.starting && state.process.is_none());
-        let exited = exited.iter().filter_map(|node| self.cluster.nodes.get(node));
-        exited.filter(|daemon| daemon.transition_kind() == Some(kind)).cloned().collect()
+        let exited = exited.iter().filter_map(|id| self.cluster.nodes.get(id));
+        exited.filter(|node| node.transition_kind() == Some(kind)).cloned().collect()
     }
 
     /// Starts the joining nodes again that have exited, for example because they could not reach another
     /// member yet.
     async fn restart_joining_nodes(&mut self) {
-        for daemon in self.exited_nodes(TransitionKind::Joining) {
-            if let Some(how) = daemon.set_transition(Some(TransitionKind::Joining)) {
-                self.restarts.insert(daemon.id(), how);
+        for node in self.exited_nodes(TransitionKind::Joining) {
+            if let Some(how) = node.set_transition(Some(TransitionKind::Joining)) {
+                self.restarts.insert(node.id(), how);
             }
-            self.wait_for_start(daemon.id()).await;
+            self.wait_for_start(node.id()).await;
         }
     }
 
     /// Reports the exits of nodes that were to leave, but are still members. They exited before the members
     /// were read, so their removal was not the reason.
     fn report_exits_of_members(&self, exited: &[Arc<Node>]) {
-        for daemon in exited {
-            if self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id()))
-                && let Some(how) = daemon.set_transition(None)
+        for node in exited {
+            if self.cluster.members.roster(|roster| roster.is_reported_voter(node.id()))
+                && let Some(how) = node.set_transition(None)
             {
-                daemon.report_exit(how);
+                node.report_exit(how);
             }
         }
     }
@@ -309,13 +309,13 @@ impl ChangeInProgress {
     /// Ends the transition of the nodes that have joined: they serve clients, and the system reports them as
     /// members.
     fn settle_joined_nodes(&self) {
-        for node in self.cluster.serving() {
-            let joined = self.cluster.members.roster(|roster| roster.is_reported_voter(node));
-            if let Some(daemon) = self.cluster.nodes.get(&node)
+        for id in self.cluster.serving() {
+            let joined = self.cluster.members.roster(|roster| roster.is_reported_voter(id));
+            if let Some(node) = self.cluster.nodes.get(&id)
                 && joined
-                && daemon.transition_kind() == Some(TransitionKind::Joining)
+                && node.transition_kind() == Some(TransitionKind::Joining)
             {
-                daemon.set_transition(None);
+                node.set_transition(None);
             }
         }
     }

@@ -53,6 +53,8 @@ use tracing::Instrument;
 /// from membership changes, the fault is already injected or repaired when a function returns this.
 type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
 
+const NEEDS_SIMULATOR: &str = "it needs --on sim and a system with a definition";
+
 /// Checks what a kind of fault needs of a platform. The error says why it cannot have such faults, and what to
 /// do.
 pub fn check(kind: FaultKind, platform: &dyn Platform) -> Result<(), String> {
@@ -69,8 +71,9 @@ pub fn check(kind: FaultKind, platform: &dyn Platform) -> Result<(), String> {
         | FaultKind::Members => platform.check_fault(kind),
         FaultKind::Connection | FaultKind::Dns => platform.check_node_namespaces(),
         FaultKind::Request => requests::check(platform),
-        FaultKind::Thread => thread_pauses::check(platform),
-        FaultKind::Hold => holds::check(platform),
+        FaultKind::Thread | FaultKind::Hold if platform.is_simulated() => Ok(()),
+        FaultKind::Thread => Err(format!("{NEEDS_SIMULATOR}; on other targets, use --delay-threads")),
+        FaultKind::Hold => Err(NEEDS_SIMULATOR.to_owned()),
         FaultKind::Pod => platform.check_disruptions(),
         FaultKind::Custom(_) => Ok(()),
     }
@@ -107,10 +110,9 @@ async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
         fault,
         Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Pause { .. } | Fault::Pod { .. }
     );
-    if let Some(skipped) = pods::too_early(injector)
-        && stops_nodes
-    {
-        return skipped;
+    if stops_nodes && injector.pod_turns.are_nodes_returning() {
+        let why = "Kubernetes has not yet brought back the nodes of the last fault";
+        return at_once(Injection::Skipped(why.to_owned()));
     }
 
     match fault {
@@ -184,9 +186,8 @@ pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     // An orchestrator starts killed nodes also without the run.
     let kill = if injector.cluster.hosts.orchestrator().is_none() { Some(FaultKind::Kill) } else { None };
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock].into_iter().chain(kill) {
-        match repair(injector, kind).await.await {
-            Injection::Doubtful(why) => left.push(why),
-            Injection::Installed(_) | Injection::Skipped(_) => {}
+        if let Injection::Doubtful(why) = repair(injector, kind).await.await {
+            left.push(why);
         }
     }
     left

@@ -2,9 +2,9 @@
 //!
 //! The orchestrator (Kubernetes) executes the disruptions, which `platforms/kubernetes/disruptions.rs`
 //! implements. This module runs them and their repairs one at a time, and waits until the replaced nodes
-//! serve clients again. Until then, further faults that stop nodes are skipped ([`too_early`]).
+//! serve clients again. Until then, further faults that stop nodes are skipped.
 
-use super::{Injector, PendingResult, at_once, conclusion};
+use super::{Injector, PendingResult, conclusion};
 use crate::node::ProcessState;
 use crate::platform::Orchestrator;
 use history::{Evidence, Injection, NodeId, PodFault, fact};
@@ -29,14 +29,12 @@ pub struct Turns {
     settling: Arc<()>,
 }
 
-/// Skips a fault that stops nodes while those of the last one are not back. Otherwise more nodes would be
-/// down than the plan says, and a system could be blamed for what it does not promise to survive.
-pub fn too_early(injector: &Injector) -> Option<PendingResult> {
-    let why = "Kubernetes has not yet brought back the nodes of the last fault";
-    if Arc::strong_count(&injector.pod_turns.settling) > 1 {
-        Some(at_once(Injection::Skipped(why.to_owned())))
-    } else {
-        None
+impl Turns {
+    /// Whether the nodes of the last fault are not back yet. A fault that stops nodes is skipped then.
+    /// Otherwise more nodes would be down than the plan says, and a system could be blamed for what it does
+    /// not promise to survive.
+    pub fn are_nodes_returning(&self) -> bool {
+        Arc::strong_count(&self.settling) > 1
     }
 }
 

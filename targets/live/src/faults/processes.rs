@@ -194,14 +194,11 @@ pub async fn restart_exited(injector: Arc<Injector>) {
 
         for (id, node) in &injector.cluster.nodes {
             let (has_failed, is_killed) = node.state(|state| (last_process_failed(state), state.killed));
-            let is_due = has_failed.is_some_and(|has_failed| match hosts.orchestrator() {
-                Some(orchestrator) => orchestrator.has_new_process(*id),
-                None => !is_killed && hosts.restarts(*id, has_failed),
-            });
-            if is_due && hosts.orchestrator().is_some() {
+            let Some(has_failed) = has_failed else { continue };
+            if hosts.orchestrator().is_some_and(|orchestrator| orchestrator.has_new_process(*id)) {
                 // A node that needs a new helper must not hold up the other nodes.
                 tokio::spawn(take_over(Arc::clone(&injector), Arc::clone(node)));
-            } else if is_due {
+            } else if hosts.orchestrator().is_none() && !is_killed && hosts.restarts(*id, has_failed) {
                 tokio::spawn(start(&injector, &[*id]).await);
             }
         }
@@ -364,28 +361,15 @@ pub fn signal_nodes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::platform::Platform;
-    use crate::platforms::local::LocalPlatform;
-    use crate::sleeper::SlowSystem;
-    use cluster::Framing;
-    use history::Rng;
-    use std::sync::mpsc;
+    use crate::sleeper::{Bench, Sleeper};
     use tokio::time::timeout;
 
     #[test]
     fn a_node_that_was_not_ready_in_time_after_a_fault_serves_clients_later() {
-        let directory = tempfile::tempdir().unwrap();
-        let rng = Rng::new(1);
-        let id = NodeId(1);
-        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let system = Arc::new(SlowSystem::default());
-        let (events, _receiver) = mpsc::channel();
-        let cluster =
-            ClusterState::set_up(system, hosts, (&[id], &[]), directory.path(), &rng, false, events).unwrap();
-        let cluster = Arc::new(cluster);
-        let injector = Arc::new(Injector::new(Arc::clone(&cluster), &rng));
+        let system = Sleeper { start_timeout: Duration::ZERO, ..Sleeper::default() };
+        let Bench { runtime, cluster, injector, .. } = &Bench::new(1, system);
         let (started, served) = runtime.block_on(async {
-            let started = start(&injector, &[id]).await.await;
+            let started = start(injector, &[NodeId(1)]).await.await;
             let serves = async {
                 while cluster.serving().is_empty() {
                     sleep(Duration::from_millis(5)).await;
@@ -393,10 +377,6 @@ mod tests {
             };
             (started, timeout(Duration::from_secs(10), serves).await)
         });
-        let node = &cluster.nodes[&id];
-        node.kill().unwrap();
-        runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-        node.join_thread();
         assert!(matches!(started, Injection::Doubtful(_)), "{started:?}");
         assert!(served.is_ok(), "it was never contacted again");
     }

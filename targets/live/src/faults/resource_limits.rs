@@ -9,13 +9,12 @@ use crate::control::node_control::NodeControl;
 use crate::node::{Node, ProcessState};
 use crate::run_id::RunId;
 use history::{Evidence, Injection, NodeId, Pressure, fact};
-use linux::cgroup::{self, CgroupStats, Limit};
+use linux::cgroup::{CgroupStats, Limit};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 /// Limits the CPU time or memory of nodes, or freezes them, and records these limits so that they also apply
@@ -114,13 +113,7 @@ impl ResourceLimits {
 /// # Errors
 /// If they cannot: why, and what to do about it.
 pub fn check_support() -> Result<(), String> {
-    let probe = RunId::group_name("probe")?;
-    for pressure in
-        [Pressure::Cpu { permille: 100 }, Pressure::Memory { spare_kib: 1 << 20 }, Pressure::Freeze]
-    {
-        cgroup::check_support(&probe, limit(pressure))?;
-    }
-    Ok(())
+    agent::check_limits(&RunId::group_name("probe")?)
 }
 
 fn limit(pressure: Pressure) -> Limit {
@@ -186,11 +179,8 @@ async fn limit_node(
 ) -> Result<CgroupStats, String> {
     let id = node.id();
     let pid = node.state(ProcessState::running_pid).ok_or_else(|| format!("{id} was down"))?;
-    let shared = Arc::clone(injector);
-    match spawn_blocking(move || shared.resource_limits.limit(id, pid, pressure)).await {
-        Ok(limited) => limited.map_err(|why| format!("{id} was skipped: {why}")),
-        Err(panic) => Err(format!("{id} was skipped: {panic}; please report this bug")),
-    }
+    let limiting = injector.run_blocking(move |injector| injector.resource_limits.limit(id, pid, pressure));
+    limiting.await.map_err(|why| format!("{id} was skipped: {why}"))
 }
 
 /// Waits until the kernel reports that the node reached its limit, and describes that.
@@ -251,10 +241,9 @@ async fn observe_effect(
 
 /// Removes all limits, and starts the nodes that the kernel has killed for lack of memory.
 pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
-    let shared = Arc::clone(injector);
-    let limited = match spawn_blocking(move || shared.resource_limits.remove_all()).await {
+    let limited = match injector.run_blocking(|injector| Ok(injector.resource_limits.remove_all())).await {
         Ok(limited) => limited,
-        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
+        Err(why) => return at_once(Injection::Doubtful(why)),
     };
     let mut seen = Vec::new();
     let mut doubts = Vec::new();
@@ -275,6 +264,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     killed_by_limit.retain(|node| down.contains(node));
     processes::start_after_repair(injector, killed_by_limit, seen, doubts).await
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,6 @@
 //! such a thread is observed on at least one node. A repair resumes all paused threads.
 
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes};
-use crate::platform::Platform;
 use history::{Injection, NodeId, fact};
 use linux::virtual_time::PausedThread;
 use std::sync::Arc;
@@ -12,11 +11,6 @@ use std::time::Duration;
 
 /// How long it may take until a thread makes the call before which it is paused.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub fn check(platform: &dyn Platform) -> Result<(), String> {
-    let advice = "it needs --on sim and a system with a definition; on other targets, use --delay-threads";
-    if platform.is_simulated() { Ok(()) } else { Err(advice.to_owned()) }
-}
 
 pub fn inject(injector: &Arc<Injector>, nodes: Vec<NodeId>) -> PendingResult {
     if let Some(simulation) = injector.cluster.hosts.simulation() {

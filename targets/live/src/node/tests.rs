@@ -1,56 +1,7 @@
 //! Tests nodes with processes that do nothing.
 
 use super::*;
-use crate::platform::{Placement, Platform};
-use crate::platforms::local::LocalPlatform;
-use crate::sleeper::Sleeper;
-use cluster::Framing;
-use history::Rng;
-use tempfile::TempDir;
-use tokio::runtime::Runtime;
-
-/// A node that sleeps, on this machine.
-struct Bench {
-    runtime: Runtime,
-    node: Arc<Node>,
-    _directory: TempDir,
-}
-
-impl Bench {
-    fn new() -> Bench {
-        let directory = tempfile::tempdir().unwrap();
-        let id = NodeId(1);
-        let place = directory.path();
-        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &Rng::new(1)).unwrap();
-        let Placement { peers, listen, ports, parent } = hosts.placement(id);
-        let config = NodeConfig {
-            node: id,
-            peers,
-            spares: Vec::new(),
-            members: Vec::new(),
-            joins: 0,
-            data: place.join("data"),
-            ready: place.join("ready"),
-            messages: None,
-            seed: 1,
-            listen,
-            ports,
-            parent,
-        };
-        let control = Arc::clone(&hosts).node_control();
-        let (events, _) = mpsc::channel();
-        let node = Node::new(config, place.join("node.log"), Arc::new(Sleeper(60)), hosts, control, events);
-        Bench { runtime, node: Arc::new(node), _directory: directory }
-    }
-}
-
-impl Drop for Bench {
-    fn drop(&mut self) {
-        self.node.kill().unwrap();
-        self.runtime.block_on(self.node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-        self.node.join_thread();
-    }
-}
+use crate::sleeper::{Bench, Sleeper};
 
 /// Returns the cluster that the node joins, in which it is alone.
 fn alone() -> JoinedCluster {
@@ -72,7 +23,7 @@ fn a_signal_that_cannot_be_sent_changes_nothing() {
 
 #[test]
 fn a_node_with_an_unknown_exit_status_is_not_described_as_running() {
-    let Bench { runtime, node, .. } = &Bench::new();
+    let Bench { runtime, node, .. } = &Bench::new(1, Sleeper::default());
     assert!(node.exit_summary().starts_with("its exit status is unknown;"), "{}", node.exit_summary());
     runtime.block_on(node.start(alone())).unwrap();
     assert!(node.exit_summary().starts_with("it runs;"), "{}", node.exit_summary());
@@ -80,7 +31,7 @@ fn a_node_with_an_unknown_exit_status_is_not_described_as_running() {
 
 #[test]
 fn a_node_that_two_tasks_start_has_one_process() {
-    let Bench { runtime, node, .. } = &Bench::new();
+    let Bench { runtime, node, .. } = &Bench::new(1, Sleeper::default());
     let (one, other) = runtime.block_on(async { tokio::join!(node.start(alone()), node.start(alone())) });
     let pids = [one.unwrap(), other.unwrap()];
     let running = node.state(|state| state.process.as_ref().map(|process| process.pid));
@@ -89,7 +40,7 @@ fn a_node_that_two_tasks_start_has_one_process() {
 
 #[test]
 fn no_process_remains_of_a_node_that_starts_while_its_run_ends() {
-    let Bench { runtime, node, .. } = &Bench::new();
+    let Bench { runtime, node, .. } = &Bench::new(1, Sleeper::default());
     runtime.block_on(async {
         let end = async {
             node.refuse_starts();
@@ -106,7 +57,7 @@ fn no_process_remains_of_a_node_that_starts_while_its_run_ends() {
 
 #[test]
 fn a_long_log_may_be_copied_as_long_as_data_arrives() {
-    let Bench { runtime, node, .. } = &Bench::new();
+    let Bench { runtime, node, .. } = &Bench::new(1, Sleeper::default());
     runtime.block_on(async {
         node.start(alone()).await.unwrap();
         let begin = Instant::now();

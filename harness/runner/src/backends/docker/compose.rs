@@ -1,7 +1,7 @@
 //! Nodes that are the services of a Compose file.
 //!
 //! The roles of the system's definition name the services: each node belongs to the service that has the name
-//! of its role. This file converts a request into the settings of a `ComposeRun`, the platform that runs the
+//! of its role. This file converts a request into the settings of a `ComposePlatform`, which runs the
 //! services.
 
 use super::EngineOptions;
@@ -10,7 +10,7 @@ use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
 use cluster::{Cluster, HarnessError};
 use history::NodeId;
-use live::{ComposePlatform, ComposeRun, LiveCluster, ServiceNode};
+use live::{ComposePlatform, LiveCluster, ServiceNode};
 use systems::SystemSpec;
 
 /// Returns the cluster of a request whose system has a Compose file.
@@ -33,21 +33,20 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
         let client_port = if application.serves_clients(node) { port } else { None };
         nodes.push(ServiceNode { service, client_port });
     }
-    let command = engine.command.clone();
-    let file = application.compose.clone().unwrap_or_default();
+    let mut files = vec![application.compose.clone().unwrap_or_default()];
+    files.extend_from_slice(&application.compose_overrides);
     let helper_program = match engine.for_engine().program {
         Some(given) => given,
         None => program::find()?,
     };
 
     processes::cluster(request, program::find()?, StartedBy::Container, |system, count, home, seed| {
-        let platform = ComposePlatform { command, file, nodes, start_timeout: system.start_timeout() };
-        let mut run = ComposeRun::new(platform, helper_program);
-        run.overrides = application.compose_overrides.clone();
-        run.logs = Some(request.home.join("nodes/services"));
-        run.selection.services.clone_from(&application.services);
-        run.selection.has_suite = request.suite_service.is_some();
-        LiveCluster::with_platform(run, system, count, home, seed)
+        let mut platform =
+            ComposePlatform::new(&engine.command, files, nodes, system.start_timeout(), helper_program);
+        platform.logs = Some(request.home.join("nodes/services"));
+        platform.selection.services.clone_from(&application.services);
+        platform.selection.has_suite = request.suite_service.is_some();
+        LiveCluster::with_platform(platform, system, count, home, seed)
     })
 }
 

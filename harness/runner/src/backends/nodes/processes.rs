@@ -7,7 +7,7 @@
 use super::own_client::WithOwnClient;
 use crate::backends::Request;
 use cluster::{Cluster, HarnessError, System};
-use live::{LiveCluster, Platform};
+use live::{ClusterOptions, LiveCluster, Platform};
 use std::path::PathBuf;
 use std::sync::Arc;
 use systems::{DefinedSystem, ReferenceSystem, SystemSpec};
@@ -39,20 +39,20 @@ pub fn cluster<G: Platform + 'static>(
     let home = request.home.canonicalize().map_err(|error| {
         HarnessError::new(format!("find the directory {}", request.home.display()), error)
     })?;
-    let cluster = create(system, request.nodes, home, request.rng.split("nodes").bits());
-
-    let disk_model = request.disk_model.unwrap_or_else(|| request.system.application().disk_model);
-    let cluster =
-        cluster.with_spares(request.spares).with_disk_model(disk_model).with_first_start(request.first_start);
-    let cluster = cluster.with_retry(request.retry).with_zones(request.zones.clone());
-    let cluster = cluster.with_clients(request.clients).with_first_read(request.first_read.clone());
-    let cluster =
-        cluster.recording_messages(request.records_messages).measuring_resources(request.measures_resources);
-    let cluster = if request.lossy_disks { cluster.with_lossy_disks() } else { cluster };
-    Ok(Box::new(match request.thread_delays {
-        Some(time) => cluster.with_thread_delays(time),
-        None => cluster,
-    }))
+    let mut cluster = create(system, request.nodes, home, request.rng.split("nodes").bits());
+    cluster.options = ClusterOptions {
+        lossy_disks: request.lossy_disks,
+        disk_model: request.disk_model.unwrap_or_else(|| request.system.application().disk_model),
+        first_start: request.first_start,
+        retry: request.retry,
+        zones: request.zones.clone(),
+        records_messages: request.records_messages,
+        measures_resources: request.measures_resources,
+        first_read: request.first_read.clone(),
+        clients: request.clients,
+        thread_delays: request.thread_delays,
+    };
+    Ok(Box::new(cluster.with_spares(request.spares)))
 }
 
 /// Returns how the nodes are started, and how clients connect to them.

@@ -21,16 +21,11 @@ use std::sync::Arc;
 
 /// Injects faults into nodes in containers, but only into processes that were verified to belong to the
 /// container.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ContainerControl {
+    /// Executes all requests except limits, which apply to the cgroup that the container already has.
     local: LocalControl,
     processes: Mutex<BTreeMap<NodeId, Arc<ContainerProcess>>>,
-}
-
-impl Default for ContainerControl {
-    fn default() -> ContainerControl {
-        ContainerControl { local: LocalControl::new(true), processes: Mutex::default() }
-    }
 }
 
 impl ContainerControl {

@@ -334,10 +334,7 @@ impl Hosts for ExternalContainers {
     }
 
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.containers.iter().filter(|(peer, _)| **peer != node);
-        let peers =
-            peers.map(|(peer, container)| (*peer, SocketAddr::from((container.address, PORTS.peers))));
-        Placement { peers: peers.collect(), listen: self.container(node).address, ports: PORTS, parent: 0 }
+        Placement::direct(node, self.containers.keys(), PORTS, |node| self.container(node).address)
     }
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
@@ -387,10 +384,6 @@ impl Hosts for ExternalContainers {
     }
 
     fn has_own_networks(&self) -> bool {
-        true
-    }
-
-    fn has_own_cgroups(&self) -> bool {
         true
     }
 

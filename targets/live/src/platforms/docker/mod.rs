@@ -27,7 +27,7 @@ use super::containers::process::ContainerProcess;
 use super::containers::tcp_sockets::{connections, listening, reaches};
 
 pub use compose::file::{ComposeFile, ComposeService};
-pub use compose::platform::{ComposePlatform, ComposeRun};
+pub use compose::platform::ComposePlatform;
 pub use compose::project::{FILE_FOR_SUITES, ServiceNode};
 pub use compose::purposes::Purpose;
 pub use compose::running::containers as compose_containers;

@@ -24,15 +24,12 @@ use linux::portable_program;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-/// A container cannot see the process that started its main process.
-const UNKNOWN_PARENT: u32 = 0;
 /// The path of this program in containers with the image of another system.
 const PROGRAM: &str = "/.tribunal";
 /// After how many milliseconds without a status request a node must exit.
@@ -271,14 +268,7 @@ impl Hosts for ContainerHosts {
     }
 
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.nodes.iter().filter(|peer| **peer != node);
-        let peers = peers.map(|peer| (*peer, SocketAddr::from((self.address(*peer), PORTS.peers))));
-        Placement {
-            peers: peers.collect(),
-            listen: self.address(node).into(),
-            ports: PORTS,
-            parent: UNKNOWN_PARENT,
-        }
+        Placement::direct(node, &self.nodes, PORTS, |node| self.address(node).into())
     }
 
     /// Runs the program in the image. The node's directory is mounted into the container under the same path.
@@ -343,10 +333,6 @@ impl Hosts for ContainerHosts {
     }
 
     fn has_own_networks(&self) -> bool {
-        true
-    }
-
-    fn has_own_cgroups(&self) -> bool {
         true
     }
 

@@ -299,9 +299,7 @@ impl Hosts for PodHosts {
     }
 
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.shown.iter().filter(|(peer, _)| **peer != node);
-        let peers = peers.map(|(peer, address)| (*peer, SocketAddr::new(*address, PORTS.peers)));
-        Placement { peers: peers.collect(), listen: self.shown[&node], ports: PORTS, parent: 0 }
+        Placement::direct(node, self.shown.keys(), PORTS, |node| self.shown[&node])
     }
 
     fn spawn(&self, node: NodeId, _: Command) -> io::Result<Box<dyn ChildProcess>> {
@@ -402,10 +400,6 @@ impl Hosts for PodHosts {
         let (wall_ns, monotonic_ns) =
             self.processes.machines.ask::<Option<_>>(node, &SiteRequest::Clocks(node)).ok()??;
         Some(ClockTimes { wall_ns, monotonic_ns })
-    }
-
-    fn has_own_cgroups(&self) -> bool {
-        true
     }
 
     fn are_external(&self) -> bool {

@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use tokio::runtime::Runtime;
@@ -96,14 +96,8 @@ impl NamespaceHosts {
 
 impl Hosts for NamespaceHosts {
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.nodes.iter().filter(|peer| **peer != node);
-        let peers = peers.map(|peer| (*peer, SocketAddr::from((self.address(*peer), PORTS.peers))));
-        Placement {
-            peers: peers.collect(),
-            listen: self.address(node).into(),
-            ports: PORTS,
-            parent: INIT_PID,
-        }
+        let placement = Placement::direct(node, &self.nodes, PORTS, |node| self.address(node).into());
+        Placement { parent: INIT_PID, ..placement }
     }
 
     fn spawn(&self, node: NodeId, mut command: Command) -> io::Result<Box<dyn ChildProcess>> {

@@ -21,7 +21,7 @@ use nix::unistd::Pid;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
@@ -88,14 +88,9 @@ struct Machines {
 
 impl Hosts for Machines {
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.nodes.iter().filter(|peer| **peer != node);
-        let peers = peers.map(|peer| (*peer, SocketAddr::from((address_of(peer.0), PORTS.peers))));
-        Placement {
-            peers: peers.collect(),
-            listen: address_of(node.0).into(),
-            ports: cluster::Ports { control: SimulatedPlatform::CONTROL_PORT, ..PORTS },
-            parent: INIT_PID,
-        }
+        let ports = cluster::Ports { control: SimulatedPlatform::CONTROL_PORT, ..PORTS };
+        let placement = Placement::direct(node, &self.nodes, ports, |node| address_of(node.0).into());
+        Placement { parent: INIT_PID, ..placement }
     }
 
     fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {

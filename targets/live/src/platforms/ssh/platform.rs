@@ -18,7 +18,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -226,11 +226,7 @@ impl SshHosts {
 
 impl Hosts for SshHosts {
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.hosts.iter().filter(|(peer, _)| **peer != node);
-        let peers = peers.map(|(peer, host)| (*peer, SocketAddr::new(host.listen, self.options.ports.peers)));
-        let listen = self.host(node).listen;
-        let ports = self.options.ports;
-        Placement { peers: peers.collect(), listen, ports, parent: 0 }
+        Placement::direct(node, self.hosts.keys(), self.options.ports, |node| self.host(node).listen)
     }
 
     fn config_on_host(&self, config: &NodeConfig) -> NodeConfig {

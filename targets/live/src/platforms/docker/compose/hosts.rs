@@ -142,9 +142,7 @@ impl Hosts for ComposeHosts {
     }
 
     fn placement(&self, node: NodeId) -> Placement {
-        let peers = self.services.iter().filter(|(peer, _)| **peer != node);
-        let peers = peers.map(|(peer, service)| (*peer, SocketAddr::new(service.address, PORTS.peers)));
-        Placement { peers: peers.collect(), listen: self.service(node).address, ports: PORTS, parent: 0 }
+        Placement::direct(node, self.services.keys(), PORTS, |node| self.service(node).address)
     }
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
@@ -254,10 +252,6 @@ impl Hosts for ComposeHosts {
         published_ports::warnings(&self.engine, &names, self.access.ask(SiteRequest::Addresses), |info| {
             Ok(self.access.sockets(&info)?.map(|sockets| sockets.connected).unwrap_or_default())
         })
-    }
-
-    fn has_own_cgroups(&self) -> bool {
-        true
     }
 
     fn are_external(&self) -> bool {

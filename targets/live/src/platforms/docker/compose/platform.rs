@@ -1,7 +1,7 @@
 //! Runs the services of a Compose file as a project of the run.
 
 use super::hosts::ComposeHosts;
-use super::project::{Project, ServiceNode};
+use super::project::{Project, Selection, ServiceNode};
 use crate::platform::{Hosts, Platform};
 use crate::platforms::docker::access::Access;
 use crate::platforms::docker::{Engine, engine_location};
@@ -13,28 +13,23 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// Creates the containers of a Compose file, with empty volumes, and removes them at the end. Needs root, and
-/// a container engine with Compose on this machine.
+/// Why services get no faults of disks, data or members.
+const OUT_OF_REACH: &str =
+    "the disks and members of a Compose file are out of reach: describe its services as [[process]]";
+
+/// Creates the containers of a Compose file, with empty volumes, and removes them at the end. Needs a
+/// container engine with Compose.
 #[derive(Debug, Clone)]
 pub struct ComposePlatform {
-    /// The container engine's command, such as `docker`.
-    pub command: String,
-    /// The Compose file.
-    pub file: PathBuf,
+    engine: Engine,
+    /// The Compose file, and then the files that override it.
+    files: Vec<PathBuf>,
     /// The service of each node. Other services run without faults.
-    pub nodes: Vec<ServiceNode>,
+    nodes: Vec<ServiceNode>,
     /// How long services may take to become ready.
-    pub start_timeout: Duration,
-}
-
-/// A [`ComposePlatform`] with what a run adds to it.
-#[derive(Debug, Clone)]
-pub struct ComposeRun {
-    platform: ComposePlatform,
-    /// The files that override the first.
-    pub overrides: Vec<PathBuf>,
+    start_timeout: Duration,
     /// What the test uses of the files.
-    pub selection: super::project::Selection,
+    pub selection: Selection,
     /// The directory in which the output of services is kept.
     pub logs: Option<PathBuf>,
     helper: Option<Helper>,
@@ -49,13 +44,20 @@ struct Helper {
     program: PathBuf,
 }
 
-impl ComposeRun {
-    /// Finds out whether this process can reach the containers of the engine. If not, `program` runs in a
-    /// helper container.
-    pub fn new(platform: ComposePlatform, program: PathBuf) -> ComposeRun {
-        let obstacle = engine_location::obstacle(&Engine::new(&platform.command));
-        let helper = obstacle.map(|reason| Helper { reason, program });
-        ComposeRun { platform, selection: Default::default(), overrides: Vec::new(), logs: None, helper }
+impl ComposePlatform {
+    /// Finds out whether this process can reach the containers of the engine that has this `command`. If not,
+    /// `program` runs in a helper container. `files` must not be empty.
+    pub fn new(
+        command: &str,
+        files: Vec<PathBuf>,
+        nodes: Vec<ServiceNode>,
+        start_timeout: Duration,
+        program: PathBuf,
+    ) -> ComposePlatform {
+        let engine = Engine::new(command);
+        let helper = engine_location::obstacle(&engine).map(|reason| Helper { reason, program });
+        let selection = Selection::default();
+        ComposePlatform { engine, files, nodes, start_timeout, selection, logs: None, helper }
     }
 
     fn access(&self, engine: &Engine) -> Result<Access, String> {
@@ -72,30 +74,28 @@ impl ComposeRun {
     }
 
     fn start_error(&self, why: String) -> HarnessError {
-        HarnessError::new(format!("start the services of {}", self.platform.file.display()), why)
+        HarnessError::new(format!("start the services of {}", self.files[0].display()), why)
     }
 }
 
-impl Platform for ComposeRun {
+impl Platform for ComposePlatform {
     fn set_up(
         &self,
         nodes: &[NodeId],
         _: Framing,
         rng: &Rng,
     ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
-        let ComposePlatform { command, file, nodes: services, start_timeout } = &self.platform;
-        let engine = Engine::new(command);
+        let engine = self.engine.clone();
         let access = Arc::new(self.access(&engine).map_err(|why| self.start_error(why))?);
 
-        let services = nodes.iter().copied().zip(services.iter().cloned()).collect();
-        let files: Vec<PathBuf> = [file].into_iter().chain(&self.overrides).cloned().collect();
+        let services = nodes.iter().copied().zip(self.nodes.iter().cloned()).collect();
         let project = Project::up(
             engine.clone(),
             Arc::clone(&access),
-            &files,
+            &self.files,
             &self.selection,
             services,
-            *start_timeout,
+            self.start_timeout,
             self.logs.clone(),
         );
 
@@ -108,7 +108,9 @@ impl Platform for ComposeRun {
         match kind {
             // The kernel of this machine does not matter then.
             FaultKind::Partition | FaultKind::Packets if self.helper.is_some() => Ok(()),
-            _ => self.platform.check_fault(kind),
+            FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
+            FaultKind::Kill | FaultKind::Pause | FaultKind::Pressure | FaultKind::Clock => Ok(()),
+            _ => Err(OUT_OF_REACH.to_owned()),
         }
     }
 
@@ -118,31 +120,5 @@ impl Platform for ComposeRun {
 
     fn check_node_namespaces(&self) -> Result<(), String> {
         Ok(())
-    }
-}
-
-impl Platform for ComposePlatform {
-    fn set_up(
-        &self,
-        nodes: &[NodeId],
-        framing: Framing,
-        rng: &Rng,
-    ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
-        ComposeRun {
-            selection: Default::default(),
-            platform: self.clone(),
-            overrides: Vec::new(),
-            logs: None,
-            helper: None,
-        }
-        .set_up(nodes, framing, rng)
-    }
-
-    fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
-        match kind {
-            FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
-            FaultKind::Kill | FaultKind::Pause | FaultKind::Pressure | FaultKind::Clock => Ok(()),
-            _ => Err("the disks and members of a Compose file are out of reach: describe its services as [[process]]".to_owned()),
-        }
     }
 }
