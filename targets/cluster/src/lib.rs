@@ -29,8 +29,9 @@ pub use redirect::{Redirect, Retry};
 pub use responses::{CAS_MISMATCH, GRPC_FAILURES, TOO_LARGE, grpc_code, http_headers};
 pub use roles::Roles;
 pub use system::{
-    AFTER_INIT, Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, HOSTS_FILE,
-    NodeCommand, NodeConfig, NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports, RESOLVER_FILE, System,
+    AFTER_INIT, Addresses, BoxFuture, CLIENT_LOG, Calling, Client, ClockTimes, Connecting, Framing,
+    HOSTS_FILE, NodeCommand, NodeConfig, NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports,
+    RESOLVER_FILE, System,
 };
 pub use trace::{Activity, Traced, mark_synced};
 pub use zones::{Layout, Zone, Zones};

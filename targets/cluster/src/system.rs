@@ -203,7 +203,6 @@ pub trait System: Send + Sync {
 
 /// How a fault of the user restarts nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OwnRestart {
     /// Its nodes are stopped gracefully and started, one after the other.
     Rolling,
@@ -214,7 +213,6 @@ pub enum OwnRestart {
 
 /// A step of a fault of the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OwnStep {
     /// Runs the command that injects it.
     Inject,
@@ -238,13 +236,16 @@ pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// A future that opens a connection of one client, and returns it or the error.
 pub type Connecting = BoxFuture<std::io::Result<Box<dyn Client>>>;
 
+/// A future that executes a call, and returns its outcome.
+pub type Calling<'c> = Pin<Box<dyn Future<Output = Outcome> + Send + 'c>>;
+
 /// A connection of one client to one node.
 pub trait Client: Send {
     /// Sends a call to the node and waits for its outcome. The caller limits the time. The connection is not
     /// used again after a timeout, after another unknown outcome, and after
     /// [`FailReason::Unreachable`](history::FailReason). `call_id` identifies the call: if the client sends
     /// it again, on this or another connection, the id stays the same.
-    fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>>;
+    fn call<'c>(&'c mut self, call_id: CallId, call: &'c Call) -> Calling<'c>;
 
     /// Returns whether the last call may still take effect after its future was dropped without an outcome,
     /// as on a timeout. A client that first reads and then writes returns false while it reads. The caller

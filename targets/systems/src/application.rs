@@ -6,9 +6,9 @@
 //! later stage.
 
 use crate::definition::Definition;
-use crate::definition::sections::{Files, Process};
+use crate::definition::sections::Files;
 use crate::own_faults::OwnFaults;
-use crate::ranges::{self, SettingRange};
+use crate::ranges::SettingRange;
 use cluster::{AFTER_INIT, Roles};
 use history::NodeId;
 use linux::disk::DiskModel;
@@ -63,8 +63,6 @@ pub struct Application {
     client_roles: Vec<String>,
     /// The roles on which the probe `leader` runs.
     leader_roles: Vec<String>,
-    /// For each process of the definition, where and when it runs.
-    placements: Vec<Placement>,
     has_assertions: bool,
 }
 
@@ -83,28 +81,11 @@ pub enum Balance {
     Leader,
 }
 
-/// Where and when a process runs.
-#[derive(Debug, Clone)]
-struct Placement {
-    role: Option<String>,
-    after: Vec<String>,
-}
-
-impl Placement {
-    fn of(process: &Process) -> Placement {
-        Placement { role: process.role.as_deref().map(str::to_owned), after: process.after.clone() }
-    }
-
-    fn runs_in(&self, role: Option<&str>) -> bool {
-        self.role.is_none() || self.role.as_deref() == role
-    }
-}
-
 impl Application {
     /// Derives the application from the other fields of a description. Its settings may change the numbers of
     /// nodes.
     pub(crate) fn of(definition: &Definition) -> Result<Application, String> {
-        let Definition { processes, cluster, client, compose, manifests, home, .. } = definition;
+        let Definition { cluster, client, compose, manifests, home, .. } = definition;
 
         if compose.is_none() && !definition.services.is_empty() {
             return Err("`services` needs `compose`".to_owned());
@@ -142,7 +123,6 @@ impl Application {
             simulated_image: if cluster.simulate_image { definition.image.clone() } else { None },
             client_roles: Vec::new(),
             leader_roles: Vec::new(),
-            placements: processes.iter().map(Placement::of).collect(),
             has_assertions: definition.checks.iter().any(|check| check.assertions),
         };
 
@@ -155,9 +135,6 @@ impl Application {
             Some(role) => vec![role.clone()],
             None => application.client_roles.clone(),
         };
-
-        ranges::check(&application.swarm, definition)?;
-        application.check(definition)?;
         Ok(application)
     }
 
@@ -170,78 +147,13 @@ impl Application {
 
     /// Returns the roles in which either a shipped process, or one of the user, has the port of clients.
     fn roles_with_port(&self, definition: &Definition, is_shipped: bool) -> Vec<String> {
-        let mut serving = Vec::new();
-        for (process, placement) in definition.processes.iter().zip(&self.placements) {
-            if process.ports.contains_key(&definition.client.port) && process.shipped.is_some() == is_shipped
-            {
-                serving.push(placement);
-            }
-        }
+        let mut serving: Vec<_> = definition.processes.iter().collect();
+        serving.retain(|process| process.ports.contains_key(&definition.client.port));
+        serving.retain(|process| process.shipped.is_some() == is_shipped);
 
-        let roles = self.roles.iter().map(|(role, _)| role);
+        let mut roles: Vec<String> = self.roles.iter().map(|(role, _)| role.to_owned()).collect();
+        roles.retain(|role| serving.iter().any(|process| process.runs_in(Some(role))));
         roles
-            .filter(|role| serving.iter().any(|placement| placement.runs_in(Some(role))))
-            .map(str::to_owned)
-            .collect()
-    }
-
-    fn check(&self, definition: &Definition) -> Result<(), String> {
-        let known: Vec<&str> = self.roles.iter().map(|(role, _)| role).collect();
-        let awaited = self.placements.iter().flat_map(|placement| &placement.after);
-        let waits_for_init = awaited.clone().any(|name| self.is_init(name));
-        if waits_for_init && self.init.is_empty() {
-            return Err("after = [\"init\"] needs the command `init` in [cluster]".to_owned());
-        }
-        let of_processes = self.placements.iter().flat_map(|placement| &placement.role);
-        let of_processes = of_processes.chain(awaited.filter(|name| !self.is_init(name)));
-        let mut named = of_processes.chain(&self.client_roles).chain(&self.leader_roles);
-        if let Some(role) = named.find(|role| !known.contains(&role.as_str())) {
-            let known = if known.is_empty() { "none; add [roles]".to_owned() } else { known.join(", ") };
-            return Err(format!("there is no role {role:?}; roles: {known}"));
-        }
-
-        for (role, nodes) in self.roles.iter() {
-            if self.select(&definition.processes, nodes[0]).is_empty() {
-                return Err(format!("the role {role} has no [[process]]; add one with role = {role:?}"));
-            }
-            // A chain of waits that is as long as the number of roles must contain a cycle.
-            if self.start_stage(nodes[0]) % AFTER_INIT >= known.len() {
-                return Err(format!(
-                    "the role {role} would never start: `after` makes roles wait for each other"
-                ));
-            }
-        }
-
-        if waits_for_init && self.roles.iter().all(|(_, nodes)| self.start_stage(nodes[0]) >= AFTER_INIT) {
-            return Err(
-                "every node waits for `init`, which needs one that is ready; use `setup` to prepare a node"
-                    .to_owned(),
-            );
-        }
-
-        if definition.cluster.simulate_image
-            && (definition.image.is_none() || !definition.cluster.shared.is_empty())
-        {
-            return Err(
-                "`simulate_image` in [cluster] needs image = \"NAME\", and excludes `shared`".to_owned()
-            );
-        }
-        if self.balance == Balance::Leader && definition.cluster.leader.is_none() {
-            return Err("balance = \"leader\" needs the probe `leader` in [cluster]".to_owned());
-        }
-        Ok(())
-    }
-
-    /// Returns those of the definition's processes that a node runs.
-    pub(crate) fn select(&self, processes: &[Process], node: NodeId) -> Vec<Process> {
-        let role = self.roles.of(node);
-        let mut selected = Vec::new();
-        for (index, process) in processes.iter().enumerate() {
-            if self.placements.get(index).is_none_or(|placement| placement.runs_in(role)) {
-                selected.push(process.clone());
-            }
-        }
-        selected
     }
 
     /// Returns whether clients connect to a node.
@@ -258,19 +170,73 @@ impl Application {
         self.roles.of(node).is_none_or(|own| roles.iter().any(|role| role == own))
     }
 
+    /// Returns whether a check reads the assertions of the processes.
+    pub fn has_assertions(&self) -> bool {
+        self.has_assertions
+    }
+}
+
+impl Definition {
+    /// Checks that all roles exist, and that each of them can start.
+    pub(crate) fn check_application(&self) -> Result<(), String> {
+        let Application { roles, client_roles, leader_roles, .. } = &self.application;
+        let known: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
+        let awaited = self.processes.iter().flat_map(|process| &process.after);
+        let waits_for_init = awaited.clone().any(|name| self.is_init(name));
+        if waits_for_init && self.cluster.init.is_empty() {
+            return Err("after = [\"init\"] needs the command `init` in [cluster]".to_owned());
+        }
+        let of_processes = self.processes.iter().flat_map(|process| &process.role);
+        let of_processes = of_processes.chain(awaited.filter(|name| !self.is_init(name)));
+        let mut named = of_processes.chain(client_roles).chain(leader_roles);
+        if let Some(role) = named.find(|role| !known.contains(&role.as_str())) {
+            let known = if known.is_empty() { "none; add [roles]".to_owned() } else { known.join(", ") };
+            return Err(format!("there is no role {role:?}; roles: {known}"));
+        }
+
+        for (role, nodes) in roles.iter() {
+            if self.processes_of(nodes[0]).is_empty() {
+                return Err(format!("the role {role} has no [[process]]; add one with role = {role:?}"));
+            }
+            // A chain of waits that is as long as the number of roles must contain a cycle.
+            if self.start_stage(nodes[0]) % AFTER_INIT >= known.len() {
+                return Err(format!(
+                    "the role {role} would never start: `after` makes roles wait for each other"
+                ));
+            }
+        }
+
+        if waits_for_init && roles.iter().all(|(_, nodes)| self.start_stage(nodes[0]) >= AFTER_INIT) {
+            return Err(
+                "every node waits for `init`, which needs one that is ready; use `setup` to prepare a node"
+                    .to_owned(),
+            );
+        }
+
+        if self.cluster.simulate_image && (self.image.is_none() || !self.cluster.shared.is_empty()) {
+            return Err(
+                "`simulate_image` in [cluster] needs image = \"NAME\", and excludes `shared`".to_owned()
+            );
+        }
+        if self.client.balance == Balance::Leader && self.cluster.leader.is_none() {
+            return Err("balance = \"leader\" needs the probe `leader` in [cluster]".to_owned());
+        }
+        Ok(())
+    }
+
     /// Returns whether a name in `after` stands for the command `init`. A role can have that name too.
     fn is_init(&self, name: &str) -> bool {
-        name == "init" && self.roles.iter().all(|(role, _)| role != name)
+        name == "init" && self.application.roles.iter().all(|(role, _)| role != name)
     }
 
     /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles. A
     /// node that waits for the command `init`, also through other roles, gets a stage after those of all
     /// others.
-    pub fn start_stage(&self, node: NodeId) -> usize {
-        let mut roles: BTreeSet<&str> = self.roles.of(node).into_iter().collect();
+    pub(crate) fn start_stage(&self, node: NodeId) -> usize {
+        let mut roles: BTreeSet<&str> = self.application.roles.of(node).into_iter().collect();
         let mut first = 0;
         let mut chain = 0;
-        while chain < self.roles.iter().count() {
+        while chain < self.application.roles.iter().count() {
             roles = self.awaited_by(&roles);
             if self.is_init("init") && roles.remove("init") {
                 first = AFTER_INIT;
@@ -285,14 +251,9 @@ impl Application {
 
     /// Returns the names in `after` of all processes that run in one of these roles.
     fn awaited_by(&self, roles: &BTreeSet<&str>) -> BTreeSet<&str> {
-        let placed =
-            self.placements.iter().filter(|placement| roles.iter().any(|role| placement.runs_in(Some(role))));
-        placed.flat_map(|placement| &placement.after).map(String::as_str).collect()
-    }
-
-    /// Returns whether a check reads the assertions of the processes.
-    pub fn has_assertions(&self) -> bool {
-        self.has_assertions
+        let running =
+            self.processes.iter().filter(|process| roles.iter().any(|role| process.runs_in(Some(role))));
+        running.flat_map(|process| &process.after).map(String::as_str).collect()
     }
 }
 
@@ -380,7 +341,7 @@ mod tests {
             ["proxy", "postgres", "postgres", "shop", "shop"]
         );
         assert_eq!(
-            nodes.iter().map(|node| application.start_stage(*node)).collect::<Vec<_>>(),
+            nodes.iter().map(|node| definition.start_stage(*node)).collect::<Vec<_>>(),
             [2, 0, 0, 1, 1]
         );
         assert_eq!(
@@ -448,9 +409,8 @@ mod tests {
     fn roles_that_wait_for_init_start_after_all_others() {
         let shop = SHOP.replace("[\"db\"]", "[\"init\"]") + "\n[cluster]\ninit = [\"migrate\"]";
         let definition = Definition::parse(&shop, None).unwrap();
-        let application = definition.application();
         assert_eq!(
-            [1, 2, 4].map(|node| application.start_stage(NodeId(node))),
+            [1, 2, 4].map(|node| definition.start_stage(NodeId(node))),
             [AFTER_INIT + 1, 0, AFTER_INIT]
         );
 

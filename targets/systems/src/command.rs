@@ -67,7 +67,7 @@ pub(crate) const CRLF: &str = "; its lines end with CRLF, so its interpreter is 
 /// Returns whether a file is a script whose first line ends with CRLF.
 pub(crate) fn has_crlf(file: &Path) -> bool {
     let mut head = [0; 256];
-    let length = File::open(file).and_then(|mut file| io::Read::read(&mut file, &mut head)).unwrap_or(0);
+    let length = File::open(file).and_then(|mut file| file.read(&mut head)).unwrap_or(0);
     head[..length]
         .split(|byte| *byte == b'\n')
         .next()
@@ -122,6 +122,13 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
         }
         return Err(format!("{program} {why}"));
     }
+}
+
+/// Does work that waits for commands on a thread of its own, so that it blocks no other task.
+pub(crate) async fn on_blocking_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
 }
 
 fn file_in_memory() -> io::Result<File> {

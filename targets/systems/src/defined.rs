@@ -13,8 +13,9 @@ use crate::definition::Definition;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts};
 use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
+use crate::reference::read_ready_file;
 use crate::supervisor::{
-    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, StatusLine, SupervisorStatus,
+    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
 };
 use crate::variables::Variables;
 use cluster::{
@@ -24,7 +25,6 @@ use cluster::{
 use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
 use linux::virtual_time::is_inside;
 use parking_lot::Mutex;
-use protocols::rpc::NodeAddresses;
 use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -42,6 +42,17 @@ use tokio::task::spawn_blocking;
 /// How long a node may take to start, if its definition does not say.
 const START_SECONDS: u64 = 30;
 
+/// What starts the processes of the nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StartedBy {
+    /// This program, with a supervisor for each node.
+    Tribunal,
+    /// The user's own containers or services.
+    Container,
+    /// Kubernetes, which also says when they are ready.
+    Orchestrator,
+}
+
 /// A system under test that is described by a definition, a TOML file that says how to start and use it.
 pub struct DefinedSystem {
     definition: Arc<Definition>,
@@ -52,6 +63,7 @@ pub struct DefinedSystem {
     external: bool,
     /// Whether the hosts of external nodes, such as Docker, report readiness, so that no port is probed.
     is_observed: bool,
+    /// Whether the nodes prepare for clock faults, which makes their waits for a time of day a little slower.
     has_clock_faults: bool,
     nodes: Mutex<BTreeMap<NodeId, StartedNode>>,
     triggers: Vec<(MessageKind, Regex)>,
@@ -87,6 +99,8 @@ impl DefinedSystem {
         definition: Arc<Definition>,
         program: PathBuf,
         run: &RunFacts,
+        started_by: StartedBy,
+        has_clock_faults: bool,
     ) -> Result<DefinedSystem, HarnessError> {
         let doing = format!("test {}", definition.name);
         let driver = definition.driver(&program, run).map_err(|why| HarnessError::new(doing.clone(), why))?;
@@ -96,38 +110,18 @@ impl DefinedSystem {
         let faults = custom.faults().into_keys().map(|name| (name, Arc::default())).collect();
 
         Ok(DefinedSystem {
-            is_observed: definition.has_containers(),
+            is_observed: definition.has_containers() || started_by == StartedBy::Orchestrator,
             definition,
             program,
             driver,
-            external: false,
-            has_clock_faults: false,
+            external: started_by != StartedBy::Tribunal,
+            has_clock_faults,
             nodes: Mutex::default(),
             triggers,
             changes: Mutex::default(),
             faults,
             outside: Arc::default(),
         })
-    }
-
-    /// Sets whether the nodes were started by the user, not by this program. If so, this process checks
-    /// itself which of them are ready and which one is the leader.
-    #[must_use]
-    pub fn external(self, external: bool) -> DefinedSystem {
-        DefinedSystem { external, ..self }
-    }
-
-    /// Leaves it to the hosts of external nodes to say when they are ready.
-    #[must_use]
-    pub fn observed(self, is_observed: bool) -> DefinedSystem {
-        DefinedSystem { is_observed: self.is_observed || is_observed, ..self }
-    }
-
-    /// Sets whether the nodes prepare for clock faults, which makes their waits for a time of day a little
-    /// slower.
-    #[must_use]
-    pub fn expecting_clock_faults(self, has_clock_faults: bool) -> DefinedSystem {
-        DefinedSystem { has_clock_faults, ..self }
     }
 
     /// Determines the status of a node that the user has started. `None` if it does not accept connections.
@@ -293,19 +287,13 @@ impl System for DefinedSystem {
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
-        let text = match std::fs::read_to_string(&config.ready) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
+        let Some(addresses) = read_ready_file(&config.ready)? else { return Ok(None) };
         let mut nodes = self.nodes.lock();
         if let (Some(node), Some(directory)) = (nodes.get_mut(&config.node), config.ready.parent()) {
             // If the node runs on another machine, it was started with that one's paths.
             directory.clone_into(&mut node.directory);
         }
-        let NodeAddresses { peers, clients, control } =
-            text.parse().map_err(|why: String| io::Error::new(io::ErrorKind::InvalidData, why))?;
-        Ok(Some(Addresses { peers, clients, control }))
+        Ok(Some(addresses))
     }
 
     fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting {
@@ -320,7 +308,7 @@ impl System for DefinedSystem {
     }
 
     fn start_stage(&self, node: NodeId) -> usize {
-        self.definition.application.start_stage(node)
+        self.definition.start_stage(node)
     }
 
     fn initialize(&self) -> BoxFuture<Result<(), String>> {
@@ -337,11 +325,7 @@ impl System for DefinedSystem {
         };
         let variables = Arc::clone(&first.variables);
         let limit = self.start_timeout();
-        Box::pin(async move {
-            spawn_blocking(move || run_init(&init, &variables, limit))
-                .await
-                .map_err(|error| error.to_string())?
-        })
+        Box::pin(command::on_blocking_thread(move || run_init(&init, &variables, limit)))
     }
 
     fn prepare(&self, nodes: Vec<(NodeId, SocketAddr)>) -> BoxFuture<Result<(), String>> {
@@ -442,11 +426,7 @@ impl System for DefinedSystem {
         }
 
         let limit = self.start_timeout();
-        Box::pin(async move {
-            spawn_blocking(move || fault.run(&state, step, &variables, limit))
-                .await
-                .map_err(|error| error.to_string())?
-        })
+        Box::pin(command::on_blocking_thread(move || fault.run(&state, step, &variables, limit)))
     }
 
     fn node_name(&self, node: NodeId) -> String {
@@ -481,11 +461,10 @@ impl System for DefinedSystem {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await.ok()?;
             let line = BufReader::new(stream).lines().next_line().await.ok()??;
-            let StatusLine { status, outside } = serde_json::from_str(&line).ok()?;
+            let SupervisorStatus { leader, clocks, outside } = serde_json::from_str(&line).ok()?;
             if let Some(report) = outside {
                 findings.lock().add(report);
             }
-            let SupervisorStatus { leader, clocks } = status;
             let clock = clocks.map(|(wall_ns, monotonic_ns)| ClockTimes { wall_ns, monotonic_ns });
             Some(NodeStatus { primary: leader, term: 0, clock, members: None })
         })

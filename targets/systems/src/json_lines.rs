@@ -9,12 +9,10 @@
 //! {"id":1,"type":"ok","value":41}
 //! ```
 
-use crate::drivers::excerpt;
+use crate::drivers::{excerpt, failed, unknown};
 use crate::node_state::{Reporter, node_named};
 use crate::variables::NodeVariables;
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
-};
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, Value};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -175,19 +173,12 @@ pub fn mop(mop: &Mop) -> Option<Json> {
     })
 }
 
-fn unknown(why: String) -> Outcome {
-    Outcome::Unknown(UnknownReason::Other(why))
-}
-
 /// Returns the outcome of the call with this id, which a client program has reported in `line`. If the line
 /// is invalid, the outcome is unknown.
 pub fn outcome(id: u64, call: &Call, line: &str, reporter: Reporter<'_>) -> Outcome {
     let expected = format!("expected JSON such as {{\"id\":{id},\"type\":\"ok\"}}");
-    let response: Response = match serde_json::from_str(line) {
-        Ok(response) => response,
-        Err(_) => {
-            return unknown(format!("the client answered {:?} to operation {id}; {expected}", excerpt(line)));
-        }
+    let Ok(response) = serde_json::from_str::<Response>(line) else {
+        return unknown(format!("the client answered {:?} to operation {id}; {expected}", excerpt(line)));
     };
     if response.id != id {
         return unknown(format!("the client answered operation {} instead of {id}", response.id));
@@ -199,13 +190,13 @@ pub fn outcome(id: u64, call: &Call, line: &str, reporter: Reporter<'_>) -> Outc
     };
     match response.kind {
         Kind::Info => unknown(error),
-        Kind::Fail => Outcome::Fail(FailReason::Other(error)),
+        Kind::Fail => failed(error),
         Kind::Ok if !(response.error.is_null() || response.error == false || response.error == "") => {
             unknown(format!("the client answered ok with the error {error:?}"))
         }
-        Kind::Ok if matches!(call, Call::Cas { .. }) && response.value == false => unknown(
-            "the client answered ok with the value false; a cas that changed nothing is `fail`".to_owned(),
-        ),
+        Kind::Ok if matches!(call, Call::Cas { .. }) && response.value == false => {
+            unknown("the client answered ok with the value false; a cas that changed nothing is `fail`")
+        }
         Kind::Ok if call.reads_node_state() => {
             reporter.reply(call, &response.value).map_or_else(unknown, Outcome::Ok)
         }
@@ -221,12 +212,10 @@ pub fn redirect(line: &str, nodes: &[NodeVariables]) -> Option<Outcome> {
         redirect: String,
     }
     let Redirected { redirect } = serde_json::from_str(line).ok()?;
-    Some(Outcome::Fail(match node_named(&redirect, nodes) {
-        Some(node) => FailReason::NotLeader { hint: Some(node) },
-        None => {
-            FailReason::Other(format!("the client redirected to {:?}, which is no node", excerpt(&redirect)))
-        }
-    }))
+    Some(match node_named(&redirect, nodes) {
+        Some(node) => Outcome::Fail(FailReason::NotLeader { hint: Some(node) }),
+        None => failed(format!("the client redirected to {:?}, which is no node", excerpt(&redirect))),
+    })
 }
 
 /// Returns whether a line is the response to the request with this id.
@@ -247,10 +236,7 @@ fn success_outcome(call: &Call, value: &Json) -> Outcome {
     };
     match reply(call, value) {
         Some(reply) => Outcome::Ok(reply),
-        None => {
-            let value = excerpt(&value.to_string());
-            unknown(format!("{value} is not a result of {call}{hint}"))
-        }
+        None => unknown(format!("{} is not a result of {call}{hint}", excerpt(&value.to_string()))),
     }
 }
 
@@ -291,12 +277,8 @@ pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
         }
         Call::Txn { mops } => {
             let results = value.as_array().filter(|results| results.len() == mops.len())?;
-            Reply::Txn(
-                mops.iter()
-                    .zip(results)
-                    .map(|(mop, result)| mop_result(mop, result))
-                    .collect::<Option<_>>()?,
-            )
+            let results = mops.iter().zip(results).map(|(mop, result)| mop_result(mop, result));
+            Reply::Txn(results.collect::<Option<_>>()?)
         }
         _ => Reply::Done,
     })
@@ -346,6 +328,7 @@ fn list(value: &Json) -> Option<Vec<Value>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use history::UnknownReason;
 
     const READ: Call = Call::Read { key: Key(3) };
 

@@ -27,7 +27,7 @@ mod typed;
 mod variables;
 
 pub use application::{Application, Balance, NODES_OF};
-pub use defined::DefinedSystem;
+pub use defined::{DefinedSystem, StartedBy};
 pub use definition::Definition;
 pub use definition::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
 pub use definition::sections::{CheckSection, When};

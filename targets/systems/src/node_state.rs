@@ -152,12 +152,7 @@ pub fn read_node_state(text: &str) -> Vec<Reply> {
 }
 
 fn three_nodes() -> [NodeVariables; 3] {
-    [1, 2, 3].map(|id: u8| NodeVariables {
-        id: id.into(),
-        name: format!("n{id}"),
-        ip: [10, 0, 0, id].into(),
-        port: [].into(),
-    })
+    [1, 2, 3].map(|id: u8| NodeVariables::at(id.into(), [10, 0, 0, id]))
 }
 
 #[cfg(test)]

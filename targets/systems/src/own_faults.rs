@@ -25,10 +25,8 @@ use std::time::Duration;
 use toml::Spanned;
 
 /// The faults and triggers of a definition.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, Default)]
 pub struct OwnFaults {
-    #[serde(rename = "fault")]
     faults: Vec<OwnFault>,
     triggers: BTreeMap<String, Trigger>,
 }
@@ -84,7 +82,19 @@ impl Trigger {
     fn named_pattern(&self, name: &str) -> Result<Option<(MessageKind, Regex)>, String> {
         let taken = history::Trigger::OF_STATE.map(|trigger| trigger.to_string());
         let name = check_name(name, &taken.each_ref().map(String::as_str))?;
-        Ok(self.pattern()?.map(|regex| (name, regex)))
+        match self {
+            Trigger { log: Some(log), call: None, file: None, nth: None } => {
+                match RegexBuilder::new(log.get_ref()).unicode(false).build() {
+                    Ok(regex) => Ok(Some((name, regex))),
+                    Err(why) => Err(format!("`log` is not a regular expression: {why}")),
+                }
+            }
+            Trigger { call: Some(call), file: Some(_), .. } if *call.get_ref() == Access::Send => {
+                Err("a send has no `file`".to_owned())
+            }
+            Trigger { log: None, call: Some(_), .. } => Ok(None),
+            _ => Err("it needs either `log`, or `call` with an optional `file` and `nth`".to_owned()),
+        }
     }
 
     /// Returns the line of the definition that has its `log` or its `call`.
@@ -94,34 +104,12 @@ impl Trigger {
             None => Some(definition.line_of(self.call.as_ref()?)),
         }
     }
-
-    /// Checks its fields, and returns its pattern if it waits for a line of a log.
-    fn pattern(&self) -> Result<Option<Regex>, String> {
-        match self {
-            Trigger { log: Some(log), call: None, file: None, nth: None } => {
-                let regex = RegexBuilder::new(log.get_ref()).unicode(false).build();
-                regex.map(Some).map_err(|why| format!("`log` is not a regular expression: {why}"))
-            }
-            Trigger { call: Some(call), file: Some(_), .. } if *call.get_ref() == Access::Send => {
-                Err("a send has no `file`".to_owned())
-            }
-            Trigger { log: None, call: Some(_), .. } => Ok(None),
-            _ => Err("it needs either `log`, or `call` with an optional `file` and `nth`".to_owned()),
-        }
-    }
 }
 
 impl OwnFaults {
     pub(crate) fn of(definition: &Definition) -> OwnFaults {
-        OwnFaults {
-            faults: definition
-                .faults
-                .iter()
-                .filter(|fault| definition.is_in(&fault.scenarios))
-                .cloned()
-                .collect(),
-            triggers: definition.triggers.clone(),
-        }
+        let faults = definition.faults.iter().filter(|fault| definition.is_in(&fault.scenarios));
+        OwnFaults { faults: faults.cloned().collect(), triggers: definition.triggers.clone() }
     }
 
     /// Returns the name of each fault, with the words that choose its nodes by default.
@@ -152,8 +140,7 @@ impl OwnFaults {
         let mut patterns = Vec::new();
         for (name, trigger) in &self.triggers {
             match trigger.named_pattern(name) {
-                Ok(Some(pattern)) => patterns.push(pattern),
-                Ok(None) => {}
+                Ok(pattern) => patterns.extend(pattern),
                 Err(why) => {
                     let place =
                         trigger.line(definition).map(|line| format!(" in line {line}")).unwrap_or_default();
@@ -263,7 +250,7 @@ impl OwnFault {
         let (key, words) = match step {
             OwnStep::Inject => ("inject", &self.inject),
             OwnStep::Baseline | OwnStep::Observe => ("evidence", &self.evidence),
-            _ => ("repair", &self.repair),
+            OwnStep::Repair | OwnStep::Reconfigure => ("repair", &self.repair),
         };
 
         if step == OwnStep::Inject && progress.recorded.is_none() && !self.repair.is_empty() {

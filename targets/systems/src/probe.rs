@@ -1,15 +1,13 @@
 //! Probes: checks of a running node, for example whether it is ready or whether it is the leader.
 //!
 //! A probe connects to a TCP port, requests a URL, or runs a command, and may require a text in the answer.
-//! [`Probe`] has no field for the accepted HTTP statuses: the `status` of a definition is appended to the
-//! URL, as in `#status=200,429`.
 
 use crate::variables::Variables;
 use crate::{command, typed};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use history::wording::joined;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
@@ -26,8 +24,8 @@ const MAX_ANSWER: usize = 1 << 20;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(1);
 /// The most headers of a response whose end is recognised before the server closes the connection.
 const MAX_HEADERS: usize = 64;
-/// What precedes the statuses at the end of a URL.
-const STATUSES: &str = "#status=";
+/// The HTTP statuses that a probe accepts by default.
+const USUAL_STATUSES: &[u16] = &[200, 204];
 /// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a
 /// second.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,52 +33,26 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// A check of a running node, such as whether it is ready or the leader. It succeeds or fails. Exactly one of
 /// `tcp`, `http` and `command` is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "ProbeSection")]
+#[serde(deny_unknown_fields)]
 pub struct Probe {
     /// A port that must accept a connection: its name, its number, or an address with it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "typed::optional_text")]
     pub tcp: Option<String>,
     /// A text to send to the port `tcp`, which must respond; `None` to connect only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// A URL that begins with `http://`. The server must respond with the status 200 or 204, or with one of
-    /// those that the URL names at its end, as in `#status=200,429`.
+    /// A URL that begins with `http://`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
+    /// The statuses with which the server of `http` may respond; empty for 200 and 204.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "typed::statuses")]
+    pub status: Vec<u16>,
     /// A command that must exit with code 0. It runs in the directory of the definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<String>>,
     /// A text that the response, or the output of the command, must contain; `None` if any will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<String>,
-}
-
-/// A probe as a definition writes it.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ProbeSection {
-    #[serde(default, deserialize_with = "typed::optional_text")]
-    tcp: Option<String>,
-    send: Option<String>,
-    http: Option<String>,
-    #[serde(default, deserialize_with = "typed::statuses")]
-    status: Vec<u16>,
-    command: Option<Vec<String>>,
-    contains: Option<String>,
-}
-
-impl TryFrom<ProbeSection> for Probe {
-    type Error = &'static str;
-
-    fn try_from(section: ProbeSection) -> Result<Probe, &'static str> {
-        let ProbeSection { tcp, send, mut http, status, command, contains } = section;
-        if !status.is_empty() {
-            let url = http.as_mut().ok_or("`status` needs `http`, the URL to request")?;
-            url.push_str(STATUSES);
-            url.push_str(&joined(status.iter(), ","));
-        }
-        Ok(Probe { tcp, send, http, command, contains })
-    }
 }
 
 /// Returns the address that the field `tcp` of a probe stands for.
@@ -95,6 +67,15 @@ fn port_address(port: &str, variables: &Variables) -> Result<SocketAddr, String>
 }
 
 impl Probe {
+    /// Reads a probe of a definition.
+    pub(crate) fn read<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Probe>, D::Error> {
+        let probe = Probe::deserialize(input)?;
+        if !probe.status.is_empty() && probe.http.is_none() {
+            return Err(serde::de::Error::custom("`status` needs `http`, the URL to request"));
+        }
+        Ok(Some(probe))
+    }
+
     /// Returns a probe that succeeds if the port with this name accepts a connection.
     pub fn port(name: &str) -> Probe {
         Probe { tcp: Some(name.to_owned()), ..Probe::default() }
@@ -105,31 +86,30 @@ impl Probe {
     /// # Errors
     /// If it can never succeed, or has an unknown variable.
     pub fn validate(&self, variables: &Variables) -> Result<(), String> {
-        let Probe { tcp, send, http, command, contains } = self;
+        let Probe { tcp, send, http, command, contains, .. } = self;
         if let Some(port) = tcp {
             port_address(port, variables)?;
         }
 
-        let problem = match (tcp, http, command) {
+        match (tcp, http, command) {
             (Some(_), None, None) if contains.is_some() && send.is_none() => {
-                Some("`contains` also needs `send`, the text to which the port responds".to_owned())
+                return Err("`contains` also needs `send`, the text to which the port responds".to_owned());
             }
             (None, Some(_), None) | (None, None, Some(_)) if send.is_some() => {
-                Some("`send` needs `tcp`, the port that receives the text".to_owned())
+                return Err("`send` needs `tcp`, the port that receives the text".to_owned());
             }
-            (None, Some(url), None) if !variables.render(url)?.starts_with("http://") => Some(format!(
-                "http = {url:?} does not begin with http://; for TLS, use a `command` such as curl"
-            )),
+            (None, Some(url), None) if !variables.render(url)?.starts_with("http://") => {
+                return Err(format!(
+                    "http = {url:?} does not begin with http://; for TLS, use a `command` such as curl"
+                ));
+            }
             (None, None, Some(command))
                 if command.first().is_none_or(|program| program.trim().is_empty()) =>
             {
-                Some("the program in `command` is empty".to_owned())
+                return Err("the program in `command` is empty".to_owned());
             }
-            (Some(_), None, None) | (None, Some(_), None) | (None, None, Some(_)) => None,
-            _ => Some(KINDS.to_owned()),
-        };
-        if let Some(problem) = problem {
-            return Err(problem);
+            (Some(_), None, None) | (None, Some(_), None) | (None, None, Some(_)) => {}
+            _ => return Err(KINDS.to_owned()),
         }
 
         for text in [send, contains].into_iter().flatten().chain(command.iter().flatten()) {
@@ -146,7 +126,7 @@ impl Probe {
         let expected = self.contains.as_ref().map(|text| variables.render(text)).transpose()?;
         let answer = match (&self.tcp, &self.http, &self.command) {
             (Some(port), None, None) => self.query_port(port, variables, expected.as_deref())?,
-            (None, Some(url), None) => fetch_page(&variables.render(url)?)?,
+            (None, Some(url), None) => fetch_page(&variables.render(url)?, &self.status)?,
             (None, None, Some(command)) => {
                 run(&variables.render_all(command)?, &variables.home, COMMAND_TIMEOUT)?
             }
@@ -163,7 +143,6 @@ impl Probe {
     /// Returns the command or the URL with the variables of a node, for an error; `None` for a TCP probe.
     pub(crate) fn shown(&self, variables: &Variables) -> Option<String> {
         if let Some(url) = &self.http {
-            let url = url.rsplit_once(STATUSES).map_or(url.as_str(), |(url, _)| url);
             return Some(format!("GET {}", variables.render(url).ok()?));
         }
         let words = variables.render_all(self.command.as_ref()?).ok()?;
@@ -246,9 +225,9 @@ fn with_port(host: &str) -> String {
     if has_port { host.to_owned() } else { format!("{host}:80") }
 }
 
-/// Requests a page, and returns its body if it has a status that [`Probe::http`] accepts.
-fn fetch_page(url: &str) -> Result<String, String> {
-    let (url, statuses) = url.rsplit_once(STATUSES).unwrap_or((url, "200,204"));
+/// Requests a page, and returns its body if it has a status that [`Probe::status`] accepts.
+fn fetch_page(url: &str, statuses: &[u16]) -> Result<String, String> {
+    let statuses = if statuses.is_empty() { USUAL_STATUSES } else { statuses };
     let rest = url.strip_prefix("http://").ok_or("the URL does not begin with http://")?;
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let (login, host) = match authority.rsplit_once('@') {
@@ -265,7 +244,7 @@ fn fetch_page(url: &str) -> Result<String, String> {
 
 /// Returns the body of a response with one of these statuses. A server may end the connection before it has
 /// ended its headers.
-fn accepted_body(response: &str, statuses: &str) -> Result<String, String> {
+fn accepted_body(response: &str, statuses: &[u16]) -> Result<String, String> {
     let mut headers = vec![httparse::EMPTY_HEADER; response.lines().count()];
     let mut head = httparse::Response::new(&mut headers);
     let parsed = httparse::ParserConfig::default()
@@ -278,8 +257,8 @@ fn accepted_body(response: &str, statuses: &str) -> Result<String, String> {
     match (head.code, parsed) {
         (None, _) if response.is_empty() => Err("it did not respond".to_owned()),
         (None, _) => Err(format!("{line:?} is not HTTP/1; use `tcp` or `command` for other protocols")),
-        (Some(code), _) if !statuses.split(',').any(|status| status.parse() == Ok(code)) => {
-            Err(format!("{line:?}, but the probe's `status` is [{statuses}]"))
+        (Some(code), _) if !statuses.contains(&code) => {
+            Err(format!("{line:?}, but the probe's `status` is [{}]", joined(statuses, ",")))
         }
         (_, Ok(httparse::Status::Complete(length))) => Ok(response[length..].to_owned()),
         _ => Ok(String::new()),
@@ -314,17 +293,7 @@ mod tests {
             let _request = stream.read(&mut [0; 1024]).unwrap();
             stream.write_all(answer.as_bytes()).unwrap();
         });
-        let ip = "127.0.0.1".parse().unwrap();
-        let node = NodeVariables { id: 1, name: "n1".to_owned(), ip, port };
-        Variables {
-            nodes: vec![node.clone()],
-            node,
-            data: "d".into(),
-            dir: ".".into(),
-            home: ".".into(),
-            joins: 0,
-            settings: BTreeMap::new(),
-        }
+        Variables::of_first(vec![NodeVariables { port, ..NodeVariables::at(1, [127, 0, 0, 1]) }])
     }
 
     fn probe(toml: &str) -> Probe {

@@ -1,9 +1,7 @@
 //! The section `[swarm]` of a definition: the values of its settings from which `--swarm` draws.
 
-use crate::definition::Definition;
 use history::Rng;
 use serde::Deserialize;
-use std::collections::BTreeMap;
 use toml::Value;
 
 /// The values that a setting may have in a run with `--swarm`.
@@ -71,19 +69,10 @@ impl SettingRange {
     }
 }
 
-/// Checks that the definition has all settings for which there are ranges.
-pub(crate) fn check(ranges: &BTreeMap<String, SettingRange>, definition: &Definition) -> Result<(), String> {
-    match ranges.keys().find(|name| !definition.settings.contains_key(*name)) {
-        Some(name) => {
-            Err(format!("[swarm] has {name:?}, which is no setting: give it a default in [settings]"))
-        }
-        None => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::definition::Definition;
     use std::collections::BTreeSet;
 
     fn drawn(range: &str) -> Result<BTreeSet<String>, String> {

@@ -1,20 +1,17 @@
 //! The reference node, which is Tribunal's own implementation of the protocols: `tribunal node …`, one
 //! process per member.
 
-use crate::frames;
+use crate::{drivers, frames};
 use cluster::{
-    Addresses, BoxFuture, Client, ClockTimes, Connecting, Framing, MembershipInterface, NodeCommand,
+    Addresses, BoxFuture, Calling, Client, ClockTimes, Connecting, Framing, MembershipInterface, NodeCommand,
     NodeConfig, NodeStatus, Ports, System,
 };
 use history::{Call, CallId, CallKind, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason};
-use protocols::Variant;
 use protocols::rpc::{self, NodeAddresses, Request, Response, StatusReport};
-use protocols::{Timing, catalog};
-use std::future::Future;
+use protocols::{Timing, Variant, catalog};
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::pin::Pin;
+use std::path::{Path, PathBuf};
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
@@ -48,6 +45,18 @@ impl ReferenceSystem {
     pub fn with_variant(self, variant: Variant) -> ReferenceSystem {
         ReferenceSystem { variant, ..self }
     }
+}
+
+/// Reads the addresses that a node or its supervisor has announced; `None` while the node is not ready.
+pub(crate) fn read_ready_file(path: &Path) -> io::Result<Option<Addresses>> {
+    let text = match std::fs::read_to_string(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let NodeAddresses { peers, clients, control } =
+        text.parse().map_err(|why: String| io::Error::new(io::ErrorKind::InvalidData, why))?;
+    Ok(Some(Addresses { peers, clients, control }))
 }
 
 /// Returns the arguments of `tribunal node` that select a variant.
@@ -122,20 +131,12 @@ impl System for ReferenceSystem {
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
-        let text = match std::fs::read_to_string(&config.ready) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let NodeAddresses { peers, clients, control } =
-            text.parse().map_err(|why: String| io::Error::new(io::ErrorKind::InvalidData, why))?;
-        Ok(Some(Addresses { peers, clients, control }))
+        read_ready_file(&config.ready)
     }
 
     fn connect(&self, _: ProcessId, _: NodeId, address: SocketAddr) -> Connecting {
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
+            let stream = drivers::connect(address).await?;
             Ok(Box::new(Connection { stream: BufReader::new(stream), requests: 0 }) as Box<dyn Client>)
         })
     }
@@ -178,7 +179,7 @@ struct Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
+    fn call<'c>(&'c mut self, call_id: CallId, call: &'c Call) -> Calling<'c> {
         self.requests += 1;
         let request = rpc::frame(&Request { id: self.requests, call_id, call: call.clone() });
         Box::pin(async move {

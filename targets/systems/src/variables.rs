@@ -109,6 +109,13 @@ struct Extras<'a> {
     is_check: bool,
 }
 
+impl NodeVariables {
+    /// Returns a node without a role and without ports.
+    pub(crate) fn at(id: u16, ip: impl Into<IpAddr>) -> NodeVariables {
+        NodeVariables { id, name: format!("n{id}"), ip: ip.into(), port: BTreeMap::new() }
+    }
+}
+
 impl Definition {
     fn variables_of_node(&self, node: NodeId, ip: IpAddr) -> NodeVariables {
         let port = self.processes_of(node).into_iter().flat_map(|process| process.ports).collect();
@@ -183,6 +190,13 @@ impl Variables {
     /// The name of the file to which the variable `faults` points. It is in the directory of the history.
     pub const FAULTS_FILE: &str = "faults.jsonl";
 
+    /// Returns the values for the first of these nodes, whose directories are all the current one.
+    #[cfg(test)]
+    pub(crate) fn of_first(nodes: Vec<NodeVariables>) -> Variables {
+        let [data, dir, home] = ["."; 3].map(PathBuf::from);
+        Variables { node: nodes[0].clone(), nodes, data, dir, home, joins: 0, settings: BTreeMap::new() }
+    }
+
     /// Returns these values with the directories that the node has in the run directory `run`.
     #[must_use]
     pub fn in_run(self, run: &Path) -> Variables {
@@ -234,9 +248,8 @@ impl Variables {
         &self,
         texts: &[String],
         subject: Option<&NodeVariables>,
-        history: Option<&Path>,
     ) -> Result<Vec<String>, String> {
-        self.render_words(texts, Extras { subject, history, is_check: false })
+        self.render_words(texts, Extras { subject, ..Extras::default() })
     }
 
     fn render_words(&self, texts: &[String], extras: Extras<'_>) -> Result<Vec<String>, String> {
@@ -246,12 +259,10 @@ impl Variables {
             // In a loop or a condition, `args` may not have been called at all.
             let has_no_words = text.contains('{') && text.contains("args(") && rendered.trim().is_empty();
             if rendered.contains(SEPARATOR) {
-                let listed = listed_words(&rendered);
-                words.extend(
-                    listed.ok_or_else(|| {
-                        format!("{:?}: args(…) must stand alone", shortened(text, MAX_SHOWN))
-                    })?,
-                );
+                let Some(listed) = listed_words(&rendered) else {
+                    return Err(format!("{:?}: args(…) must stand alone", shortened(text, MAX_SHOWN)));
+                };
+                words.extend(listed);
             } else if !has_no_words {
                 words.push(rendered);
             }
@@ -332,7 +343,7 @@ impl Variables {
     /// # Errors
     /// If a text is not a valid template, or has an unknown variable.
     pub fn render_all(&self, texts: &[String]) -> Result<Vec<String>, String> {
-        self.render_command(texts, None, None)
+        self.render_command(texts, None)
     }
 
     /// Returns the node's address with the port of this name; `None` if there is no such port.

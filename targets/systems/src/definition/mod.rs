@@ -139,7 +139,8 @@ impl Definition {
 
     /// Returns the processes that a node runs.
     pub fn processes_of(&self, node: NodeId) -> Vec<Process> {
-        self.application.select(&self.processes, node)
+        let role = self.application.roles.of(node);
+        self.processes.iter().filter(|process| process.runs_in(role)).cloned().collect()
     }
 
     /// Returns the number of the line in which a value is written.

@@ -119,7 +119,7 @@ impl Definition {
             }
             self.processes.push(Process {
                 name: role.clone(),
-                role: Some(role.as_str().into()),
+                role: Some(role.clone()),
                 start: vec![key.to_owned()],
                 ports,
                 ..Process::default()

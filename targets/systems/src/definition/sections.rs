@@ -48,23 +48,28 @@ pub struct Process {
     pub files: BTreeMap<String, String>,
     /// The check that succeeds when the process is ready. By default, each of its ports must accept
     /// connections.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "Probe::read")]
     pub ready: Option<Probe>,
     /// The working directory of its commands; `None` for the directory of the definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) directory: Option<Box<str>>,
+    pub(crate) directory: Option<String>,
     /// The role whose nodes run the process; `None` for all nodes.
     #[serde(default, skip_serializing)]
-    pub(crate) role: Option<Box<str>>,
+    pub(crate) role: Option<String>,
     /// The roles that must be ready before it starts.
     #[serde(default, skip_serializing)]
     pub(crate) after: Vec<String>,
     /// The shipped definition from which the process is taken.
     #[serde(default, skip_serializing, rename = "use", deserialize_with = "typed::optional_name")]
-    pub(crate) shipped: Option<Box<str>>,
+    pub(crate) shipped: Option<String>,
 }
 
 impl Process {
+    /// Returns whether it runs on the nodes with this role.
+    pub(crate) fn runs_in(&self, role: Option<&str>) -> bool {
+        self.role.is_none() || self.role.as_deref() == role
+    }
+
     /// Returns this process with the role, order and origin of another one.
     pub(crate) fn placed_like(self, other: &Process) -> Process {
         Process {
@@ -81,6 +86,7 @@ impl Process {
 #[serde(deny_unknown_fields)]
 pub struct ClusterDefinition {
     /// The check that succeeds on a node while it is the leader. Without it, no fault can select the leader.
+    #[serde(default, deserialize_with = "Probe::read")]
     pub leader: Option<Probe>,
     /// The time limit for the start of a node, in seconds; 30 if not set.
     #[serde(default, deserialize_with = "typed::optional_number")]

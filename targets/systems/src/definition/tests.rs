@@ -21,21 +21,9 @@ fn shipped(name: &str) -> Definition {
 
 /// Fills in a text of a definition for the first of this many nodes.
 fn render(definition: &Definition, count: u16, text: &str) -> String {
-    let node = |id: u16| NodeVariables {
-        id,
-        name: format!("n{id}"),
-        ip: "10.0.0.1".parse().unwrap(),
-        port: definition.ports(),
-    };
-    let variables = Variables {
-        node: node(1),
-        nodes: (1..=count).map(node).collect(),
-        data: "data".into(),
-        dir: "dir".into(),
-        home: "home".into(),
-        joins: 0,
-        settings: definition.settings.clone(),
-    };
+    let node = |id| NodeVariables { port: definition.ports(), ..NodeVariables::at(id, [10, 0, 0, 1]) };
+    let nodes = (1..=count).map(node).collect();
+    let variables = Variables { settings: definition.settings.clone(), ..Variables::of_first(nodes) };
     variables.render(text).unwrap()
 }
 

@@ -12,6 +12,12 @@ impl Definition {
     /// be called again after a setting has changed the size of a role.
     pub(crate) fn checked(mut self) -> Result<Definition, String> {
         self.application = Application::of(&self)?;
+        if let Some(name) = self.swarm.keys().find(|name| !self.settings.contains_key(*name)) {
+            return Err(format!(
+                "[swarm] has {name:?}, which is no setting: give it a default in [settings]"
+            ));
+        }
+        self.check_application()?;
 
         let roles = &self.application.roles;
         if !roles.is_empty() {

@@ -3,9 +3,9 @@
 //! Such a call contains its whole request, with the placeholders `${node}`, `${ip}` and `${password}`. The
 //! driver does not interpret the answer: its status, its body and a few headers become the call's result.
 
-use super::ClientEndpoint;
+use super::{ClientEndpoint, unknown};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use history::{Call, Outcome, Reply, UnknownReason};
+use history::{Call, Outcome, Reply};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -37,8 +37,8 @@ impl Generated {
 
         let texts = [&mut request.line, &mut request.body].into_iter().chain(request.headers.values_mut());
         for text in texts.filter(|text| text.contains("${")) {
-            let quoted = json!(password.unwrap_or_default()).to_string();
             let password = password.unwrap_or_default();
+            let quoted = json!(password).to_string();
             *text = text
                 .replace("${node}", &node.address.to_string())
                 .replace("${ip}", &node.address.ip().to_string());
@@ -64,10 +64,7 @@ pub fn answered(
     headers: &BTreeMap<String, String>,
 ) -> Outcome {
     if body.len() > MAX_ANSWER {
-        return Outcome::Unknown(UnknownReason::Other(format!(
-            "the answer has more than {} MiB",
-            MAX_ANSWER >> 20
-        )));
+        return unknown(format!("the answer has more than {} MiB", MAX_ANSWER >> 20));
     }
     let mut answer = json!({"status": status, "body": body.replace(&node.address.to_string(), "${node}")});
     if let Some(cookie) = headers.get("cookie") {

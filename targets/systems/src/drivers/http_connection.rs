@@ -1,9 +1,9 @@
 //! One HTTP connection, which is never opened again on its own.
 
-use super::ClientEndpoint;
 use super::budget::{Budget, check_tree, too_large};
 use super::http_framing::{Counted, Framing};
 use super::tls::Tls;
+use super::{ClientEndpoint, connect};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::Method;
@@ -17,7 +17,6 @@ use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 /// An HTTP request.
 #[derive(Clone)]
@@ -173,12 +172,6 @@ impl HttpConnection {
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
-async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
-}
 
 /// Returns the value of [`Response::headers`].
 fn headers_by_name(received: &HeaderMap) -> BTreeMap<String, String> {

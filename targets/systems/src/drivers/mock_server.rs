@@ -3,8 +3,7 @@
 use super::{ClientEndpoint, Driver};
 use crate::variables::{NodeVariables, Variables};
 use cluster::Client;
-use history::{Call, CallId, NodeId, Outcome, ProcessId};
-use std::collections::BTreeMap;
+use history::{Call, CallId, Key, NodeId, Outcome, ProcessId, Value};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +15,8 @@ use tokio::time::{sleep, timeout};
 
 /// The client of every connection.
 pub const PROCESS: ProcessId = ProcessId(0);
+pub const READ: Call = Call::Read { key: Key(1) };
+pub const WRITE: Call = Call::Write { key: Key(1), value: Value(2) };
 
 /// Returns the outcome of a call to a server that sends `greeting` to its client, and then one of `responses`
 /// whenever it receives something. After the last one it closes its side of the connection.
@@ -107,20 +108,7 @@ pub async fn wait_until_unusable(client: &dyn Client) {
 /// Returns what the client [`PROCESS`] needs to connect to the first of two nodes, which serves clients at
 /// this address.
 pub fn endpoint(address: SocketAddr) -> ClientEndpoint {
-    let node = NodeVariables { id: 1, name: "n1".to_owned(), ip: address.ip(), port: BTreeMap::new() };
-    let other =
-        NodeVariables { id: 2, name: "n2".to_owned(), ip: [127, 0, 0, 2].into(), port: BTreeMap::new() };
-    let variables = Variables {
-        nodes: vec![node.clone(), other],
-        node,
-        data: "data".into(),
-        dir: "dir".into(),
-        home: "home".into(),
-        joins: 0,
-        settings: BTreeMap::new(),
-    };
-    let process = Some(PROCESS);
-    let node = NodeId(1);
-    let variables = Arc::new(variables);
-    ClientEndpoint { process, node, address, variables, directory: "dir".into() }
+    let nodes = vec![NodeVariables::at(1, address.ip()), NodeVariables::at(2, [127, 0, 0, 2])];
+    let variables = Arc::new(Variables::of_first(nodes));
+    ClientEndpoint { process: Some(PROCESS), node: NodeId(1), address, variables, directory: "dir".into() }
 }

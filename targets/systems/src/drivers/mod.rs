@@ -33,11 +33,11 @@ use crate::definition::sections::ClientDefinition;
 use crate::variables::Variables;
 use cluster::{BoxFuture, Connecting};
 use history::wording::shortened;
-use history::{CallKind, FailReason, NodeId, ProcessId};
+use history::{CallKind, FailReason, NodeId, Outcome, ProcessId, UnknownReason};
 use nix::libc::POLLRDHUP;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::de::DeserializeOwned;
-
+use std::fmt::Display;
 use std::future::ready;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -173,10 +173,14 @@ fn create(
         (None, Some(command)) if command.is_empty() => {
             Err("[client] command = [] names no program".to_owned())
         }
-        (None, Some(command)) => {
-            no_options(client)?;
-            Ok(Arc::new(program::ClientProgram::new(command.clone(), program.to_owned()).of_run(run)))
-        }
+        (None, Some(command)) => match client.options.keys().next() {
+            Some(key) => Err(format!(
+                "[client] has an unknown field {key:?}; known are driver, command, port, role and balance"
+            )),
+            None => {
+                Ok(Arc::new(program::ClientProgram::new(command.clone(), program.to_owned(), run.clone())))
+            }
+        },
         (Some("etcd"), None) => Ok(Arc::new(options::<etcd::Etcd>(client)?)),
         (Some("http"), None) => Ok(Arc::new(http::Http::new(options(client)?, application)?)),
         (Some("mysql"), None) => Ok(Arc::new(options::<mysql::MySql>(client)?)),
@@ -193,13 +197,21 @@ fn is_about_tls(option: &str) -> bool {
     ["tls", "ssl", "https"].iter().any(|word| option.to_ascii_lowercase().starts_with(word))
 }
 
-fn no_options(client: &ClientDefinition) -> Result<(), String> {
-    match client.options.keys().next() {
-        None => Ok(()),
-        Some(key) => Err(format!(
-            "[client] has an unknown field {key:?}; known are driver, command, port, role and balance"
-        )),
-    }
+/// Opens a connection that sends each request at once.
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Returns the outcome of a call that certainly had no effect.
+pub(crate) fn failed(why: impl Display) -> Outcome {
+    Outcome::Fail(FailReason::Other(why.to_string()))
+}
+
+/// Returns the outcome of a call that may have taken effect.
+pub(crate) fn unknown(why: impl Display) -> Outcome {
+    Outcome::Unknown(UnknownReason::Other(why.to_string()))
 }
 
 /// Returns whether the server has kept the connection open. The outcome of an operation on a closed one would
@@ -221,6 +233,11 @@ fn connection_failure(error: &io::Error) -> FailReason {
 /// Returns the beginning of a response, for an error message.
 pub(crate) fn excerpt(response: &str) -> String {
     shortened(response.trim(), MAX_EXCERPT)
+}
+
+/// Returns the error for a response that breaks the protocol.
+fn unexpected(response: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("unexpected response {:?}", excerpt(response)))
 }
 
 /// Returns the error of a connection on which the server has refused the login. The history quotes it.
@@ -246,9 +263,6 @@ fn try_login(driver: &dyn Driver, nodes: Vec<ClientEndpoint>) -> BoxFuture<Resul
 /// # Errors
 /// If one is unknown or invalid.
 fn options<T: DeserializeOwned>(client: &ClientDefinition) -> Result<T, String> {
-    client
-        .options
-        .clone()
-        .try_into()
-        .map_err(|error: toml::de::Error| format!("[client] {}", error.message()))
+    let options = client.options.clone().try_into();
+    options.map_err(|error: toml::de::Error| format!("[client] {}", error.message()))
 }

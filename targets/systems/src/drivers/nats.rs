@@ -7,15 +7,16 @@
 //! waits until the replica has as many.
 
 use super::budget::{Budget, ITEM, check_tree};
-use super::{ClientEndpoint, Driver, connection_failure, excerpt, is_open, refused_login};
+use super::{
+    ClientEndpoint, Driver, connect, connection_failure, excerpt, failed, is_open, refused_login, unexpected,
+    unknown,
+};
 use crate::typed;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{Call, CallId, CallKind, FailReason, Key, Outcome, Reply, UnknownReason, Value};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Outcome, Reply, Value};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::process;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -130,14 +131,11 @@ struct Message {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, _: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
-            match call {
-                Call::Add { key, value } => self.add(key, value).await.unwrap_or_else(|error| {
-                    // The message may have been stored.
-                    Outcome::Unknown(UnknownReason::Other(error.to_string()))
-                }),
+            match *call {
+                // After an error, the message may have been stored.
+                Call::Add { key, value } => self.add(key, value).await.unwrap_or_else(unknown),
                 Call::Elements { key } => match self.elements_or_none(key).await {
                     Ok(elements) => Outcome::Ok(Reply::List(elements)),
                     Err(error) => {
@@ -157,15 +155,17 @@ impl Client for Connection {
 
 impl Connection {
     fn new(stream: TcpStream, message_ids: bool) -> Connection {
-        let stream = BufReader::new(stream);
-        let inbox = new_inbox();
-        Connection { stream, inbox, requests: 0, is_broken: false, message_ids }
+        Connection {
+            stream: BufReader::new(stream),
+            inbox: new_inbox(),
+            requests: 0,
+            is_broken: false,
+            message_ids,
+        }
     }
 
     async fn open(login: &Nats, endpoint: &ClientEndpoint) -> io::Result<Connection> {
-        let stream = TcpStream::connect(endpoint.address).await?;
-        stream.set_nodelay(true)?;
-        let mut connection = Connection::new(stream, login.message_ids);
+        let mut connection = Connection::new(connect(endpoint.address).await?, login.message_ids);
         let mut options =
             json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
         let secret = if login.user.is_some() { "pass" } else { "auth_token" };
@@ -184,7 +184,7 @@ impl Connection {
         self.publish(&format!("set.{}", key.0), id.as_deref(), value.0.to_string().as_bytes()).await?;
         let stored = self.response(&mut Budget::default()).await?;
         if stored.status == Some(503) {
-            return Ok(Outcome::Fail(FailReason::Other("no node accepts messages".to_owned())));
+            return Ok(failed("no node accepts messages"));
         }
         match stored.json()? {
             receipt if receipt["seq"].as_u64().is_some_and(|position| position > 0) => {
@@ -353,10 +353,6 @@ fn missing_field(field: &str, response: &Json) -> io::Error {
     io::Error::other(format!("the response has no {field}: {}", excerpt(&response.to_string())))
 }
 
-fn unexpected(line: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("unexpected response {:?}", excerpt(line)))
-}
-
 impl Message {
     /// Reads the response of JetStream.
     ///
@@ -381,6 +377,13 @@ mod tests {
     use super::super::mock_server;
     use super::*;
     use tokio::net::TcpListener;
+
+    const READ: Call = Call::Elements { key: Key(1) };
+    const ADD: Call = Call::Add { key: Key(1), value: Value(2) };
+
+    fn response(content: &str) -> Vec<u8> {
+        format!("MSG set.1 1 {}\r\n{content}\r\n", content.len()).into_bytes()
+    }
 
     /// Returns the result of reading this output of a server.
     async fn read(output: &'static [u8]) -> io::Result<Message> {
@@ -418,32 +421,27 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_read_names_what_failed() {
-        let read = Call::Elements { key: Key(1) };
         let refusal = r#"{"error": {"description": "insufficient resources"}}"#;
-        let response = format!("MSG set.1 1 {}\r\n{refusal}\r\n", refusal.len()).into_bytes();
-        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[response], &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[response(refusal)], &READ).await;
         assert_eq!(outcome.to_string(), "fail: insufficient resources");
-        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[], &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[], &READ).await;
         assert_eq!(outcome, Outcome::Fail(FailReason::Unreachable));
     }
 
     #[tokio::test]
     async fn a_read_waits_for_the_messages_that_the_leader_has() {
-        let response = |content: &str| format!("MSG set.1 1 {}\r\n{content}\r\n", content.len()).into_bytes();
         let responses = [
             response(r#"{"cluster": {"name": "c"}, "state": {"subjects": {"set.1": 1}}}"#),
             response(r#"{"cluster": {"name": "c", "leader": "n2"}, "state": {"subjects": {"set.1": 2}}}"#),
             response(r#"{"name": "consumer", "num_pending": 1}"#),
             [response("7"), response("8")].concat(),
         ];
-        let read = Call::Elements { key: Key(1) };
-        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &responses, &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &responses, &READ).await;
         assert_eq!(outcome, Outcome::Ok(Reply::List(vec![Value(7), Value(8)])));
     }
 
     #[tokio::test]
     async fn a_stream_is_lost_only_if_the_leader_of_the_cluster_does_not_list_it() {
-        let response = |content: &str| format!("MSG set.1 1 {}\r\n{content}\r\n", content.len()).into_bytes();
         for (names, expected) in [
             (r#"{"total": 0, "streams": null}"#, "ok []"),
             (r#"{"total": 1, "streams": ["tribunal"]}"#, "fail: stream not found on one replica"),
@@ -451,9 +449,8 @@ mod tests {
         ] {
             let pair = [response(r#"{"error": {"description": "stream not found"}}"#), response(names)];
             let responses = vec![pair; CONFIRMATIONS].concat();
-            let read = Call::Elements { key: Key(1) };
             assert_eq!(
-                mock_server::call(&Nats::default(), b"", &responses, &read).await.to_string(),
+                mock_server::call(&Nats::default(), b"", &responses, &READ).await.to_string(),
                 expected
             );
         }
@@ -461,9 +458,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_message_is_stored_only_if_the_response_has_its_position() {
-        let add = Call::Add { key: Key(1), value: Value(2) };
         let outcome =
-            mock_server::call(&Nats::default(), b"", &[b"MSG a 1 2\r\n{}\r\n".to_vec()], &add).await;
+            mock_server::call(&Nats::default(), b"", &[b"MSG a 1 2\r\n{}\r\n".to_vec()], &ADD).await;
         assert_eq!(outcome.to_string(), "unknown: unexpected response \"{}\"");
     }
 
@@ -471,9 +467,8 @@ mod tests {
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         // The server sends more than the response before it closes the connection.
         let response = b"MSG set.1 1 9\r\n{\"seq\":1}\r\nPING\r\n".to_vec();
-        let add = Call::Add { key: Key(1), value: Value(2) };
         let (outcome, client) =
-            mock_server::call_and_keep(&Nats::default(), b"INFO {}\r\n", &[response], &add).await;
+            mock_server::call_and_keep(&Nats::default(), b"INFO {}\r\n", &[response], &ADD).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
         mock_server::wait_until_unusable(&*client).await;
     }

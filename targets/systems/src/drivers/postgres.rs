@@ -9,20 +9,15 @@
 //! prepared statements in a session, and each transaction names its isolation level.
 
 use super::limited_stream::LimitedStream;
-use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
-use super::{ClientEndpoint, Driver};
+use super::sql::{Isolation, Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
+use super::{ClientEndpoint, Driver, connect, failed, unknown};
 use crate::typed;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
-};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, Value};
 use serde::Deserialize;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, Error, NoTls, SimpleQueryMessage};
 
@@ -57,28 +52,6 @@ pub struct Postgres {
     upsert: String,
 }
 
-/// An isolation level of PostgreSQL.
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Isolation {
-    /// Each statement sees what was committed before it.
-    ReadCommitted,
-    /// All statements of a transaction see one snapshot (snapshot isolation).
-    RepeatableRead,
-    /// Transactions have the same results as if they were executed one after the other.
-    Serializable,
-}
-
-impl Isolation {
-    fn sql(self) -> &'static str {
-        match self {
-            Isolation::ReadCommitted => "ISOLATION LEVEL READ COMMITTED",
-            Isolation::RepeatableRead => "ISOLATION LEVEL REPEATABLE READ",
-            Isolation::Serializable => "ISOLATION LEVEL SERIALIZABLE",
-        }
-    }
-}
-
 impl Default for Postgres {
     fn default() -> Postgres {
         Postgres {
@@ -104,10 +77,7 @@ impl Driver for Postgres {
 
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let options = self.clone();
-        Box::pin(async move {
-            let connection = Connection::open(options, endpoint).await?;
-            Ok(Box::new(connection) as Box<dyn Client>)
-        })
+        Box::pin(async move { Ok(Box::new(Connection::open(options, endpoint).await?) as Box<dyn Client>) })
     }
 
     fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
@@ -162,13 +132,12 @@ struct Standby {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, _: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
-            let outcome = self.execute(&call).await.unwrap_or_else(|error| failure(&call, &error));
-            match (outcome, self.refusal.get().cloned()) {
-                (Outcome::Fail(_), Some(why)) => Outcome::Fail(FailReason::Other(why)),
-                (Outcome::Unknown(_), Some(why)) => Outcome::Unknown(UnknownReason::Other(why)),
+            let outcome = self.execute(call).await.unwrap_or_else(|error| failure(call, &error));
+            match (outcome, self.refusal.get()) {
+                (Outcome::Fail(_), Some(why)) => failed(why),
+                (Outcome::Unknown(_), Some(why)) => unknown(why),
                 (outcome, _) => outcome,
             }
         })
@@ -190,8 +159,7 @@ impl Client for Connection {
 
 impl Connection {
     async fn open(options: Postgres, endpoint: ClientEndpoint) -> io::Result<Connection> {
-        let stream = TcpStream::connect(endpoint.address).await?;
-        stream.set_nodelay(true)?;
+        let stream = connect(endpoint.address).await?;
         Connection::log_in(options, &endpoint, LimitedStream::new(stream)).await.map_err(described)
     }
 
@@ -262,21 +230,16 @@ impl Connection {
                 let rows = self.commit(&self.options.read(*key)).await?;
                 register_outcome(&rows, |value| Reply::Count(value.map_or(0, |value| value.0)))
             }
-            Call::Cas { key, expected: Some(expected), new } => {
-                let key = key.0;
-                let new = new.0;
-                let old = expected.0;
+            Call::Cas { key: Key(key), expected: Some(Value(old)), new: Value(new) } => {
                 let sql = format!("UPDATE objects SET value = '{new}' WHERE key = {key} AND value = '{old}'");
                 cas_outcome(&self.commit(&sql).await?)
             }
-            Call::Cas { key, expected: None, new } => {
-                let values = format!("({}, '{}')", key.0, new.0);
-                let sql = format!("INSERT INTO objects VALUES {values} ON CONFLICT DO NOTHING");
+            Call::Cas { key: Key(key), expected: None, new: Value(new) } => {
+                let sql = format!("INSERT INTO objects VALUES ({key}, '{new}') ON CONFLICT DO NOTHING");
                 cas_outcome(&self.commit(&sql).await?)
             }
             Call::Txn { mops } => return self.transaction(mops).await,
-            Call::Elements { key } => {
-                let key = key.0;
+            Call::Elements { key: Key(key) } => {
                 let sql = format!(
                     "SELECT value FROM (SELECT 0 AS id, value FROM objects WHERE key = {key} AND value LIKE '[%' \
                      UNION ALL SELECT id, value::text FROM elements WHERE key = {key}) AS found ORDER BY id"
@@ -348,11 +311,7 @@ fn failure(call: &Call, error: &Error) -> Outcome {
         return Outcome::Fail(FailReason::NotLeader { hint: None });
     }
     let refused = error.code().is_some_and(|code| had_no_effect(code.code()));
-    if refused || call.is_read() {
-        Outcome::Fail(reason(error))
-    } else {
-        Outcome::Unknown(UnknownReason::Other(describe(error)))
-    }
+    if refused || call.is_read() { Outcome::Fail(reason(error)) } else { unknown(describe(error)) }
 }
 
 impl Postgres {
@@ -399,9 +358,8 @@ impl Postgres {
             Call::Increment { key, by } => {
                 self.upsert(*key, &by.to_string(), &format!("(objects.value::bigint + {by})::text"))
             }
-            Call::Add { key, value } | Call::Enqueue { key, value } => {
-                let key = key.0;
-                let value = value.0;
+            Call::Add { key: Key(key), value: Value(value) }
+            | Call::Enqueue { key: Key(key), value: Value(value) } => {
                 format!("INSERT INTO elements (key, value) VALUES ({key}, {value}) ON CONFLICT DO NOTHING")
             }
             Call::Remove { key, value } => {
@@ -438,12 +396,20 @@ fn describe(error: &Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mock_server;
+    use super::super::mock_server::{self, READ, WRITE};
     use super::*;
 
     /// A message of the server: its type, its length and its content.
     fn message(kind: u8, content: &[u8]) -> Vec<u8> {
         [&[kind], &(content.len() as u32 + 4).to_be_bytes()[..], content].concat()
+    }
+
+    fn login() -> Vec<u8> {
+        [message(b'R', &[0; 4]), message(b'Z', b"I")].concat()
+    }
+
+    fn done() -> Vec<u8> {
+        [message(b'C', b"SET\0"), message(b'Z', b"I")].concat()
     }
 
     /// The response to a query whose result is one row with these columns.
@@ -466,38 +432,31 @@ mod tests {
 
     #[tokio::test]
     async fn a_row_without_columns_is_an_error() {
-        let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
-        let read = Call::Read { key: Key(1) };
         for (answer, expected) in [
             (row(&["7"]), Outcome::Ok(Reply::Read(Some(Value(7))))),
             (row(&[]), Outcome::Fail(FailReason::Unreachable)),
         ] {
-            let responses = [login.clone(), row(&["f"]), answer];
-            assert_eq!(mock_server::call(&Postgres::default(), b"", &responses, &read).await, expected);
+            let responses = [login(), row(&["f"]), answer];
+            assert_eq!(mock_server::call(&Postgres::default(), b"", &responses, &READ).await, expected);
         }
     }
 
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
-        let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
         let terminated = message(b'E', b"SFATAL\0C57P01\0Mterminating connection\0\0");
-        let responses = [login, row(&["f"]), terminated];
-        let read = Call::Read { key: Key(1) };
+        let responses = [login(), row(&["f"]), terminated];
         let (outcome, client) =
-            mock_server::call_and_keep(&Postgres::default(), b"", &responses, &read).await;
+            mock_server::call_and_keep(&Postgres::default(), b"", &responses, &READ).await;
         assert!(outcome.is_fail(), "{outcome}");
         mock_server::wait_until_unusable(&*client).await;
     }
 
     #[tokio::test]
     async fn a_standby_refuses_changes_without_another_query() {
-        let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
-        let done = [message(b'C', b"SET\0"), message(b'Z', b"I")].concat();
         // The last response is never sent: the server waits for another query.
-        let responses = [login, row(&["t"]), row(&["127.0.0.1"]), done];
-        let write = Call::Write { key: Key(1), value: Value(2) };
+        let responses = [login(), row(&["t"]), row(&["127.0.0.1"]), done()];
         let (outcome, client) =
-            mock_server::call_and_keep(&Postgres::default(), b"", &responses, &write).await;
+            mock_server::call_and_keep(&Postgres::default(), b"", &responses, &WRITE).await;
         assert_eq!(outcome, Outcome::Fail(FailReason::NotLeader { hint: Some(NodeId(1)) }));
         // It may be promoted later.
         mock_server::wait_until_unusable(&*client).await;
@@ -505,13 +464,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_transaction_has_no_effect_before_its_commit() {
-        let login = [message(b'R', &[0; 4]), message(b'Z', b"I")].concat();
-        let done = [message(b'C', b"SET\0"), message(b'Z', b"I")].concat();
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         // The server answers none of the statements, or BEGIN and the write.
         for (answered, may_have_effect) in [(0, false), (2, true)] {
-            let mut responses = vec![login.clone(), row(&["f"])];
-            responses.extend(vec![done.clone(); answered]);
+            let mut responses = vec![login(), row(&["f"])];
+            responses.extend(vec![done(); answered]);
             let client = mock_server::abandon(&Postgres::default(), b"", &responses, &txn).await;
             assert_eq!(client.may_have_effect(), may_have_effect);
         }

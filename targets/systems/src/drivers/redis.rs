@@ -7,12 +7,13 @@
 use super::budget::{Budget, ITEM, too_large};
 use super::generated::{self, Generated};
 use super::value_size::{self, ValueSize};
-use super::{ClientEndpoint, Driver, connection_failure, excerpt, is_open, refused_login, try_login};
-use crate::typed;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
+use super::{
+    ClientEndpoint, Driver, connect, connection_failure, excerpt, failed, is_open, refused_login, try_login,
+    unexpected, unknown,
 };
+use crate::typed;
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, Value};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -128,27 +129,26 @@ impl Resp {
 type Command = Vec<String>;
 
 impl Client for Connections {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, _: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
             if call.is_own() {
-                return self.execute_generated(&call).await.unwrap_or_else(|outcome| outcome);
+                return self.execute_generated(call).await.unwrap_or_else(|outcome| outcome);
             }
-            let Some(commands) = commands(&call, self.first.options.value_bytes) else {
+            let Some(commands) = commands(call, self.first.options.value_bytes) else {
                 return Outcome::Fail(FailReason::Unserved);
             };
             let mut result = self.follow(&commands).await;
             // If the slots are on several nodes, each of these redirects to another.
             let is_refused = ["CROSSSLOT ", "MOVED "].iter().any(|word| refusal(&result, word).is_some());
             if is_refused && matches!(call, Call::Elements { .. } | Call::Txn { .. }) {
-                result = self.across_slots(&call, &commands).await;
+                result = self.across_slots(call, &commands).await;
             }
             match result {
-                Ok(Ok(results)) => interpret(&call, &results),
+                Ok(Ok(results)) => interpret(call, &results),
                 Ok(Err(reason)) => Outcome::Fail(reason),
                 // A read has no effect, whatever went wrong.
                 Err(error) if call.is_read() => Outcome::Fail(connection_failure(&error)),
-                Err(error) => Outcome::Unknown(UnknownReason::Other(error.to_string())),
+                Err(error) => unknown(error),
             }
         })
     }
@@ -169,7 +169,7 @@ impl Connections {
         let result = self.follow(&[command(["HELLO", "3"]), words, command(["HELLO", "2"])]).await;
         self.first.options.replica_reads = replica_reads;
 
-        let result = result.map_err(|error| Outcome::Unknown(UnknownReason::Other(error.to_string())))?;
+        let result = result.map_err(unknown)?;
         let (status, body) = match result.as_deref() {
             Ok([_, result, Resp::List(hello)]) if hello.first() == Some(&Resp::Text("server".to_owned())) => {
                 match result {
@@ -180,13 +180,12 @@ impl Connections {
             Ok(_) => {
                 self.first.is_broken = true;
                 self.others.clear();
-                let why = "the server has sent more than one reply".to_owned();
-                return Err(Outcome::Unknown(UnknownReason::Other(why)));
+                return Err(unknown("the server has sent more than one reply"));
             }
             Err(FailReason::Other(why)) if why.starts_with("ERR") => (400, why.clone()),
             Err(reason) => return Err(Outcome::Fail(reason.clone())),
         };
-        Ok(generated::answered(&self.first.endpoint, status, &body, &std::collections::BTreeMap::new()))
+        Ok(generated::answered(&self.first.endpoint, status, &body, &BTreeMap::new()))
     }
 
     /// Executes a transaction on the node that has its keys.
@@ -253,10 +252,8 @@ fn moved_to(result: &Executed) -> Option<SocketAddr> {
 
 impl Connection {
     async fn open(endpoint: ClientEndpoint, options: Redis) -> io::Result<Connection> {
-        let stream = TcpStream::connect(endpoint.address).await?;
-        stream.set_nodelay(true)?;
-        let mut connection =
-            Connection { stream: BufReader::new(stream), endpoint, options, is_broken: false };
+        let stream = BufReader::new(connect(endpoint.address).await?);
+        let mut connection = Connection { stream, endpoint, options, is_broken: false };
         connection.log_in().await?;
         Ok(connection)
     }
@@ -381,10 +378,6 @@ fn encode(command: &Command) -> String {
     format!("*{}\r\n", command.len()) + &words.collect::<String>()
 }
 
-fn unexpected_line(line: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("unexpected response {:?}", excerpt(line)))
-}
-
 /// Reads one value, in which lists may be nested as often as `depth` says.
 fn read<'a, S: AsyncBufRead + Unpin + Send>(
     stream: &'a mut S,
@@ -401,7 +394,7 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let Some(rest) = line.strip_suffix("\r\n").and_then(|line| line.get(1..)) else {
-            return Err(unexpected_line(&line));
+            return Err(unexpected(&line));
         };
 
         let kind = line.as_bytes()[0];
@@ -414,7 +407,7 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
         }
 
         // The other kinds have a number: their value, or their length.
-        let number: i64 = rest.parse().map_err(|_| unexpected_line(&line))?;
+        let number: i64 = rest.parse().map_err(|_| unexpected(&line))?;
         match kind {
             b':' => Ok(Resp::Integer(number)),
             b'$' | b'*' if number < 0 => Ok(Resp::Nil),
@@ -436,7 +429,7 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
                 }
                 Ok(if is_map { Resp::Map(list) } else { Resp::List(list) })
             }
-            _ => Err(unexpected_line(&line)),
+            _ => Err(unexpected(&line)),
         }
     })
 }
@@ -467,21 +460,17 @@ fn commands(call: &Call, size: ValueSize) -> Option<Vec<Command>> {
             vec![command(["EVAL", COMPARE_AND_SET, "1", &register(key), &expected, &size.text(new.0)])]
         }
         Call::Txn { mops } => {
-            let mut commands = Vec::new();
+            let mut all = Vec::new();
             for mop in mops {
-                match mop {
+                all.extend(match *mop {
                     // Whether the key is a register or a list depends on the workload.
-                    Mop::Read { key } => commands.extend([command(["GET", &register(key)]), read_list(key)]),
-                    Mop::Write { key, value } => {
-                        commands.push(command(["SET", &register(key), &size.text(value.0)]))
-                    }
-                    Mop::Append { key, value } => {
-                        commands.push(command(["RPUSH", &list(key), &size.text(value.0)]))
-                    }
+                    Mop::Read { key } => vec![command(["GET", &register(&key)]), read_list(&key)],
+                    Mop::Write { key, value } => commands(&Call::Write { key, value }, size)?,
+                    Mop::Append { key, value } => commands(&Call::Append { key, value }, size)?,
                     Mop::Send { .. } | Mop::Poll => return None,
-                }
+                });
             }
-            commands
+            all
         }
         Call::Add { key, value } => vec![command(["SADD", &set(key), &size.text(value.0)])],
         Call::Remove { key, value } => vec![command(["SREM", &set(key), &size.text(value.0)])],
@@ -502,14 +491,14 @@ fn commands(call: &Call, size: ValueSize) -> Option<Vec<Command>> {
 fn interpret(call: &Call, results: &[Resp]) -> Outcome {
     if let Some(Resp::Error(why)) = results.iter().find(|result| matches!(result, Resp::Error(_))) {
         // The server executes the other commands of the transaction all the same.
-        return Outcome::Unknown(UnknownReason::Other(why.clone()));
+        return unknown(why);
     }
     if let (Call::Cas { .. }, Some(Resp::Integer(0))) = (call, results.first()) {
-        return Outcome::Fail(FailReason::Other(cluster::CAS_MISMATCH.to_owned()));
+        return failed(cluster::CAS_MISMATCH);
     }
     match reply(call, results) {
         Some(reply) => Outcome::Ok(reply),
-        None => Outcome::Unknown(UnknownReason::Other(excerpt(&format!("{call} returned {results:?}")))),
+        None => unknown(excerpt(&format!("{call} returned {results:?}"))),
     }
 }
 
@@ -519,16 +508,16 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
     Some(match call {
         Call::Read { .. } | Call::Dequeue { .. } | Call::NextId { .. } => Reply::Read(value(first)?),
         Call::Count { .. } => Reply::Count(value(first)?.map_or(0, |value| value.0)),
-        Call::Contains { .. } if matches!(first, Resp::Integer(0 | 1)) => {
-            Reply::Is(*first == Resp::Integer(1))
-        }
+        Call::Contains { .. } => match first {
+            Resp::Integer(count @ (0 | 1)) => Reply::Is(*count == 1),
+            _ => return None,
+        },
         Call::Drain { .. } => Reply::List(values(first)?),
         Call::Elements { .. } => Reply::List([values(first)?, values(results.get(1)?)?].concat()),
         Call::Txn { mops } => {
             let mut results = results.iter();
             Reply::Txn(mops.iter().map(|mop| mop_result(mop, &mut results)).collect::<Option<_>>()?)
         }
-        Call::Contains { .. } => return None,
         _ if is_done(first) => Reply::Done,
         _ => return None,
     })
@@ -537,9 +526,7 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
 /// Takes the results of one micro-operation. A read has two: the key as a register, and as a list.
 fn mop_result(mop: &Mop, results: &mut std::slice::Iter<'_, Resp>) -> Option<MopResult> {
     let first = results.next()?;
-    let Mop::Read { .. } = mop else {
-        return if is_done(first) { Some(MopResult::Done) } else { None };
-    };
+    let Mop::Read { .. } = mop else { return is_done(first).then_some(MopResult::Done) };
     let list = values(results.next()?)?;
     Some(if list.is_empty() { MopResult::Value(value(first)?) } else { MopResult::List(list) })
 }
@@ -567,7 +554,7 @@ fn values(resp: &Resp) -> Option<Vec<Value>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mock_server;
+    use super::super::mock_server::{self, READ, WRITE};
     use super::*;
     use history::Rng;
 
@@ -616,12 +603,10 @@ mod tests {
 
     #[test]
     fn an_error_within_a_transaction_leaves_the_outcome_unknown() {
-        let write = Call::Write { key: Key(1), value: Value(2) };
-        assert_eq!(interpret(&write, &[Resp::Text("OK".to_owned())]), Outcome::Ok(Reply::Done));
-        assert!(interpret(&write, &[Resp::Error("OOM".to_owned())]).is_unknown());
-        let read = Call::Read { key: Key(1) };
-        assert_eq!(interpret(&read, &[Resp::Nil]), Outcome::Ok(Reply::Read(None)));
-        assert!(interpret(&read, &[Resp::Text("no number".to_owned())]).is_unknown());
+        assert_eq!(interpret(&WRITE, &[Resp::Text("OK".to_owned())]), Outcome::Ok(Reply::Done));
+        assert!(interpret(&WRITE, &[Resp::Error("OOM".to_owned())]).is_unknown());
+        assert_eq!(interpret(&READ, &[Resp::Nil]), Outcome::Ok(Reply::Read(None)));
+        assert!(interpret(&READ, &[Resp::Text("no number".to_owned())]).is_unknown());
     }
 
     #[test]
@@ -634,7 +619,6 @@ mod tests {
 
     #[tokio::test]
     async fn a_transaction_without_all_its_results_leaves_the_outcome_unknown() {
-        let write = Call::Write { key: Key(1), value: Value(2) };
         for (executed, expected) in [
             ("*2\r\n*1\r\n+master\r\n+OK\r\n", "ok"),
             ("*0\r\n", "unknown: EXEC returned List([])"),
@@ -642,7 +626,7 @@ mod tests {
             ("$-1\r\n", "unknown: EXEC returned Nil"),
         ] {
             let response = format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n{executed}").into_bytes();
-            let outcome = mock_server::call(&Redis::default(), b"", &[response], &write).await;
+            let outcome = mock_server::call(&Redis::default(), b"", &[response], &WRITE).await;
             assert_eq!(outcome.to_string(), expected, "{executed:?}");
         }
     }
@@ -688,15 +672,13 @@ mod tests {
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         let response = b"+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n*1\r\n+master\r\n+OK\r\n".to_vec();
-        let write = Call::Write { key: Key(1), value: Value(2) };
-        let (outcome, client) = mock_server::call_and_keep(&Redis::default(), b"", &[response], &write).await;
+        let (outcome, client) = mock_server::call_and_keep(&Redis::default(), b"", &[response], &WRITE).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
         mock_server::wait_until_unusable(&*client).await;
     }
 
     #[tokio::test]
     async fn only_a_refused_command_of_a_transaction_had_no_effect() {
-        let write = Call::Write { key: Key(1), value: Value(2) };
         for (response, expected) in [
             ("+OK\r\n+QUEUED\r\n-OOM no memory\r\n-EXECABORT\r\n", "fail: OOM no memory"),
             // Then the connection is closed, so the replica cannot report its master.
@@ -710,7 +692,7 @@ mod tests {
             ("-ERR no MULTI\r\n-ERR no ROLE\r\n+OK\r\n-ERR no EXEC\r\n", "unknown: ERR no MULTI"),
         ] {
             let response = response.as_bytes().to_vec();
-            let outcome = mock_server::call(&Redis::default(), b"", &[response], &write).await;
+            let outcome = mock_server::call(&Redis::default(), b"", &[response], &WRITE).await;
             assert_eq!(outcome.to_string(), expected);
         }
     }

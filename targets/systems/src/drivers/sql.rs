@@ -3,7 +3,32 @@
 //! Registers, counters and lists are rows of the table `objects`; a list is a text such as `[1,2`. The
 //! elements of sets and queues are rows of the table `elements`.
 
-use history::{FailReason, MopResult, Outcome, Reply, UnknownReason, Value};
+use super::{failed, unknown};
+use history::{FailReason, MopResult, Outcome, Reply, Value};
+use serde::Deserialize;
+
+/// An isolation level of SQL.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Isolation {
+    /// Each statement sees what was committed before it.
+    ReadCommitted,
+    /// All reads of a transaction see one snapshot. In PostgreSQL its writes do too, which is snapshot
+    /// isolation; in MySQL they see the latest state.
+    RepeatableRead,
+    /// Transactions have the same results as if they were executed one after the other.
+    Serializable,
+}
+
+impl Isolation {
+    pub fn sql(self) -> &'static str {
+        match self {
+            Isolation::ReadCommitted => "ISOLATION LEVEL READ COMMITTED",
+            Isolation::RepeatableRead => "ISOLATION LEVEL REPEATABLE READ",
+            Isolation::Serializable => "ISOLATION LEVEL SERIALIZABLE",
+        }
+    }
+}
 
 /// The result of an SQL statement: the rows, each with one column, and the number of changed rows.
 #[derive(Debug, Default)]
@@ -14,22 +39,11 @@ pub struct Rows {
     pub changed: u64,
 }
 
-/// The value of a row in the table `objects`.
-enum Object {
-    /// The number in a register or counter.
-    Register(Value),
-    /// The elements of a list, in order.
-    List(Vec<Value>),
-}
-
-/// Parses the value of a row in the table `objects`; `None` if it is neither a number nor a list.
-fn parse_object(text: &str) -> Option<Object> {
+/// Parses a number, or a list such as `[3,1`.
+fn numbers(text: &str) -> Option<Vec<Value>> {
     match text.strip_prefix('[') {
-        None => Some(Object::Register(Value(text.parse().ok()?))),
-        Some(list) => {
-            let values: Option<_> = list.split(',').map(|value| value.parse().ok().map(Value)).collect();
-            values.map(Object::List)
-        }
+        Some(list) => list.split(',').map(|value| value.parse().ok().map(Value)).collect(),
+        None => Some(vec![Value(text.parse().ok()?)]),
     }
 }
 
@@ -39,18 +53,14 @@ pub fn register_outcome(rows: &Rows, reply: impl Fn(Option<Value>) -> Reply) -> 
     let Some(text) = rows.values.first() else { return Outcome::Ok(reply(None)) };
     match text.parse() {
         Ok(value) => Outcome::Ok(reply(Some(Value(value)))),
-        Err(_) => Outcome::Unknown(UnknownReason::Other(format!("{text:?} is not a number"))),
+        Err(_) => unknown(format!("{text:?} is not a number")),
     }
 }
 
 /// Returns the outcome of a compare-and-set with this result: its statement has changed one row if the
 /// register had the expected value, and otherwise none.
 pub fn cas_outcome(rows: &Rows) -> Outcome {
-    if rows.changed == 1 {
-        Outcome::Ok(Reply::Done)
-    } else {
-        Outcome::Fail(FailReason::Other(cluster::CAS_MISMATCH.to_owned()))
-    }
+    if rows.changed == 1 { Outcome::Ok(Reply::Done) } else { failed(cluster::CAS_MISMATCH) }
 }
 
 /// Returns the outcome of reading a set or a list with these rows. A row is one element (`3`) or a list
@@ -58,13 +68,9 @@ pub fn cas_outcome(rows: &Rows) -> Outcome {
 pub fn elements_outcome(rows: &Rows) -> Outcome {
     let mut elements = Vec::new();
     for text in &rows.values {
-        match parse_object(text) {
-            Some(Object::Register(value)) => elements.push(value),
-            Some(Object::List(values)) => elements.extend(values),
-            None => {
-                let why = format!("the element {text:?} is not a number");
-                return Outcome::Unknown(UnknownReason::Other(why));
-            }
+        match numbers(text) {
+            Some(values) => elements.extend(values),
+            None => return unknown(format!("the element {text:?} is not a number")),
         }
     }
     Outcome::Ok(Reply::List(elements))
@@ -77,9 +83,9 @@ pub fn elements_outcome(rows: &Rows) -> Outcome {
 /// If the value is neither a number nor a list.
 pub fn read_in_transaction(rows: &Rows) -> Result<MopResult, FailReason> {
     let Some(text) = rows.values.first() else { return Ok(MopResult::Value(None)) };
-    match parse_object(text) {
-        Some(Object::Register(value)) => Ok(MopResult::Value(Some(value))),
-        Some(Object::List(values)) => Ok(MopResult::List(values)),
+    match numbers(text) {
+        Some(values) if text.starts_with('[') => Ok(MopResult::List(values)),
+        Some(values) => Ok(MopResult::Value(Some(values[0]))),
         None => Err(FailReason::Other(format!("{text:?} is neither a number nor a list"))),
     }
 }

@@ -11,15 +11,13 @@
 
 use super::budget::Budget;
 use super::value_size::{self, ValueSize};
-use super::{ClientEndpoint, Driver, connection_failure, is_open};
-use cluster::{Client, Connecting};
-use history::{Call, CallId, CallKind, FailReason, Key, Outcome, ProcessId, Reply, UnknownReason, Value};
+use super::{ClientEndpoint, Driver, connect, connection_failure, is_open, unknown};
+use cluster::{Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -77,7 +75,6 @@ impl Driver for ZooKeeper {
 struct Connection {
     stream: TcpStream,
     options: ZooKeeper,
-    /// The client of the session.
     process: Option<ProcessId>,
     /// How long the server keeps the session of a silent client.
     session: Duration,
@@ -141,17 +138,16 @@ impl Failure {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, _: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
-            match self.execute(&call).await {
+            match self.execute(call).await {
                 Ok(reply) => Outcome::Ok(reply),
                 // A read has no effect, whatever went wrong.
                 Err(failure) if call.is_read() || failure.is_definite() => {
                     Outcome::Fail(failure.without_effect())
                 }
-                Err(Failure::Broken(error)) => Outcome::Unknown(UnknownReason::Other(error.to_string())),
-                Err(failure) => Outcome::Unknown(UnknownReason::Other(failure.without_effect().to_string())),
+                Err(Failure::Broken(error)) => unknown(error),
+                Err(failure) => unknown(failure.without_effect()),
             }
         })
     }
@@ -172,11 +168,9 @@ impl Connection {
     /// Connects to a server, and starts a session. A server that lacks what the client has already seen
     /// refuses it.
     async fn open(options: ZooKeeper, endpoint: &ClientEndpoint) -> io::Result<Connection> {
-        let stream = TcpStream::connect(endpoint.address).await?;
-        stream.set_nodelay(true)?;
         let process = endpoint.process;
         let mut connection = Connection {
-            stream,
+            stream: connect(endpoint.address).await?,
             options,
             process,
             session: SESSION,

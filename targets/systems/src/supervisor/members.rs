@@ -4,8 +4,8 @@
 
 use crate::definition::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
-use crate::probe;
 use crate::variables::{NodeVariables, Variables};
+use crate::{command, probe};
 use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -15,7 +15,6 @@ use std::thread;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// How long a command may take.
@@ -150,12 +149,10 @@ impl Administrator {
     }
 
     /// Runs a command, which concerns the node `subject`, and returns its output.
-    async fn run(&self, command: &[String], subject: Option<&NodeVariables>) -> Result<String, String> {
-        let words = self.variables.render_command(command, subject, None)?;
+    async fn run(&self, texts: &[String], subject: Option<&NodeVariables>) -> Result<String, String> {
+        let words = self.variables.render_command(texts, subject)?;
         let home = self.variables.home.clone();
-        spawn_blocking(move || probe::run(&words, &home, COMMAND_TIMEOUT))
-            .await
-            .map_err(|error| error.to_string())?
+        command::on_blocking_thread(move || probe::run(&words, &home, COMMAND_TIMEOUT)).await
     }
 }
 
@@ -179,13 +176,11 @@ fn is_part_of_word(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
     use std::io::{BufRead, Write};
     use std::net::TcpListener;
 
     fn node(id: u16) -> NodeVariables {
-        let ip = format!("10.0.0.{id}").parse().unwrap();
-        NodeVariables { id, name: format!("n{id}"), ip, port: BTreeMap::new() }
+        NodeVariables::at(id, [10, 0, 0, id as u8])
     }
 
     #[test]
@@ -200,15 +195,7 @@ mod tests {
     /// Sends a request to an administrator with these commands, as the harness does, and returns the
     /// response.
     fn ask(commands: &str, request: &str) -> String {
-        let variables = Variables {
-            node: node(1),
-            data: "data".into(),
-            dir: ".".into(),
-            home: "/".into(),
-            nodes: vec![node(1)],
-            joins: 0,
-            settings: BTreeMap::new(),
-        };
+        let variables = Variables { home: "/".into(), ..Variables::of_first(vec![node(1)]) };
         let spec =
             MembersSpec { definition: toml::from_str(commands).unwrap(), nodes: vec![node(1), node(4)] };
         let clients = "127.0.0.1:1".parse().unwrap();

@@ -99,20 +99,13 @@ pub struct NodeSpec {
 
 /// The status of a node, which its supervisor sends as one line of JSON to each connection on the control
 /// port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SupervisorStatus {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SupervisorStatus {
     /// Whether the node is the leader.
     pub leader: bool,
     /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in
     /// nanoseconds. `None` if the clocks were changed, and no process has read them since.
     pub clocks: Option<(i64, i64)>,
-}
-
-/// The whole line that a supervisor sends.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct StatusLine {
-    #[serde(flatten)]
-    pub status: SupervisorStatus,
     /// What the node writes outside its data directory; `None` in the simulator, which sees that itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<outside_files::Report>,
@@ -475,7 +468,7 @@ impl NodeSpec {
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
-        if linux::virtual_time::is_inside() {
+        if is_inside() {
             command.env_remove(PURGE_DELAY);
         }
         // Processes of different nodes may have the same process id, by which some name their temporary
@@ -582,9 +575,9 @@ impl NodeSpec {
                 let leader = leadership.as_mut().is_some_and(Leadership::leads);
                 let times = clocks.iter_mut().find_map(ClockObserver::times);
                 let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
-                let status = SupervisorStatus { leader, clocks };
                 let outside = outside.as_ref().map(|report| report.lock().clone());
-                let line = serde_json::to_string(&StatusLine { status, outside }).unwrap_or_default() + "\n";
+                let status = SupervisorStatus { leader, clocks, outside };
+                let line = serde_json::to_string(&status).unwrap_or_default() + "\n";
                 // The harness may have stopped waiting.
                 let Ok(mut stream) = stream else { continue };
                 let sent = stream.write_all(line.as_bytes());

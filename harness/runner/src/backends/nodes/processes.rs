@@ -12,15 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use systems::{DefinedSystem, ReferenceSystem, SystemSpec};
 
-/// What starts the processes of the nodes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum StartedBy {
-    Tribunal,
-    /// The user's own containers or services.
-    Container,
-    /// Kubernetes, which also says when they are ready.
-    Orchestrator,
-}
+pub use systems::StartedBy;
 
 /// Returns the cluster of a request. `program` is the program `tribunal`. `create` gets the system, the
 /// number of nodes, their directory and their seed, and chooses the platform.
@@ -62,12 +54,13 @@ fn system(
     started_by: StartedBy,
 ) -> Result<Arc<dyn System>, HarnessError> {
     let inner: Arc<dyn System> = match &request.system {
-        SystemSpec::Defined(definition) => Arc::new(
-            DefinedSystem::new(Arc::clone(definition), program, &request.run)?
-                .external(started_by != StartedBy::Tribunal)
-                .observed(started_by == StartedBy::Orchestrator)
-                .expecting_clock_faults(request.clock_faults),
-        ),
+        SystemSpec::Defined(definition) => Arc::new(DefinedSystem::new(
+            Arc::clone(definition),
+            program,
+            &request.run,
+            started_by,
+            request.clock_faults,
+        )?),
         SystemSpec::Protocol(info) => Arc::new(
             ReferenceSystem::new(program, info.name.to_owned(), request.bug.map(|bug| bug.name().to_owned()))
                 .with_timing(request.timing)

@@ -16,22 +16,18 @@ pub(crate) mod members;
 use super::http_connection::{HttpConnection, Request};
 use super::tls::Tls;
 use super::value_size::{self, ValueSize};
-use super::{ClientEndpoint, Driver, excerpt, refused_login, try_login};
+use super::{ClientEndpoint, Driver, excerpt, refused_login, try_login, unknown};
 use crate::typed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, ProcessId, Reply, UnknownReason, Value,
-};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, ProcessId, Reply, Value};
 use hyper::Method;
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 
 /// gRPC's codes for an invalid argument and for an exhausted resource.
 const INVALID_ARGUMENT: u64 = 3;
@@ -143,17 +139,14 @@ struct TxnResponse {
 }
 
 impl Client for Connection {
-    fn call(&mut self, id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, id: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
-            match self.execute(id.process, &call).await {
+            match self.execute(id.process, call).await {
                 Ok(reply) => Outcome::Ok(reply),
                 Err(Failure::Definite(reason)) => Outcome::Fail(reason),
                 // A read has no effect, whatever went wrong.
                 Err(failure) if call.is_read() => Outcome::Fail(failure.without_effect()),
-                Err(Failure::Unknown(why) | Failure::Disconnected(why)) => {
-                    Outcome::Unknown(UnknownReason::Other(why))
-                }
+                Err(Failure::Unknown(why) | Failure::Disconnected(why)) => unknown(why),
             }
         })
     }
@@ -200,7 +193,7 @@ impl Connection {
             }
             Call::Cas { key, expected, new } => return self.compare_and_set(*key, *expected, *new).await,
             Call::Txn { mops } => Reply::Txn(self.transaction(mops).await?),
-            Call::Add { key, value } => {
+            Call::Add { key, value } | Call::Enqueue { key, value } => {
                 self.post("kv/put", &self.put_value(&element(*key, *value), *value)).await?;
                 Reply::Done
             }
@@ -219,10 +212,6 @@ impl Connection {
             }
             Call::Count { key } => {
                 Reply::Count(self.read(&register(*key)).await?.as_ref().map_or(Ok(0), Entry::integer)?)
-            }
-            Call::Enqueue { key, value } => {
-                self.post("kv/put", &self.put_value(&element(*key, *value), *value)).await?;
-                Reply::Done
             }
             Call::Dequeue { key } => Reply::Read(self.dequeue(*key).await?),
             Call::Drain { key } => {
@@ -247,12 +236,10 @@ impl Connection {
     /// Sends a request, and returns the response of a successful one.
     async fn post(&mut self, path: &str, request: &Json) -> Result<Json> {
         self.is_changing = is_change(path, request);
-        let headers = self.headers.clone();
+        let path = format!("/v3/{path}");
         let body = request.to_string().into();
-        let sent = self
-            .http
-            .send(Request { method: Method::POST, path: format!("/v3/{path}"), headers, body })
-            .await;
+        let sent =
+            self.http.send(Request { method: Method::POST, path, headers: self.headers.clone(), body }).await;
         let received = sent.map_err(|error| match error.kind() {
             io::ErrorKind::NotConnected => Failure::Definite(FailReason::Unreachable),
             _ => Failure::Disconnected(error.to_string()),

@@ -13,24 +13,21 @@ use super::generated::{self, Generated};
 use super::http_connection::{HttpConnection, Request, Response};
 use super::tls::Tls;
 use super::value_size::{self, ValueSize};
-use super::{ClientEndpoint, Driver, excerpt, try_login};
+use super::{ClientEndpoint, Driver, excerpt, failed, try_login, unknown};
 use crate::application::Application;
 use crate::node_state::Reporter;
 use crate::typed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
-};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::wording::joined;
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, Value};
 use hyper::Uri;
 use hyper::header::HeaderName;
 use operation::{Operation, TemplateValues};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 
 /// The calls that one request can express.
@@ -220,7 +217,7 @@ fn read_custom_section(name: &str, section: Option<toml::Value>) -> Result<Opera
 }
 
 fn names(kinds: &[CallKind]) -> String {
-    kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ")
+    joined(kinds.iter().map(|kind| kind.name()), ", ")
 }
 
 fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation), String> {
@@ -270,9 +267,8 @@ struct Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
-        Box::pin(async move { self.execute(id, &call).await.unwrap_or_else(|outcome| outcome) })
+    fn call<'c>(&'c mut self, id: CallId, call: &'c Call) -> Calling<'c> {
+        Box::pin(async move { self.execute(id, call).await.unwrap_or_else(|outcome| outcome) })
     }
 
     fn may_have_effect(&self) -> bool {
@@ -312,7 +308,7 @@ impl Connection {
             let response = self.request(operation, id, &first, None).await?;
             match response::outcome(operation, &first, &response, self.reporter()) {
                 Outcome::Ok(Reply::Read(found)) if found == *expected => read = Some(response),
-                Outcome::Ok(_) => return Ok(failed(cluster::CAS_MISMATCH.to_owned())),
+                Outcome::Ok(_) => return Ok(failed(cluster::CAS_MISMATCH)),
                 other => return Ok(failed(format!("the read before it ended with {other}"))),
             }
             self.is_reading_first = false;
@@ -327,7 +323,7 @@ impl Connection {
         let operations = Arc::clone(&self.driver.operations);
         let ([Mop::Read { key }], Some(operation)) = (mops, operations.get(&CallKind::Read)) else {
             let why = "without `mops` in [client.txn], a transaction can only write, or read one key";
-            return Err(failed(why.to_owned()));
+            return Err(failed(why));
         };
         let read = Call::Read { key: *key };
         let response = self.request(operation, id, &read, None).await?;
@@ -361,12 +357,9 @@ impl Connection {
             headers.insert(name, value.try_into().map_err(|_| invalid("header"))?);
         }
         let method = method.parse().map_err(|_| invalid("method"))?;
-        match self.http.send(Request { method, path: path.to_owned(), headers, body: body.into() }).await {
-            Ok(Response { status, text, headers, .. }) => {
-                Ok(generated::answered(&self.endpoint, status, &text, &headers))
-            }
-            Err(error) => Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
-        }
+        let request = Request { method, path: path.to_owned(), headers, body: body.into() };
+        let Response { status, text, headers, .. } = self.http.send(request).await.map_err(unknown)?;
+        Ok(generated::answered(&self.endpoint, status, &text, &headers))
     }
 
     /// Opens a new connection if the server has closed this one after a response. No change is open at that
@@ -396,12 +389,12 @@ impl Connection {
             let mut response = match self.http.send(request.clone()).await {
                 Ok(response) => response,
                 Err(error) if call.is_read() && error.kind() == io::ErrorKind::InvalidData => {
-                    return Err(failed(error.to_string()));
+                    return Err(failed(error));
                 }
                 Err(error) if call.is_read() || error.kind() == io::ErrorKind::NotConnected => {
                     return Err(Outcome::Fail(FailReason::Unreachable));
                 }
-                Err(error) => return Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
+                Err(error) => return Err(unknown(error)),
             };
             if response.is_whole
                 && !call.is_own()
@@ -459,16 +452,9 @@ impl Connection {
             }
         };
         let is_elsewhere = node != Some(self.endpoint.node);
-        if MOVED.contains(&response.status) || (is_repeated && is_elsewhere) {
-            Some((node, location))
-        } else {
-            None
-        }
+        let is_unexecuted = MOVED.contains(&response.status) || (is_repeated && is_elsewhere);
+        is_unexecuted.then_some((node, location))
     }
-}
-
-fn failed(why: String) -> Outcome {
-    Outcome::Fail(FailReason::Other(why))
 }
 
 /// Returns the outcome of a generated request with an invalid part.

@@ -123,9 +123,9 @@ fn variables_of(response: &Response) -> minijinja::Value {
     context! { status, headers, body => text, json }
 }
 
-impl TemplateValues<'_> {
+impl<'a> TemplateValues<'a> {
     /// Returns the values of a call.
-    pub fn of(call: &Call) -> TemplateValues<'static> {
+    pub fn of(call: &Call) -> Self {
         let key = call.key().map_or(0, |key| key.0);
         let (value, expected) = match call {
             Call::Write { value, .. }
@@ -155,18 +155,8 @@ impl TemplateValues<'_> {
     }
 
     /// Adds the password, and the response to the read before a compare-and-set.
-    pub fn with<'a>(self, password: Option<&'a str>, read: Option<&'a Response>) -> TemplateValues<'a> {
-        TemplateValues {
-            key: self.key,
-            value: self.value,
-            expected: self.expected,
-            mops: self.mops,
-            client: self.client,
-            request: self.request,
-            password,
-            read,
-            arguments: self.arguments,
-        }
+    pub fn with(self, password: Option<&'a str>, read: Option<&'a Response>) -> Self {
+        TemplateValues { password, read, ..self }
     }
 
     /// Returns whether a response to the call meets a condition. It does not if the condition uses what the

@@ -5,11 +5,11 @@
 //! how to recognise one.
 
 use super::operation::{Condition, Operation, TemplateValues};
-use crate::drivers::excerpt;
 use crate::drivers::http_connection::Response;
+use crate::drivers::{excerpt, failed, unknown};
 use crate::json_lines;
 use crate::node_state::Reporter;
-use history::{Call, FailReason, MopResult, Outcome, Reply, UnknownReason};
+use history::{Call, MopResult, Outcome, Reply};
 use serde_json::Value as Json;
 
 /// The statuses by which a server reports that it has finished a request. 202 only means that it was
@@ -79,9 +79,9 @@ pub fn outcome(operation: &Operation, call: &Call, response: &Response, reporter
     let quoted = format!("status {}: {}", response.status, excerpt(&response.text));
     match interpret(operation, call, response, reporter) {
         Ok(Some(reply)) => Outcome::Ok(reply),
-        Ok(None) => Outcome::Fail(FailReason::Other(quoted)),
-        Err(why) if why.is_empty() => Outcome::Unknown(UnknownReason::Other(quoted)),
-        Err(why) => Outcome::Unknown(UnknownReason::Other(format!("{quoted} ({why})"))),
+        Ok(None) => failed(quoted),
+        Err(why) if why.is_empty() => unknown(quoted),
+        Err(why) => unknown(format!("{quoted} ({why})")),
     }
 }
 
@@ -158,11 +158,10 @@ fn interpret(
     }
     if call.is_own() {
         let result = if response.text.trim().is_empty() { &Json::Null } else { result };
-        return if is_confirmed || !is_error {
-            reply(call, result).map(Some)
-        } else {
-            Err(CONDITIONS.to_owned())
-        };
+        if is_error && !is_confirmed {
+            return Err(CONDITIONS.to_owned());
+        }
+        return reply(call, result).map(Some);
     }
     // For a built-in call, the body must be a valid result, or else show that the change was executed.
     let result = numbers(result.clone());

@@ -9,18 +9,14 @@
 
 mod protocol;
 
-use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
-use super::{ClientEndpoint, Driver, connection_failure};
+use super::sql::{Isolation, Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
+use super::{ClientEndpoint, Driver, connection_failure, unknown};
 use crate::typed;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{
-    Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value,
-};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, Value};
 use protocol::{Error, Session};
 use serde::Deserialize;
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 
 /// The tables of all objects.
 const SCHEMA: [&str; 3] = [
@@ -32,8 +28,10 @@ const SCHEMA: [&str; 3] = [
 /// Errors after which nothing was committed: duplicate keys, invalid statements, a table that is missing, a
 /// node that is not part of the cluster, a lock that was not granted in time, and a conflict between
 /// transactions.
-const NO_EFFECT: [u16; 8] = [1022, 1047, 1062, 1064, 1146, 1205, 1213, 1290];
+const NO_EFFECT: [u16; 8] = [1022, 1047, 1062, 1064, 1146, LOCK_TIMEOUT, CONFLICT, 1290];
 
+/// The error of a lock that was not granted in time.
+const LOCK_TIMEOUT: u16 = 1205;
 /// The error of a conflict between transactions. Galera also reports it if the node loses its cluster during
 /// a commit, which the other nodes may have received.
 const CONFLICT: u16 = 1213;
@@ -57,18 +55,6 @@ pub struct MySql {
     /// The password of the user; `None` if it has none.
     #[serde(deserialize_with = "typed::optional_text")]
     pub password: Option<String>,
-}
-
-/// An isolation level of MySQL.
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Isolation {
-    /// Each statement sees what was committed before it.
-    ReadCommitted,
-    /// Reads see one snapshot, writes the latest state.
-    RepeatableRead,
-    /// Transactions have the same results as if they were executed one after the other.
-    Serializable,
 }
 
 impl Default for MySql {
@@ -123,10 +109,9 @@ struct Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, _: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
-            match self.execute(&call).await {
+            match self.execute(call).await {
                 Ok(outcome) => outcome,
                 Err(error) if call.is_read() => Outcome::Fail(reason(&error)),
                 Err(error) => self.failed_commit(&error).await,
@@ -164,13 +149,8 @@ impl Connection {
         let sync_wait = options.sync_wait;
         let mut connection =
             Connection { session, is_broken: false, is_uncommitted: false, membership, sync_wait };
-        let level = match options.isolation {
-            Isolation::ReadCommitted => "READ COMMITTED",
-            Isolation::RepeatableRead => "REPEATABLE READ",
-            Isolation::Serializable => "SERIALIZABLE",
-        };
         // START TRANSACTION cannot name a level, so a proxy must keep this variable of the session.
-        connection.query(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")).await?;
+        connection.query(&format!("SET SESSION TRANSACTION {}", options.isolation.sql())).await?;
         if options.sync_wait {
             // The bit mask 15 selects all kinds of statements.
             connection.query("SET SESSION wsrep_sync_wait = 15").await?;
@@ -181,12 +161,11 @@ impl Connection {
     /// Returns the outcome of a single statement, or of a `COMMIT`, that failed.
     async fn failed_commit(&mut self, error: &Error) -> Outcome {
         let is_conflict = matches!(error, Error::Refused { code: CONFLICT, .. });
-        if !had_no_effect(error) {
-            return Outcome::Unknown(UnknownReason::Other(error.to_string()));
+        if !matches!(error, Error::Refused { code, .. } if NO_EFFECT.contains(code)) {
+            return unknown(error);
         }
         if is_conflict && !self.has_kept_cluster().await.unwrap_or(false) {
-            let why = format!("{error}, and the node may have lost its cluster during the commit");
-            return Outcome::Unknown(UnknownReason::Other(why));
+            return unknown(format!("{error}, and the node may have lost its cluster during the commit"));
         }
         Outcome::Fail(reason(error))
     }
@@ -220,10 +199,7 @@ impl Connection {
                 let rows = self.query(&read(*key)).await?;
                 register_outcome(&rows, |value| Reply::Count(value.map_or(0, |value| value.0)))
             }
-            Call::Cas { key, expected: Some(expected), new } => {
-                let key = key.0;
-                let new = new.0;
-                let old = expected.0;
+            Call::Cas { key: Key(key), expected: Some(Value(old)), new: Value(new) } => {
                 let update = format!("UPDATE tribunal.objects SET value = '{new}'");
                 cas_outcome(&self.query(&format!("{update} WHERE id = {key} AND value = '{old}'")).await?)
             }
@@ -232,8 +208,7 @@ impl Connection {
                 cas_outcome(&self.query(&insert).await?)
             }
             Call::Txn { mops } => return self.transaction(mops).await,
-            Call::Elements { key } => {
-                let key = key.0;
+            Call::Elements { key: Key(key) } => {
                 let sql = format!(
                     "SELECT value FROM tribunal.objects WHERE id = {key} AND value LIKE '[%' \
                      UNION ALL SELECT value FROM tribunal.elements WHERE id = {key}"
@@ -255,7 +230,7 @@ impl Connection {
                     Ok(_) => return Ok(Outcome::Ok(Reply::Txn(results))),
                     Err(error) => match self.failed_commit(&error).await {
                         Outcome::Fail(reason) => reason,
-                        unknown => return Ok(unknown),
+                        outcome => return Ok(outcome),
                     },
                 }
             }
@@ -326,13 +301,9 @@ fn change(call: &Call) -> Option<String> {
     })
 }
 
-fn had_no_effect(error: &Error) -> bool {
-    matches!(error, Error::Refused { code, .. } if NO_EFFECT.contains(code))
-}
-
 fn reason(error: &Error) -> FailReason {
     match error {
-        Error::Refused { code: 1205 | 1213, .. } => FailReason::Aborted,
+        Error::Refused { code: LOCK_TIMEOUT | CONFLICT, .. } => FailReason::Aborted,
         Error::Refused { .. } => FailReason::Other(error.to_string()),
         Error::Broken(error) => connection_failure(error),
     }
@@ -340,8 +311,12 @@ fn reason(error: &Error) -> FailReason {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mock_server;
+    use super::super::mock_server::{self, WRITE};
     use super::*;
+
+    /// The packet of a server with the version 5.7.
+    const GREETING: &[u8] = b"\x05\0\0\0\x0a5.7\0";
+    const OK: &[u8] = &[0, 1, 0, 2, 0];
 
     fn packet(content: &[u8]) -> Vec<u8> {
         [&(content.len() as u32).to_le_bytes()[..3], &[0], content].concat()
@@ -349,11 +324,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_malformed_response_leaves_the_outcome_of_a_write_unknown() {
-        let greeting = packet(b"\x0a5.7\0");
-        let done = packet(&[0, 1, 0, 2, 0]);
-        let write = Call::Write { key: Key(1), value: Value(2) };
+        let done = packet(OK);
         for (response, expected) in [
-            (&[0, 1, 0, 2, 0][..], "ok"),
+            (OK, "ok"),
             (b"\xff\xbd\x04#40001Deadlock found", "fail: aborted"),
             (b"\xff", "unknown: the server sent a short error"),
             // The request for a file, which this client does not support.
@@ -361,22 +334,20 @@ mod tests {
             (b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff", "unknown: the server sent too many columns"),
         ] {
             let responses = [done.clone(), done.clone(), done.clone(), done.clone(), packet(response)];
-            let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
+            let outcome = mock_server::call(&MySql::default(), GREETING, &responses, &WRITE).await;
             assert_eq!(outcome.to_string(), expected, "{response:?}");
         }
     }
 
     #[tokio::test]
     async fn a_conflict_in_galera_is_a_failure_only_if_the_node_has_kept_its_cluster() {
-        let greeting = packet(b"\x0a5.7\0");
-        let done = packet(&[0, 1, 0, 2, 0]);
+        let done = packet(OK);
         let membership = |number: u8| {
             let rows: [&[u8]; 7] =
                 [&[2], b"name", b"value", b"\xfe", &[1, b'a', 1, b'0' + number], b"\x01b\x06Galera", b"\xfe"];
             rows.map(packet).concat()
         };
         let conflict = packet(b"\xff\xbd\x04#40001Deadlock found");
-        let write = Call::Write { key: Key(1), value: Value(2) };
         for (later, expected) in [
             (membership(3), "fail: aborted"),
             (membership(4), "unknown: error 1213: Deadlock found, and the node may have lost its cluster"),
@@ -384,41 +355,36 @@ mod tests {
         ] {
             let responses =
                 [&done, &membership(3), &done, &done, &done, &conflict, &done, &later, &done].map(Vec::clone);
-            let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
+            let outcome = mock_server::call(&MySql::default(), GREETING, &responses, &WRITE).await;
             assert!(outcome.to_string().starts_with(expected), "{outcome}");
         }
     }
 
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
-        let greeting = packet(b"\x0a5.7\0");
-        let done = packet(&[0, 1, 0, 2, 0]);
-        let write = Call::Write { key: Key(1), value: Value(2) };
-        let responses = vec![done; 5];
+        let responses = vec![packet(OK); 5];
         let (outcome, client) =
-            mock_server::call_and_keep(&MySql::default(), &greeting, &responses, &write).await;
+            mock_server::call_and_keep(&MySql::default(), GREETING, &responses, &WRITE).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
         mock_server::wait_until_unusable(&*client).await;
     }
 
     #[tokio::test]
     async fn a_transaction_has_no_effect_before_its_commit() {
-        let greeting = packet(b"\x0a5.7\0");
-        let done = packet(&[0, 1, 0, 2, 0]);
+        let done = packet(OK);
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         // The server answers the four requests of a new connection, and then nothing, or START TRANSACTION
         // and the write.
         for (answered, may_have_effect) in [(4, false), (6, true)] {
             let responses = vec![done.clone(); answered];
-            let client = mock_server::abandon(&MySql::default(), &greeting, &responses, &txn).await;
+            let client = mock_server::abandon(&MySql::default(), GREETING, &responses, &txn).await;
             assert_eq!(client.may_have_effect(), may_have_effect);
         }
     }
 
     #[tokio::test]
     async fn a_connection_with_an_open_transaction_is_not_used_again() {
-        let greeting = packet(b"\x0a5.7\0");
-        let done = packet(&[0, 1, 0, 2, 0]);
+        let done = packet(OK);
         let not_ready = packet(b"\xff\x17\x04#08S01WSREP has not yet prepared node for application use");
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         for (rollback, is_usable) in [(&done, true), (&not_ready, false)] {
@@ -427,7 +393,7 @@ mod tests {
             // The last response is never sent: the server waits for another statement.
             responses.extend([&not_ready, rollback, &done].map(Vec::clone));
             let (outcome, client) =
-                mock_server::call_and_keep(&MySql::default(), &greeting, &responses, &txn).await;
+                mock_server::call_and_keep(&MySql::default(), GREETING, &responses, &txn).await;
             assert!(outcome.to_string().starts_with("fail: error 1047: WSREP"), "{outcome}");
             assert_eq!(client.is_usable(), is_usable);
         }

@@ -8,11 +8,10 @@
 
 use crate::drivers::budget::{Budget, ITEM};
 use crate::drivers::sql::Rows;
-use crate::drivers::{is_open, refused_login};
+use crate::drivers::{connect, is_open, refused_login};
 use sha1::{Digest, Sha1};
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
+use std::{fmt, io};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
@@ -54,13 +53,8 @@ pub struct Session {
 /// The reason why a statement has no result.
 #[derive(Debug)]
 pub enum Error {
-    /// The server refused the statement or the login.
-    Refused {
-        /// The number of the error in MySQL's documentation.
-        code: u16,
-        /// The server's description of the error.
-        message: String,
-    },
+    /// The server refused the statement or the login. `code` is the number in MySQL's documentation.
+    Refused { code: u16, message: String },
     /// The connection is broken, so it is unknown whether the server executed the statement.
     Broken(io::Error),
 }
@@ -88,9 +82,7 @@ impl Session {
     /// # Errors
     /// If the server cannot be reached, or refuses the user.
     pub async fn open(address: SocketAddr, user: &str, password: &str) -> Result<Session, Error> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        let mut session = Session { stream: BufReader::new(stream), sequence: 0 };
+        let mut session = Session { stream: BufReader::new(connect(address).await?), sequence: 0 };
         let mut budget = Budget::default();
         let greeting = session.receive(&mut budget).await?;
         check_error(&greeting)?;
@@ -164,9 +156,7 @@ impl Session {
             for _ in 0..columns {
                 last = field(&mut rest)?;
             }
-            if let Some(value) = last {
-                rows.values.push(value);
-            }
+            rows.values.extend(last);
         }
     }
 

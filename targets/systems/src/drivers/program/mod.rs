@@ -8,18 +8,16 @@
 mod pool;
 mod process;
 
-use super::{ClientEndpoint, Driver, RunFacts};
+use super::{ClientEndpoint, Driver, RunFacts, failed};
 use crate::json_lines::CALLS;
-use cluster::{BoxFuture, Client, Connecting};
-use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome};
+use cluster::{BoxFuture, Calling, Client, Connecting};
+use history::{Call, CallId, CallKind, NodeId};
 use parking_lot::Mutex;
 use pool::Pool;
 use process::{Program, State};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -38,15 +36,10 @@ pub struct ClientProgram {
 impl ClientProgram {
     /// Creates the driver. `command` is the program and the arguments that start a client; they may contain
     /// variables. `tribunal` is the path of this program, which makes sure that the client programs end with
-    /// it.
-    pub fn new(command: Vec<String>, tribunal: PathBuf) -> ClientProgram {
+    /// it. Each program gets the facts of the `run` in its setup.
+    pub fn new(command: Vec<String>, tribunal: PathBuf, run: RunFacts) -> ClientProgram {
         let all_clients = Arc::new(AtomicUsize::new(usize::MAX));
-        ClientProgram { command, tribunal, run: RunFacts::default(), pools: Arc::default(), all_clients }
-    }
-
-    /// Passes these facts to each program in its setup.
-    pub fn of_run(self, run: &RunFacts) -> ClientProgram {
-        ClientProgram { run: run.clone(), ..self }
+        ClientProgram { command, tribunal, run, pools: Arc::default(), all_clients }
     }
 
     fn pool(&self, node: NodeId) -> Arc<Pool> {
@@ -129,8 +122,7 @@ impl Drop for Connection {
 }
 
 impl Client for Connection {
-    fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        let call = call.clone();
+    fn call<'c>(&'c mut self, call_id: CallId, call: &'c Call) -> Calling<'c> {
         Box::pin(async move {
             let Connection { driver, pool, endpoint, program } = self;
             let all_clients = driver.all_clients.load(Ordering::Relaxed);
@@ -138,18 +130,15 @@ impl Client for Connection {
                 Some(program) => program,
                 None => match pool.take(all_clients, || driver.start(endpoint)).await {
                     Ok(taken) => program.insert(taken),
-                    Err(error) => return Outcome::Fail(FailReason::Other(error.to_string())),
+                    Err(error) => return failed(error),
                 },
             };
-            program.execute(call_id, &call, &endpoint.variables).await
+            program.execute(call_id, call, &endpoint.variables).await
         })
     }
 
     fn why_unsent(&self) -> Option<String> {
-        if self.program.is_some() {
-            return None;
-        }
-        Some(history::PROGRAM_IS_STARTING.to_owned())
+        self.program.is_none().then(|| history::PROGRAM_IS_STARTING.to_owned())
     }
 
     fn is_usable(&self) -> bool {
@@ -159,16 +148,15 @@ impl Client for Connection {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mock_server;
+    use super::super::mock_server::{self, WRITE};
     use super::*;
-    use history::{Key, Value};
+    use history::Key;
     use std::fs;
     use std::time::{Duration, Instant};
     use tempfile::TempDir;
     use tokio::time::timeout;
 
     const ID: CallId = CallId { process: mock_server::PROCESS, number: 1 };
-    const WRITE: Call = Call::Write { key: Key(1), value: Value(2) };
 
     /// A driver with a shell script as its program.
     struct Script {
@@ -191,7 +179,11 @@ mod tests {
                 read line; say ok; while read line; do {each}; done"#
             );
             fs::write(home.path().join("client"), script).unwrap();
-            let driver = ClientProgram::new(["sh", "client"].map(str::to_owned).to_vec(), "sh".into());
+            let driver = ClientProgram::new(
+                ["sh", "client"].map(str::to_owned).to_vec(),
+                "sh".into(),
+                RunFacts::default(),
+            );
             let mut endpoint = mock_server::endpoint("127.0.0.1:1".parse().unwrap());
             endpoint.directory = home.path().to_owned();
             Arc::make_mut(&mut endpoint.variables).home = home.path().to_owned();

@@ -5,11 +5,11 @@
 //! await point, so the [`State`] is set before each one to what holds if the future is dropped there.
 
 use crate::drivers::budget::{Budget, check_tree};
-use crate::drivers::{ClientEndpoint, RunFacts, excerpt};
+use crate::drivers::{ClientEndpoint, RunFacts, excerpt, failed, unknown};
 use crate::json_lines;
 use crate::node_state::Reporter;
 use crate::variables::Variables;
-use history::{Call, CallId, FailReason, NodeId, Outcome, UnknownReason};
+use history::{Call, CallId, FailReason, NodeId, Outcome};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -152,15 +152,13 @@ impl Program {
         let outcome = match self.exchange(&request).await {
             Ok(line) => match json_lines::outcome(self.id, call, &line, reporter) {
                 // No other node can report the state of this one.
-                failed @ Outcome::Fail(_) if !call.reads_node_state() => {
-                    json_lines::redirect(&line, &node.nodes).unwrap_or(failed)
+                refused @ Outcome::Fail(_) if !call.reads_node_state() => {
+                    json_lines::redirect(&line, &node.nodes).unwrap_or(refused)
                 }
                 other => other,
             },
-            Err(error) if error.kind() == io::ErrorKind::NotConnected => {
-                Outcome::Fail(FailReason::Other(error.to_string()))
-            }
-            Err(error) => Outcome::Unknown(UnknownReason::Other(error.to_string())),
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => failed(error),
+            Err(error) => unknown(error),
         };
         if outcome.is_ok() {
             self.node = Arc::clone(node);
