@@ -75,6 +75,11 @@ mod tests {
         Fault::Damage { nodes, damage: FileCorruption::Rot { file: None } }
     }
 
+    fn change(join: &[u16], leave: &[u16]) -> Fault {
+        let [join, leave] = [join, leave].map(|nodes| nodes.iter().copied().map(NodeId).collect());
+        Fault::Members { join, leave }
+    }
+
     #[test]
     fn only_a_fixed_minority_is_corrupted_repeatedly() {
         for size in 1..=7 {
@@ -115,18 +120,12 @@ mod tests {
     fn a_member_stays_if_too_many_of_the_others_are_corrupted() {
         let nodes = NodeId::all(5);
         let mut corrupted = CorruptedLogs::default();
-        let mut change = |join: &[u16], leave: &[u16]| {
-            let [join, leave] = [join, leave].map(|nodes| nodes.iter().copied().map(NodeId).collect());
-            corrupted.limit(Fault::Members { join, leave }, &nodes).is_ok()
-        };
-        assert!(change(&[], &[4]));
+        assert!(corrupted.limit(change(&[], &[4]), &nodes).is_ok());
         assert_eq!(corrupted.limit(rot(&[1, 2]), &nodes), Ok(rot(&[1, 2])));
-        let mut change = |join: &[u16], leave: &[u16]| {
-            let [join, leave] = [join, leave].map(|nodes| nodes.iter().copied().map(NodeId).collect());
-            corrupted.limit(Fault::Members { join, leave }, &nodes).is_ok()
-        };
-        assert!(!change(&[], &[4]), "two of four are not a minority");
-        assert!(change(&[], &[1]) && change(&[6], &[4]) && change(&[6], &[]));
+        assert!(corrupted.limit(change(&[], &[4]), &nodes).is_err(), "two of four are not a minority");
+        for allowed in [change(&[], &[1]), change(&[6], &[4]), change(&[6], &[])] {
+            assert!(corrupted.limit(allowed, &nodes).is_ok());
+        }
         assert!(corrupted.limit(rot(&[3]), &nodes).is_err());
     }
 

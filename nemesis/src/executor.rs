@@ -16,6 +16,7 @@ use crate::description::{Effect, Series};
 use crate::faults::describe;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
+use crate::selector::minority;
 use crate::strike::{Strike, WaitingStrike, take_hit};
 use crate::{ResolveContext, Selector};
 use cluster::ClusterView;
@@ -116,7 +117,7 @@ impl Snapshot {
 
         let others = self.cluster.recovering.iter().filter(|node| !nodes.contains(node));
         let others = others.collect::<Vec<_>>();
-        let minority = self.cluster.nodes.len().saturating_sub(1) / 2;
+        let minority = minority(self.cluster.nodes.len());
         match others.first() {
             Some(other) if nodes.len() <= minority && nodes.len() + others.len() > minority => {
                 Err(format!("{other} has not recovered its state yet"))
@@ -138,13 +139,8 @@ impl Snapshot {
 impl Executor {
     /// Creates an executor for a plan with times that count from `begin`. `rng` chooses the nodes to affect.
     pub fn new(plan: Plan, begin: Time, rng: Rng) -> Executor {
-        let steps = plan
-            .0
-            .into_iter()
-            .map(|step| Step { at: begin + Duration::from_nanos(step.at.0), ..step })
-            .collect();
         Executor {
-            steps,
+            steps: steps_from(begin, plan).collect(),
             waiting: Vec::new(),
             series: Vec::new(),
             at_places: Vec::new(),
@@ -173,15 +169,14 @@ impl Executor {
     /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng`
     /// chooses the nodes from now on.
     pub fn continue_with(&mut self, plan: Plan, now: Time, rng: Rng) {
-        let other = Executor::new(plan, self.begin, rng);
         self.steps.retain(|step| step.at <= now);
-        self.steps.extend(other.steps.into_iter().filter(|step| step.at > now));
-        self.rng = other.rng;
+        self.steps.extend(steps_from(self.begin, plan).filter(|step| step.at > now));
+        self.rng = rng;
     }
 
     /// Adds steps that are due after all others. Their times count from [`Executor::start_time`].
     pub fn append(&mut self, plan: Plan) {
-        self.steps.extend(Executor::new(plan, self.begin, self.rng.clone()).steps);
+        self.steps.extend(steps_from(self.begin, plan));
     }
 
     /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an
@@ -278,7 +273,7 @@ impl Executor {
             let repair = Fault::Repair { kind: FaultKind::Hold };
             let others = self.series.extract_if(.., |(_, fault)| *fault == repair).map(|(end, _)| end);
             let end = others.fold(now + strike.at.held.unwrap_or_default(), Time::max);
-            self.series.insert(self.series.partition_point(|(at, _)| *at <= end), (end, repair));
+            self.add_to_series(end, repair);
         }
         if !strike.is_hold() {
             let at = now + strike.at.after.unwrap_or_default();
@@ -323,8 +318,12 @@ impl Executor {
         actions.push(Due::Noticed(Trigger::Place(at), node));
         self.inject(&action, Some(node), view, actions);
         self.postpone(if is_alone { 2 * lasting } else { Duration::ZERO });
-        self.series.push((view.now + lasting, Fault::Repair { kind: action.kind() }));
-        self.series.sort_by_key(|(at, _)| *at);
+        self.add_to_series(view.now + lasting, Fault::Repair { kind: action.kind() });
+    }
+
+    /// Schedules a fault after all others that are due by then.
+    fn add_to_series(&mut self, due: Time, fault: Fault) {
+        self.series.insert(self.series.partition_point(|(at, _)| *at <= due), (due, fault));
     }
 
     /// Lets a step wait for a place. Its fault ends with the next repair of its kind at the latest.
@@ -488,6 +487,11 @@ impl Executor {
         }
         Ok(series)
     }
+}
+
+/// Returns the steps of a plan whose times count from `begin`, with times on the recorder's clock.
+fn steps_from(begin: Time, plan: Plan) -> impl Iterator<Item = Step> {
+    plan.0.into_iter().map(move |step| Step { at: begin + Duration::from_nanos(step.at.0), ..step })
 }
 
 /// Converts a waiting strike back to a step, so that it can be recorded as skipped.

@@ -169,14 +169,13 @@ pub(crate) fn majority(size: usize) -> usize {
 mod tests {
     use super::*;
 
+    fn context(nodes: &[NodeId]) -> ResolveContext<'_> {
+        ResolveContext { nodes, spares: &[NodeId(9)], primaries: &[], subject: None }
+    }
+
     fn count(selector: &Selector, size: u16) -> Option<usize> {
-        let context = ResolveContext {
-            spares: &[history::NodeId(9)],
-            nodes: &NodeId::all(size),
-            primaries: &[],
-            subject: None,
-        };
-        selector.resolve(&context, &mut Rng::new(u64::from(size))).ok().map(|chosen| chosen.len())
+        let nodes = NodeId::all(size);
+        selector.resolve(&context(&nodes), &mut Rng::new(u64::from(size))).ok().map(|chosen| chosen.len())
     }
 
     #[test]
@@ -200,16 +199,11 @@ mod tests {
 
     #[test]
     fn every_node_is_chosen_sometimes_and_none_twice() {
-        let context = ResolveContext {
-            spares: &[history::NodeId(9)],
-            nodes: &NodeId::all(5),
-            primaries: &[],
-            subject: None,
-        };
+        let nodes = NodeId::all(5);
         let mut rng = Rng::new(1);
         let mut times = [0; 6];
         for _ in 0..500 {
-            let chosen = Selector::Minority.resolve(&context, &mut rng).unwrap();
+            let chosen = Selector::Minority.resolve(&context(&nodes), &mut rng).unwrap();
             assert!(chosen[0] < chosen[1], "ascending, hence distinct: {chosen:?}");
             for node in chosen.iter() {
                 times[usize::from(node.0)] += 1;
@@ -222,9 +216,7 @@ mod tests {
     fn a_missing_leader_is_not_replaced_by_another_node() {
         let nodes = NodeId::all(3);
         let resolve = |primaries: &[NodeId]| {
-            let context =
-                ResolveContext { spares: &[history::NodeId(9)], nodes: &nodes, primaries, subject: None };
-            Selector::Primaries.resolve(&context, &mut Rng::new(0))
+            Selector::Primaries.resolve(&ResolveContext { primaries, ..context(&nodes) }, &mut Rng::new(0))
         };
         assert_eq!(resolve(&[NodeId(3), NodeId(1)]), Ok(vec![NodeId(1), NodeId(3)]));
         assert_eq!(resolve(&[]), Err("no node is leader".to_owned()));
@@ -232,12 +224,8 @@ mod tests {
 
     #[test]
     fn nodes_outside_the_cluster_are_not_chosen() {
-        let context = ResolveContext {
-            spares: &[history::NodeId(9)],
-            nodes: &NodeId::all(3),
-            primaries: &[],
-            subject: Some(NodeId(3)),
-        };
+        let nodes = NodeId::all(3);
+        let context = ResolveContext { subject: Some(NodeId(3)), ..context(&nodes) };
         let resolve = |selector: Selector| selector.resolve(&context, &mut Rng::new(0));
         assert_eq!(resolve(Selector::These(vec![NodeId(9), NodeId(2)])), Ok(vec![NodeId(2)]));
         assert!(resolve(Selector::These(vec![NodeId(9)])).is_err());

@@ -139,12 +139,8 @@ fn no_strike(text: &str) -> String {
 /// Writes the notation that [`Strike::parse`] reads. Nodes are written by number.
 impl std::fmt::Display for Strike {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "{}ms:{}",
-            self.from.as_millis(),
-            Registry::default().print(&self.fault.clone().at(Trigger::Place(self.at)))
-        )
+        let request = self.fault.clone().at(Trigger::Place(self.at));
+        write!(f, "{}ms:{}", self.from.as_millis(), Registry::default().print(&request))
     }
 }
 

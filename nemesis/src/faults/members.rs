@@ -19,17 +19,13 @@ pub const MEMBERS: FaultType = FaultType {
     ..FaultType::new(
         FaultKind::Members,
         Effect::Members,
-        |_, _| change(Vec::new(), Vec::new()),
+        |_, _| Fault::Members { join: Vec::new(), leave: Vec::new() },
         "nodes join, leave and are replaced while the cluster runs",
     )
 };
 
 /// A cluster of fewer than three nodes survives no failure, so no node is removed from one of three.
 const MIN_MEMBERS: usize = 3;
-
-fn change(join: Vec<NodeId>, leave: Vec<NodeId>) -> Fault {
-    Fault::Members { join, leave }
-}
 
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
     let shrinks = intent.variant_name() == "shrink";
@@ -48,5 +44,5 @@ fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Resu
     // If the selector chooses several nodes, only the first one leaves.
     let mut leave = if intent.takes_nodes() { intent.nodes(context, rng)? } else { Vec::new() };
     leave.truncate(1);
-    Ok(vec![(Duration::ZERO, change(join, leave))])
+    Ok(vec![(Duration::ZERO, Fault::Members { join, leave })])
 }

@@ -34,11 +34,7 @@ pub const PARTITION: FaultType = FaultType {
     resolve,
     span: |intent| every(intent) * intent.parameters.number(&TIMES),
     provoke: |intent, trigger| {
-        if trigger == Trigger::NewLeader {
-            Some(intent.bare().variant("isolate").of(Selector::Primaries))
-        } else {
-            None
-        }
+        (trigger == Trigger::NewLeader).then(|| intent.bare().variant("isolate").of(Selector::Primaries))
     },
     is_in_all: true,
     ..FaultType::new(

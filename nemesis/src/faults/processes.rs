@@ -136,10 +136,8 @@ fn provoke_by_kill(intent: &Intent, trigger: Trigger) -> Option<Intent> {
 /// Returns the same variant of the fault, aimed at the current leaders, to cause an election. Returns `None`
 /// unless `trigger` waits for a new leader.
 fn hit_leaders(intent: &Intent, trigger: Trigger) -> Option<Intent> {
-    if trigger != Trigger::NewLeader {
-        return None;
-    }
-    Some(intent.bare().variant(intent.variant_name()).of(Selector::Primaries))
+    (trigger == Trigger::NewLeader)
+        .then(|| intent.bare().variant(intent.variant_name()).of(Selector::Primaries))
 }
 
 fn crash(intent: &Intent, nodes: Vec<NodeId>) -> Fault {

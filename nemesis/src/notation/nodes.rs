@@ -96,11 +96,8 @@ fn sides(links: &Links) -> Option<[Vec<NamedEnd>; 2]> {
     let left: Vec<NamedEnd> = senders(links, *right.first()?).collect();
 
     let are_disjoint = left.iter().all(|end| !right.contains(end));
-    if are_disjoint && both_ways(&from_to(left.clone(), &right)) == *links {
-        Some([left, right])
-    } else {
-        None
-    }
+    let is_complete = are_disjoint && both_ways(&from_to(left.clone(), &right)) == *links;
+    is_complete.then_some([left, right])
 }
 
 fn senders(links: &Links, receiver: NamedEnd) -> impl Iterator<Item = NamedEnd> {

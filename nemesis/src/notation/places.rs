@@ -5,7 +5,6 @@
 //! The fault `hold` only stops the thread, and has `for=` in place of `held=`.
 
 use super::values;
-use crate::DurationRange;
 use crate::request::Request;
 use history::{ANY_PLACE, FaultKind, Trigger, typed};
 use std::time::Duration;
@@ -87,18 +86,12 @@ pub fn check_together(requests: &[Request]) -> Result<(), String> {
 
 pub fn print(request: &Request) -> String {
     let Some(Trigger::Place(at)) = request.when else { return String::new() };
-    let mut words = Vec::new();
-    if let Some(nth) = at.nth {
-        words.push(format!(":nth={nth}"));
-    }
+    let mut words = at.nth.map(|nth| format!(":nth={nth}")).unwrap_or_default();
     let held = if is_hold(request) { "for" } else { "held" };
     for (name, time) in [(held, at.held), ("after", at.after)] {
         if let Some(time) = time {
-            words.push(format!(
-                ":{name}={}",
-                values::print_durations(DurationRange { low: time, high: time })
-            ));
+            words += &format!(":{name}={}", values::print_duration(time));
         }
     }
-    words.concat()
+    words
 }

@@ -59,10 +59,14 @@ pub fn parse_durations(text: &str) -> Result<DurationRange, String> {
 }
 
 pub fn print_durations(DurationRange { low, high }: DurationRange) -> String {
-    print_range(low, high, |span: Duration| match span.subsec_nanos() % 1_000_000 {
+    print_range(low, high, print_duration)
+}
+
+pub fn print_duration(span: Duration) -> String {
+    match span.subsec_nanos() % 1_000_000 {
         0 => format!("{}ms", span.as_millis()),
         _ => format!("{}ns", span.as_nanos()),
-    })
+    }
 }
 
 /// Reads one value, or the lowest and the highest.

@@ -203,10 +203,6 @@ impl Schedule {
         });
         let order = Order { duels: true, ..Order::default() };
         let duels = Schedule { faults: normalized(faults), order, ..self.clone() };
-        if self.has_any(FaultKind::Packets) && self.has_any(FaultKind::Partition) {
-            Some(duels)
-        } else {
-            None
-        }
+        (self.has_any(FaultKind::Packets) && self.has_any(FaultKind::Partition)).then_some(duels)
     }
 }

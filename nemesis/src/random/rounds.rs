@@ -113,7 +113,6 @@ impl<'s> Rounds<'s> {
             }
         }
 
-        // Faults of the leader come before those that may depose it.
         let of_clocks =
             chosen.iter().map(|request| &request.intent).find(|intent| intent.effect() == Effect::Clocks);
         // Among steps at the same time, clock faults come first: they must reach the leader before another
