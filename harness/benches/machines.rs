@@ -98,13 +98,8 @@ fn main() {
         let options = DockerOptions { program, ..DockerOptions::default() };
         match options.check_support() {
             Ok(()) => measure("docker", |home| {
-                Box::new(LiveCluster::with_platform(
-                    DockerPlatform(options.clone()),
-                    system(),
-                    NODES,
-                    home,
-                    1,
-                ))
+                let platform = DockerPlatform(options.clone());
+                Box::new(LiveCluster::with_platform(platform, system(), NODES, home, 1))
             }),
             Err(why) => println!("docker: not measured: {why}"),
         }

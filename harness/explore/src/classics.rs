@@ -72,14 +72,8 @@ impl ScenarioResult {
 
     /// Returns the lines that say where to look, each with its label.
     pub fn details(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if let Some(mistake) = &self.likely_mistake {
-            lines.push(format!("likely mistake: {mistake}"));
-        }
-        if let Some(run) = &self.run {
-            lines.push(format!("stored in: {}", run.display()));
-        }
-        lines
+        let mistake = self.likely_mistake.iter().map(|mistake| format!("likely mistake: {mistake}"));
+        mistake.chain(self.run.iter().map(|run| format!("stored in: {}", run.display()))).collect()
     }
 
     fn case(&self, system: &str) -> Case {

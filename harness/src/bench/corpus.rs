@@ -4,6 +4,7 @@
 //! one history: the first column is its path in the corpus, and the fourth is its verdict. Lines with a
 //! verdict other than `valid` or `invalid` are ignored.
 
+use checkers::Verdict;
 use cluster::HarnessError;
 use formats::{Format, Options, Scanned};
 use history::History;
@@ -11,21 +12,19 @@ use history::jsonl::ReadError;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A recorded history of a real system with its known verdict, from the corpus for benchmarks.
+/// A history that has been read for a benchmark.
 pub struct RecordedHistory {
     /// The name of the history in messages.
     pub name: String,
     /// The events of the history.
     pub history: History,
-    /// Whether the corpus lists the history as valid; otherwise it is invalid.
-    pub valid: bool,
 }
 
 /// The file of a history, with its known verdict.
 pub struct KnownFile {
     pub path: PathBuf,
-    /// Whether the history is valid; otherwise it is invalid.
-    pub valid: bool,
+    /// `None` for a generated history that may have any verdict.
+    pub verdict: Option<Verdict>,
 }
 
 /// Returns the path of a folder of the corpus of recorded histories; `None` if it does not exist. The corpus
@@ -33,12 +32,9 @@ pub struct KnownFile {
 /// program does not contain the directory in which it was built, so that each build of a version repeats the
 /// runs of others in virtual machines.
 pub fn folder(given: Option<&Path>, folder: &str) -> Option<PathBuf> {
-    let corpus = match given {
-        Some(given) => given.to_owned(),
-        None => nearest()?,
-    };
+    let corpus = given.map(Path::to_owned).or_else(nearest)?;
     let found = corpus.join(folder);
-    if found.is_dir() && corpus.join("MANIFEST.tsv").is_file() { Some(found) } else { None }
+    (found.is_dir() && corpus.join("MANIFEST.tsv").is_file()).then_some(found)
 }
 
 /// Looks for the default corpus in the current directory and above it.
@@ -62,20 +58,24 @@ pub fn files(folder: &Path) -> Result<Vec<KnownFile>, HarnessError> {
     let mut files = Vec::new();
     for line in text.lines().skip(1) {
         let fields: Vec<&str> = line.split('\t').collect();
-        let [name, _, _, verdict @ ("valid" | "invalid"), ..] = fields[..] else { continue };
+        let (name, verdict) = match fields[..] {
+            [name, _, _, "valid", ..] => (name, Verdict::Valid),
+            [name, _, _, "invalid", ..] => (name, Verdict::Invalid),
+            _ => continue,
+        };
         let path = corpus.join(name);
         if path.starts_with(folder) {
-            files.push(KnownFile { path, valid: verdict == "valid" });
+            files.push(KnownFile { path, verdict: Some(verdict) });
         }
     }
     Ok(files)
 }
 
-/// Parses the content of a recorded history. `name` is its name in messages, and `valid` its known verdict.
+/// Parses the content of a recorded history. `name` is its name in messages.
 ///
 /// # Errors
 /// If it is malformed.
-pub fn read(name: &str, bytes: &[u8], valid: bool) -> Result<RecordedHistory, HarnessError> {
+pub fn read(name: &str, bytes: &[u8]) -> Result<RecordedHistory, HarnessError> {
     let doing = format!("read {name}");
     let format = Format::detect(bytes).ok_or_else(|| HarnessError::new(&doing, "unknown format"))?;
     let mut history = History::new();
@@ -86,7 +86,7 @@ pub fn read(name: &str, bytes: &[u8], valid: bool) -> Result<RecordedHistory, Ha
         });
     let scanned = scanned.map_err(|why| HarnessError::new(doing, why))?;
     history.set_id_info(scanned.names.id_info());
-    Ok(RecordedHistory { name: name.to_owned(), history, valid })
+    Ok(RecordedHistory { name: name.to_owned(), history })
 }
 
 #[cfg(test)]
@@ -98,7 +98,7 @@ mod tests {
     fn checkers_get_what_the_file_shows_about_its_values() {
         let file = b"{:process 0, :type :invoke, :f :enqueue, :value 2.5}\n\
                      {:process 0, :type :ok, :f :enqueue, :value 2.5}\n";
-        let recorded = read("h.edn", file, true).unwrap();
+        let recorded = read("h.edn", file).unwrap();
         assert!(recorded.history.id_info().has_name(Value(0)));
     }
 }

@@ -12,7 +12,7 @@ use formats::Options;
 use history::History;
 use history::jsonl::ReadError;
 use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeVal;
+use nix::sys::time::TimeValLike;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -77,7 +77,7 @@ pub struct Total {
 pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, HarnessError> {
     let batch = match row.source {
         HistorySource::Corpus(_) => corpus::files(path)?,
-        _ => vec![KnownFile { path: path.to_owned(), valid: row.verdict == Some(Verdict::Valid) }],
+        _ => vec![KnownFile { path: path.to_owned(), verdict: row.verdict }],
     };
     // Run the other process first: its peak memory is known only as the maximum over all children, and a
     // child starts with the size of this process.
@@ -120,7 +120,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     let mut wrong = Vec::new();
     let mut undecided = 0;
     for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
-        let Some(known) = known_verdict(row, recorded) else { continue };
+        let Some(known) = batch[index].verdict else { continue };
         let known = known.to_string();
         let of_command = command_verdicts.get(index).cloned().unwrap_or_else(|| verdict.to_string());
         for verdict in [verdict.to_string(), of_command] {
@@ -140,14 +140,6 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
         undecided,
         ..blank
     })
-}
-
-fn known_verdict(row: &Benchmark, recorded: &RecordedHistory) -> Option<Verdict> {
-    match row.source {
-        HistorySource::Corpus(_) if recorded.valid => Some(Verdict::Valid),
-        HistorySource::Corpus(_) => Some(Verdict::Invalid),
-        _ => row.verdict,
-    }
 }
 
 /// Returns a single verdict, or the number of each.
@@ -194,12 +186,8 @@ fn check(
 
     let verdicts: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(verdict_in).collect();
     if verdicts.len() != batch.len() {
-        let count = verdicts.len();
-        let files = batch.len();
-        return Err(check_failed(format!(
-            "it printed {count} verdicts for {files} histories ({})",
-            output.status
-        )));
+        let why = format!("it printed {} verdicts for {} histories", verdicts.len(), batch.len());
+        return Err(check_failed(format!("{why} ({})", output.status)));
     }
     Ok((Total { seconds, memory }, verdicts))
 }
@@ -278,15 +266,15 @@ fn read_history(row: &Benchmark, path: &Path, events: usize) -> Result<RecordedH
     history.reserve(events);
     let scanned = scan(row, path, |entry| history.push(entry.time, entry.event))?;
     history.set_id_info(scanned.names.id_info());
-    Ok(RecordedHistory { name: row.name.to_owned(), history, valid: row.verdict == Some(Verdict::Valid) })
+    Ok(RecordedHistory { name: row.name.to_owned(), history })
 }
 
 /// Reads the histories of the corpus.
 fn recorded(batch: &[KnownFile]) -> Result<Vec<RecordedHistory>, HarnessError> {
     let mut histories = Vec::new();
-    for KnownFile { path, valid } in batch {
+    for KnownFile { path, .. } in batch {
         let bytes = fs::read(path).map_err(|why| unreadable(path, why))?;
-        histories.push(corpus::read(&path.display().to_string(), &bytes, *valid)?);
+        histories.push(corpus::read(&path.display().to_string(), &bytes)?);
     }
     Ok(histories)
 }
@@ -339,11 +327,7 @@ fn status_bytes(what: &str) -> u64 {
 /// Returns the CPU time of this process, in seconds.
 fn cpu_time() -> f64 {
     let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return 0.0 };
-    in_seconds(usage.user_time()) + in_seconds(usage.system_time())
-}
-
-fn in_seconds(time: TimeVal) -> f64 {
-    time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6
+    (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6
 }
 
 #[cfg(test)]

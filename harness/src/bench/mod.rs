@@ -98,10 +98,8 @@ pub fn measure_in_child(
     }
     let ours = serde_json::from_slice(&output.stdout).map_err(|error| HarnessError::new(doing, error))?;
 
-    let theirs = match peer {
-        Some(program) => peer::measure(program, row, &file, scratch)?,
-        None => None,
-    };
+    let peer = peer.filter(|_| peer::applies_to(row));
+    let theirs = peer.map(|program| peer::measure(program, &file, scratch)).transpose()?;
     Ok(Some((ours, theirs)))
 }
 

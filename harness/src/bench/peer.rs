@@ -28,19 +28,11 @@ pub fn applies_to(row: &Benchmark) -> bool {
     matches!((row.source, row.checker), (HistorySource::Registers(..), CheckerChoice::Model(..)))
 }
 
-/// Runs `program` on the history of a row. Returns `None` for the rows on which no peer is measured.
+/// Runs `program` on a history.
 ///
 /// # Errors
 /// If the program fails, or prints no measurement.
-pub fn measure(
-    program: &Path,
-    row: &Benchmark,
-    history: &Path,
-    scratch: &Scratch,
-) -> Result<Option<PeerMeasurement>, HarnessError> {
-    if !applies_to(row) {
-        return Ok(None);
-    }
+pub fn measure(program: &Path, history: &Path, scratch: &Scratch) -> Result<PeerMeasurement, HarnessError> {
     let doing = format!("run {} for --peer", program.display());
 
     let mut command = Command::new(program);
@@ -50,7 +42,7 @@ pub fn measure(
         return Err(HarnessError::new(doing, format!("it failed ({})", output.status)));
     }
 
-    serde_json::from_slice(&output.stdout).map(Some).map_err(|error| {
+    serde_json::from_slice(&output.stdout).map_err(|error| {
         let why = format!("it must print one JSON object with name, verdict, seconds and memory ({error})");
         HarnessError::new(doing, why)
     })

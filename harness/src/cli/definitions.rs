@@ -47,30 +47,30 @@ const PLACEHOLDER_PORT: u16 = 8080;
 
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise
 /// `Exit::Valid`.
-pub fn show(args: &ShowArgs) -> Exit {
+pub fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let name = &args.system;
     if let Some(scenario) = runner::spec::scenario::variations::find(name) {
-        return terminal::print_result(&scenario.text);
+        return Ok(terminal::print_result(&scenario.text));
     }
     let names: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
     let why = match compose::find(name, &Target::Auto) {
-        Ok(ref system @ SystemSpec::Defined(ref definition)) if systems::names_file(name) => {
-            let secrets = Secrets::of(&TestSpec::new(name), system);
-            terminal::print(&secrets.hidden_in_definition(&definition.source));
-            return Exit::Valid;
-        }
-        Ok(SystemSpec::Defined(definition)) => {
-            terminal::print(&definition.source);
-            return Exit::Valid;
+        Ok(ref system @ SystemSpec::Defined(ref definition)) => {
+            if systems::names_file(name) {
+                let secrets = Secrets::of(&TestSpec::new(name), system);
+                terminal::print(&secrets.hidden_in_definition(&definition.source));
+            } else {
+                terminal::print(&definition.source);
+            }
+            return Ok(Exit::Valid);
         }
         Ok(SystemSpec::Protocol(_)) => {
             "it is a protocol of the reference node, which has no definition".to_owned()
         }
-        Err(error) if systems::names_file(name) => return terminal::fail(&error, Exit::Usage),
+        Err(error) if systems::names_file(name) => return Err(Failure::usage(error)),
         Err(_) => format!("there is no such system{}", suggest::hint(name, names.iter().copied())),
     };
     let error = HarnessError::new(format!("show the definition of {name}"), why);
-    terminal::fail(&error.advise(format!("Available: {}", names.join(", "))), Exit::Usage)
+    Err(Failure::usage(error.advise(format!("Available: {}", names.join(", ")))))
 }
 
 /// Runs `tribunal init` for the source that its options name, or else writes an example.

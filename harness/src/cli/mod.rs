@@ -94,7 +94,7 @@ fn run(command: Command) -> ExitCode {
         Command::Bench(args) => bench::bench(&args),
         Command::List { what, .. } => Ok(list::list(what)),
         Command::Init(args) => definitions::init(&args),
-        Command::Show(args) => Ok(definitions::show(&args)),
+        Command::Show(args) => definitions::show(&args),
         Command::Doctor(args) => warden::watching(|| doctor::doctor(&args)),
         Command::Runs(args) => runs::runs(&args),
         Command::Sweep(args) => sweep::sweep(&args, None),

@@ -1,6 +1,6 @@
 //! The hidden commands that run in the pods of `tribunal sweep --kubernetes`.
 
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::sweep_plan;
 use super::terminal::{self, Terminal, signals};
 use cluster::HarnessError;
@@ -18,15 +18,12 @@ pub fn execute(arguments: &[OsString]) -> Option<Exit> {
             terminal::start_logging();
             // Kubernetes does not replace a pod that ends with `Exit::Usage`.
             let ended = run_part(directory, &version.to_string_lossy());
-            Some(ended.unwrap_or_else(|error| terminal::fail(&error, Exit::Usage)))
+            Some(terminal::conclude(ended.map_err(Failure::usage)))
         }
         [_, command] if command == pod::CONNECT => {
-            Some(match pod::connect(directory, &mut stdin().lock(), &mut stdout().lock()) {
-                Ok(()) => Exit::Valid,
-                Err(error) => {
-                    terminal::fail(&HarnessError::new("serve the controller", error), Exit::Harness)
-                }
-            })
+            let served = pod::connect(directory, &mut stdin().lock(), &mut stdout().lock());
+            let failure = |why| Failure::harness(HarnessError::new("serve the controller", why));
+            Some(terminal::conclude(served.map(|()| Exit::Valid).map_err(failure)))
         }
         _ => None,
     }

@@ -162,13 +162,9 @@ impl Timeline {
     }
 
     pub fn metrics(&self) -> Vec<(Metric, f64)> {
-        let mut metrics = Vec::new();
-        if let Some(share) = self.served_percent {
-            metrics.push((Metric::ServedPercent, share));
-        }
+        let served = self.served_percent.map(|share| (Metric::ServedPercent, share));
         let unavailable = self.outages.iter().fold(0.0, |sum, outage| sum + 1e3 * outage.seconds());
-        metrics.push((Metric::UnavailableMs, unavailable));
-        metrics
+        served.into_iter().chain([(Metric::UnavailableMs, unavailable)]).collect()
     }
 
     /// Returns whether one outage covers most of the only fault, and lasts until its repair.

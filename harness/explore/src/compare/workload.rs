@@ -59,11 +59,7 @@ pub fn needs_transactions(column: &Column) -> bool {
 /// Returns the level that a system documents for these transactions; `None` if it cannot execute them.
 fn level_of_commit(column: &Column) -> Option<&str> {
     let level = documented_level(&column.system, workloads::lookup(COMMIT).ok()?).ok()?;
-    if !column.is_protocol() || supports(&column.system, workloads::lookup("rw").ok()?) {
-        Some(level)
-    } else {
-        None
-    }
+    (!column.is_protocol() || supports(&column.system, workloads::lookup("rw").ok()?)).then_some(level)
 }
 
 #[cfg(test)]

@@ -147,9 +147,7 @@ fn answer(cause: &Cause, run: &RunResult) -> String {
             "The history has no event then, so messages or threads decide what follows: {next}."
         ));
     }
-    if let Some(unsynced) = unsynced {
-        sentences.push(unsynced);
-    }
+    sentences.extend(unsynced);
     sentences.join(" ")
 }
 

@@ -239,9 +239,7 @@ impl Ledger {
                 _ => "*",
             };
             tally.hits.push(place.to_owned());
-            if let Some(pair) = &chosen.pair {
-                pairs.push(pair.clone());
-            }
+            pairs.extend(chosen.pair.clone());
         }
 
         let scope = scope.to_owned();

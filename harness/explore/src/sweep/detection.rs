@@ -169,6 +169,11 @@ mod tests {
         TestLine::of(test.map(str::to_owned).to_vec(), verdict, &format!("linearizable: {seed}"))
     }
 
+    /// Returns the rows of a table, with single spaces between their words.
+    fn rows(table: &str) -> Vec<String> {
+        table.lines().skip(4).map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    }
+
     #[test]
     fn seeds_are_counted_from_one_find_to_the_next() {
         let mut results: Vec<TestLine> = (1..=20)
@@ -180,10 +185,8 @@ mod tests {
         results.reverse();
         results.extend((1..=7).map(|seed| line("vote-not-persisted", seed, "unknown")));
         let table = table(&results);
-        let rows: Vec<_> =
-            table.lines().skip(4).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
-            rows,
+            rows(&table),
             [
                 "vote-not-persisted raft --swarm 0 of 7 > 7 > 7",
                 "double-vote raft --swarm 3 of 20 3 > 9 linearizable: 3"
@@ -208,10 +211,8 @@ mod tests {
         let found = (1..).zip(verdicts).map(|(seed, verdict)| line("double-vote", seed, verdict));
         let failed = (1..=3).map(|seed| line("vote-not-persisted", seed, "error"));
         let table = table(&found.chain(failed).collect::<Vec<_>>());
-        let rows: Vec<_> =
-            table.lines().skip(4).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
-            rows,
+            rows(&table),
             [
                 "vote-not-persisted raft --swarm 0 of 0 (3 errors) > 0 > 0",
                 "double-vote raft --swarm 1 of 2 (4 errors) 2 2 linearizable: 5"

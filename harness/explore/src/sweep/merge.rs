@@ -144,9 +144,7 @@ mod tests {
         let sweep_with = |verdict: &str| {
             let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
             let test = plan(0, 1).tests().unwrap().swap_remove(0);
-            let verdict = verdict.to_owned();
-            let what = String::new();
-            let line = TestLine::of(test, &verdict, &what);
+            let line = TestLine::of(test, verdict, "");
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
             directory
         };

@@ -577,9 +577,7 @@ mod tests {
         let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
         let add = |number: usize, verdict: &str| {
             let test = plan(0, 1).tests().unwrap().swap_remove(number);
-            let verdict = verdict.to_owned();
-            let what = String::new();
-            let line = TestLine::of(test, &verdict, &what);
+            let line = TestLine::of(test, verdict, "");
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
         };
         let left = || {

@@ -144,13 +144,10 @@ fn load(
         || spec.strikes.iter().any(|strike| strike.contains(":request"))
         || context.resolved.interruptions().is_some();
     let kill_at_first_start = if let Some(FirstStart::Killed(call)) = spec.first_start { call } else { 0 };
-    let watch = if context.resolved.requested.has_places(&spec) {
-        Some(Watch { ambushes, survey: spec.survey, kill_at_first_start })
-    } else {
-        None
-    };
+    let has_places = context.resolved.requested.has_places(&spec);
+    let watch = has_places.then_some(Watch { ambushes, survey: spec.survey, kill_at_first_start });
     let requests =
-        if has_request_faults { Some(steps::failures(&spec, &context.resolved.system)?) } else { None };
+        has_request_faults.then(|| steps::failures(&spec, &context.resolved.system)).transpose()?;
 
     let task = Task {
         system: &spec.system,
@@ -175,12 +172,8 @@ fn load(
     };
     let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;
 
-    match context
-        .purpose
-        .recorded_machine
-        .as_ref()
-        .and_then(|recorded| guest.identity()?.difference(recorded))
-    {
+    let recorded_machine = context.purpose.recorded_machine.as_ref();
+    match recorded_machine.and_then(|recorded| guest.identity()?.difference(recorded)) {
         None => Ok(guest),
         Some(why) => Err(HarnessError::new("repeat the run exactly", why)
             .advise("--inexact repeats its operations and faults with today's programs.")),

@@ -130,7 +130,7 @@ impl RunFiles {
 
         // If this process is killed before it has masked the secrets, the warden does.
         if matches!(system, SystemSpec::Defined(_)) {
-            self.idle_warden = IdleWarden::of(warden);
+            self.idle_warden = IdleWarden(Some(warden));
         } else {
             warden.stop();
         }
@@ -145,7 +145,7 @@ impl RunFiles {
     /// Masks the secrets in the files of the run. Returns whether its history may have changed.
     pub fn mask_secrets(&mut self, reporter: &mut dyn Reporter) -> bool {
         let masked = masking::mask(&self.directory, &self.secrets);
-        self.idle_warden = IdleWarden::none();
+        self.idle_warden = IdleWarden(None);
         self.live_secrets = None;
         masked.inspect_err(|error| reporter.warning(&error.to_string())).unwrap_or(true)
     }

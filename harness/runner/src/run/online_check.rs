@@ -7,7 +7,6 @@
 
 use checkers::{Budget, Checker, OnlineChecker, online};
 use history::{Sequence, TimedEvent, jsonl};
-use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
@@ -22,8 +21,7 @@ pub struct OnlineCheck {
     /// Becomes true when a violation is found, so that the run can end its main phase.
     pub violation_found: Arc<AtomicBool>,
     stop: Arc<AtomicBool>,
-    violation: Arc<Mutex<Option<String>>>,
-    thread: JoinHandle<()>,
+    thread: JoinHandle<Option<String>>,
 }
 
 /// The shortest pause between two checks.
@@ -40,20 +38,19 @@ impl OnlineCheck {
     ///
     /// # Errors
     /// If it cannot be read.
-    pub fn start(path: &Path, checkers: Vec<Box<dyn Checker>>) -> io::Result<OnlineCheck> {
-        let file = BufReader::new(File::open(path)?);
+    pub fn start(path: &Path, mut checkers: Vec<Box<dyn Checker>>) -> io::Result<OnlineCheck> {
+        let tail = Tail { file: BufReader::new(File::open(path)?), line: Vec::new(), header: true };
+        checkers.retain(|checker| checker.supports_online());
         let violation_found = Arc::new(AtomicBool::new(false));
         let stop = Arc::new(AtomicBool::new(false));
-        let violation = Arc::new(Mutex::new(None));
-        let worker = Worker {
-            tail: Tail { file, line: Vec::new(), header: true },
-            checkers: checkers.into_iter().filter(|checker| checker.supports_online()).collect(),
-            violation_found: Arc::clone(&violation_found),
-            stop: Arc::clone(&stop),
-            violation: Arc::clone(&violation),
-        };
-        let thread = thread::Builder::new().name("online check".to_owned()).spawn(move || worker.run())?;
-        Ok(OnlineCheck { violation_found, stop, violation, thread })
+
+        let (found, is_stopped) = (Arc::clone(&violation_found), Arc::clone(&stop));
+        let thread = thread::Builder::new().name("online check".to_owned()).spawn(move || {
+            let violation = await_violation(tail, &checkers, &is_stopped);
+            found.store(violation.is_some(), Ordering::Relaxed);
+            violation
+        })?;
+        Ok(OnlineCheck { violation_found, stop, thread })
     }
 
     /// Ends the check. Returns the violation that it found, in words. `None` does not mean that the history
@@ -62,62 +59,39 @@ impl OnlineCheck {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.thread().unpark();
         // After a panic there is no result; the final check from disk decides the verdict anyway.
-        let _ = self.thread.join();
-        self.violation.lock().take()
+        self.thread.join().ok().flatten()
     }
 }
 
-struct Worker {
-    tail: Tail,
-    checkers: Vec<Box<dyn Checker>>,
-    violation_found: Arc<AtomicBool>,
-    stop: Arc<AtomicBool>,
-    violation: Arc<Mutex<Option<String>>>,
-}
-
-impl Worker {
-    fn run(mut self) {
-        let checkers = std::mem::take(&mut self.checkers);
-        let mut online_checkers: Vec<Box<dyn OnlineChecker + '_>> =
-            checkers.iter().map(|checker| online(&**checker)).collect();
-        let mut sequence = Sequence::default();
-        let mut checked_events = 0;
-        let mut interval = MIN_INTERVAL;
-        while !self.stop.load(Ordering::Relaxed) && !online_checkers.is_empty() {
-            thread::park_timeout(interval);
-            // Errors in the history are reported by the final check from disk.
-            if self.read_events(&mut sequence, &mut online_checkers).is_err() {
-                return;
-            }
-            if sequence.len() == checked_events {
-                continue;
-            }
-            checked_events = sequence.len();
-            let begin = Instant::now();
-            let budget = Budget::new(TIME_BUDGET, MEMORY_BUDGET);
-            if let Some(violation) = online_checkers.iter_mut().find_map(|online| online.violation(&budget)) {
-                *self.violation.lock() = Some(violation);
-                self.violation_found.store(true, Ordering::Relaxed);
-                return;
-            }
-            interval = MIN_INTERVAL.max(begin.elapsed() * REST_FACTOR);
-        }
-    }
-
-    fn read_events(
-        &mut self,
-        sequence: &mut Sequence,
-        online_checkers: &mut [Box<dyn OnlineChecker + '_>],
-    ) -> io::Result<()> {
-        while let Some(entry) = self.tail.next()? {
+/// Checks the history whenever it has grown. Returns the first violation; `None` if `stop` is set before, or
+/// if the history has an error, which the final check from disk reports.
+fn await_violation(mut tail: Tail, checkers: &[Box<dyn Checker>], stop: &AtomicBool) -> Option<String> {
+    let mut online_checkers: Vec<Box<dyn OnlineChecker + '_>> =
+        checkers.iter().map(|checker| online(&**checker)).collect();
+    let mut sequence = Sequence::default();
+    let mut interval = MIN_INTERVAL;
+    while !stop.load(Ordering::Relaxed) && !online_checkers.is_empty() {
+        thread::park_timeout(interval);
+        let checked_events = sequence.len();
+        while let Some(entry) = tail.next().ok()? {
             let index = sequence.len();
-            sequence.admit(entry.time, &entry.event).map_err(io::Error::other)?;
-            for online in online_checkers.iter_mut() {
+            sequence.admit(entry.time, &entry.event).ok()?;
+            for online in &mut online_checkers {
                 online.observe(index, &entry);
             }
         }
-        Ok(())
+        if sequence.len() == checked_events {
+            continue;
+        }
+
+        let begin = Instant::now();
+        let budget = Budget::new(TIME_BUDGET, MEMORY_BUDGET);
+        if let Some(violation) = online_checkers.iter_mut().find_map(|online| online.violation(&budget)) {
+            return Some(violation);
+        }
+        interval = MIN_INTERVAL.max(begin.elapsed() * REST_FACTOR);
     }
+    None
 }
 
 /// Reads the complete lines of a file that is being written.

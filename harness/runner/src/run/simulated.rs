@@ -82,15 +82,10 @@ impl Resolved {
 
         // Check the history.
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
-        let mut reports = Vec::new();
-        if let Some(limits) = self.check_limits(&history, messages_sent) {
-            reports.push(limits);
-        }
+        let mut reports = Vec::from_iter(self.check_limits(&history, messages_sent));
         reports.extend(self.check(&history, &faults)?);
         let named_kinds = faults.required(|kind| FaultKind::OF_SERVICES.contains(kind));
-        if let Some(named) = rules::of_service_faults(&named_kinds, &history) {
-            reports.push(named);
-        }
+        reports.extend(rules::of_service_faults(&named_kinds, &history));
 
         if self.scenario.is_some() {
             scenario::conclude(&mut reports, Some(&course), &history, &faults.basic_kinds());

@@ -22,7 +22,7 @@ const SECRETS_VARIABLE: &str = "TRIBUNAL_WARDEN_MASKS";
 /// The warden of a process that only probes which faults are possible. Probes mount disks and create cgroups
 /// for a moment. It is stopped on drop, since nothing is left between probes.
 #[derive(Debug)]
-pub struct IdleWarden(Option<Warden>);
+pub struct IdleWarden(pub(super) Option<Warden>);
 
 impl IdleWarden {
     /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the
@@ -31,19 +31,9 @@ impl IdleWarden {
         let probes =
             !on.properties().is_simulated && !vm::is_guest() && !super::enclosed::shares_run_directory();
         if !probes {
-            return IdleWarden::none();
+            return IdleWarden(None);
         }
         IdleWarden(start(run, engine(on), secrets).ok())
-    }
-
-    /// Keeps the warden of a cluster that has stopped.
-    pub fn of(warden: Warden) -> IdleWarden {
-        IdleWarden(Some(warden))
-    }
-
-    /// Returns the absence of a warden.
-    pub fn none() -> IdleWarden {
-        IdleWarden(None)
     }
 
     /// Returns the warden for a test that begins. There may be none if the run creates nothing that would

@@ -110,7 +110,6 @@ mod tests {
     use super::*;
 
     #[test]
-
     fn long_cells_continue_on_the_next_line() {
         let cells = ["157 fail: not the leader, and no leader is known", "none"].map(str::to_owned);
         let rows = wrapped("failures".to_owned(), &cells);

@@ -49,7 +49,7 @@ pub struct Needed {
     is_always_needed: bool,
     /// The faults that a run must have applied in order to count. The flag says whether the fault must have
     /// been installed, and not merely have been doubtful.
-    faults: BTreeSet<(String, bool)>,
+    faults: BTreeMap<String, bool>,
     /// The test that has failed, and the number of tests that its suite has executed.
     test: Option<(String, u32)>,
     witnesses: BTreeSet<Witness>,
@@ -112,11 +112,10 @@ impl Needed {
     pub fn why_untested(&self, run: &Passed) -> Option<String> {
         let applied = applied_faults(&run.history);
         for (fault, is_certain) in &self.faults {
-            if !applied.contains(&(fault.clone(), false)) {
-                return Some(format!("{fault} could not be applied"));
-            }
-            if *is_certain && !applied.contains(&(fault.clone(), true)) {
-                return Some(format!("{fault} had no certain effect"));
+            match applied.get(fault) {
+                None => return Some(format!("{fault} could not be applied")),
+                Some(false) if *is_certain => return Some(format!("{fault} had no certain effect")),
+                Some(_) => {}
             }
         }
         if !self.is_always_needed {
@@ -140,11 +139,7 @@ impl Needed {
             return Some(format!("{test} was set aside, because it fails without faults or on leftovers"));
         }
         if let Some(passed) = passed {
-            return if passed.contains(test) {
-                None
-            } else {
-                Some(format!("{test} was not among the tests that passed"))
-            };
+            return (!passed.contains(test)).then(|| format!("{test} was not among the tests that passed"));
         }
 
         let now = suite.baseline.ending?.executed;
@@ -253,16 +248,15 @@ fn first_fault(history: &History) -> Option<usize> {
 }
 
 /// Returns the kinds of the faults of a run that were not skipped, and the places that its strikes have hit.
-/// A kind that had a certain effect is there with both `false` and `true`.
-fn applied_faults(history: &History) -> BTreeSet<(String, bool)> {
-    let mut applied = BTreeSet::new();
+/// The flag says whether the fault had a certain effect at least once.
+fn applied_faults(history: &History) -> BTreeMap<String, bool> {
+    let mut applied = BTreeMap::<String, bool>::new();
     for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != FaultResult::Skipped) {
-        let name = format!("the fault {}", attempt.label());
-        applied.insert((name.clone(), attempt.result == FaultResult::Installed));
-        applied.insert((name, false));
+        let is_certain = applied.entry(format!("the fault {}", attempt.label())).or_default();
+        *is_certain |= attempt.result == FaultResult::Installed;
     }
     for strike in strikes::recorded(history) {
-        applied.insert((format!("a strike at {}", strike.at.place), false));
+        applied.insert(format!("a strike at {}", strike.at.place), false);
     }
     applied
 }

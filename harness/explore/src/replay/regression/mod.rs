@@ -111,7 +111,7 @@ impl Regression {
             anomaly: report.anomalies.first().map_or(&report.checker, |anomaly| &anomaly.name).clone(),
             neighbours: Neighbours::of(spec, &run.test, &history, report),
             needed: Needed::of(&run.test, &history, &analysis.reports, report),
-            moved_from: if run.is_moved { Some(run.test.target.clone()) } else { None },
+            moved_from: run.is_moved.then(|| run.test.target.clone()),
         })
     }
 
@@ -181,10 +181,7 @@ impl Regression {
                 lacking.remove_shown_without_faults(&self.evidence(rerun));
             })?;
         }
-        let evidence = match lacking.first() {
-            Some(missing) => Err(missing),
-            None => Ok("as in the stored run".to_owned()),
-        };
+        let evidence = lacking.first().map_or_else(|| Ok("as in the stored run".to_owned()), Err);
         claims.add("what showed the bug was compared", evidence, true);
         Ok(())
     }

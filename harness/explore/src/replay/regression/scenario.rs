@@ -7,8 +7,6 @@ use super::{RUNS_PER_TESTED, Status, pass_all};
 use crate::Listener;
 use cluster::HarnessError;
 use runner::backends::Cost;
-use runner::check::claims::Claims;
-use runner::report::count::counted;
 use runner::run::Test;
 use runner::spec::TestSpec;
 use std::sync::atomic::AtomicBool;
@@ -43,15 +41,9 @@ pub fn run(spec: &TestSpec, stop: &AtomicBool, listener: &dyn Listener) -> Resul
         return ended.into_result();
     }
 
-    let mut claims = Claims::default();
-    let evidence = if tested >= FEWEST_TESTED && RUNS_PER_TESTED * tested >= count {
-        Ok(counted(tested, "run", "runs"))
+    Ok(if tested >= FEWEST_TESTED && RUNS_PER_TESTED * tested >= count {
+        Status::Fixed { runs: tested as u32, longer_by: Duration::ZERO }
     } else {
-        Err(format!("{} of {count} runs were undecided, the last by {doubt}", count - tested))
-    };
-    claims.add("every step has happened", evidence, true);
-    Ok(match claims.missing() {
-        Some(why) => Status::Undecided(why),
-        None => Status::Fixed { runs: tested as u32, longer_by: Duration::ZERO },
+        Status::Undecided(format!("{} of {count} runs were undecided, the last by {doubt}", count - tested))
     })
 }

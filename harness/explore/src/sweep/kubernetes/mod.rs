@@ -140,9 +140,7 @@ impl Submission {
     pub fn describe(&self) -> String {
         let hidden = self.inputs.passwords.keys().map(|name| (name.clone(), "…".to_owned())).collect();
         let mut items = vec![self.manifest.clone()];
-        if let Some(secret) = manifest::secret(&self.job, &hidden, "(that of the Job)") {
-            items.push(secret);
-        }
+        items.extend(manifest::secret(&self.job, &hidden, "(that of the Job)"));
         format!("{:#}\n", json!({"apiVersion": "v1", "kind": "List", "items": items}))
     }
 

@@ -187,11 +187,8 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
         while results.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
             let result: TestLine = serde_json::from_slice(&std::mem::take(&mut line))?;
             if let Some(number) = wanted.remove(&result.test) {
-                let store = if result.run.is_some() {
-                    Some(pack_store(&kept_runs::store_of(directory, number))?)
-                } else {
-                    None
-                };
+                let pack = || pack_store(&kept_runs::store_of(directory, number));
+                let store = result.run.is_some().then(pack).transpose()?;
                 messages::send(output, &Report::Result(number, Box::new(result)), store.as_ref())?;
             }
         }

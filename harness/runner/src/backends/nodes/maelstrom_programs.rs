@@ -96,14 +96,8 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
 /// Returns the directories in which the files of a command are looked up: that of the definition, and
 /// `directory` of its section `[client]`.
 fn homes(definition: &Definition) -> Vec<PathBuf> {
-    let mut homes = Vec::new();
-    if let Some(home) = &definition.home {
-        homes.push(home.clone());
-    }
-    if let Some(directory) = definition.client.options.get("directory").and_then(|value| value.as_str()) {
-        homes.push(directory.into());
-    }
-    homes
+    let of_client = definition.client.options.get("directory").and_then(|value| value.as_str());
+    definition.home.iter().cloned().chain(of_client.map(PathBuf::from)).collect()
 }
 
 /// Makes the path of the program absolute, and also each argument that names a file in one of the `homes`.

@@ -15,7 +15,8 @@ pub struct Clients {
     pub free: Vec<ProcessId>,
     pub late: LateCalls,
     workers: Vec<Worker>,
-    balance: Balance,
+    /// How clients choose the node for a call.
+    pub balance: Balance,
     balance_rng: Rng,
     /// The zones, if they say where the clients are.
     zones: Option<Arc<Zones>>,
@@ -41,11 +42,6 @@ impl Clients {
             balance_rng: rng.split("balance"),
             zones: None,
         }
-    }
-
-    /// Sets how clients choose the node for a call.
-    pub fn set_balance(&mut self, balance: Balance) {
-        self.balance = balance;
     }
 
     /// Lets each client call the nodes that are closest to its zone, if it has one of its own.

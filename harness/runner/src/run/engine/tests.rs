@@ -24,6 +24,11 @@ struct HistoryFile {
 }
 
 impl HistoryFile {
+    fn events(&self) -> Vec<Event> {
+        let reading = jsonl::read(&self.bytes.borrow()[..]).expect("it is our own history");
+        reading.history.entries().iter().map(|entry| entry.event.clone()).collect()
+    }
+
     /// Returns the number of lines with this event.
     fn count(&self, event: &Event) -> usize {
         let event = serde_json::to_string(event).expect("events can be written");
@@ -208,13 +213,11 @@ fn run_workload_on_mock(
     let end =
         Engine { state, workload: &mut workload, rng, recovery, parts: Vec::new() }.run(plan, Vec::new());
 
-    let reading = jsonl::read(&journal.bytes.borrow()[..]).expect("it is our own history");
-    let injected = reading.history.entries().iter().filter_map(|entry| match &entry.event {
-        Event::Inject(fault) => Some(fault.as_ref().clone()),
+    let injected = journal.events().into_iter().filter_map(|event| match event {
+        Event::Inject(fault) => Some(*fault),
         _ => None,
     });
-    let injected = injected.collect();
-    (mock, end, injected)
+    (mock, end, injected.collect())
 }
 
 fn repairs(made: &[Fault]) -> Vec<String> {
@@ -282,9 +285,8 @@ fn a_node_that_exits_after_an_earlier_repair_of_its_disk_does_not_wait_for_the_l
     let plan = r#"[["0.5s", "disk:write-errors:n2"], ["0.6s", "repair:disk"]]"#;
     let (mock, ..) = follow_on_mock(plan, None, |_| false);
 
-    let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
-    let events = history.entries().iter().map(|entry| &entry.event);
-    let main = events.take_while(|event| **event != Event::Phase(Phase::Heal));
+    let events = mock.journal.events().into_iter();
+    let main = events.take_while(|event| *event != Event::Phase(Phase::Heal));
     assert_eq!(main.filter(|event| matches!(event, Event::Inject(fault) if fault.is_repair())).count(), 2);
 }
 
@@ -306,7 +308,7 @@ fn the_final_reads_wait_for_faults_that_have_queued_up() {
 
         let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
         let events = history.entries().iter().map(|entry| &entry.event);
-        let before_final = events.take_while(|event| **event != Event::Phase(Phase::Final));
+        let before_final = events.take_while(|event| *event != Event::Phase(Phase::Final));
         let results = before_final.filter(|event| matches!(event, Event::Injected { .. })).count();
         assert_eq!((results, written.len()), (seconds.len() + 3, seconds.len() + 3));
     }
@@ -320,10 +322,9 @@ fn own_final_operations_wait_for_those_of_the_main_phase() {
     let (mock, end, _) = run_workload_on_mock(workload, "[]", None, |_| false);
     assert_eq!(end, EndReason::Complete);
 
-    let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
-    let events: Vec<_> = history.entries().iter().map(|entry| &entry.event).collect();
+    let events = mock.journal.events();
     let calls_and_results_after = |phase| {
-        let after = || events.iter().skip_while(move |event| ***event != Event::Phase(phase));
+        let after = || events.iter().skip_while(move |event| **event != Event::Phase(phase));
         let calls = after().filter(|event| matches!(event, Event::Invoke { .. })).count();
         (calls, after().filter(|event| matches!(event, Event::Complete { .. })).count())
     };

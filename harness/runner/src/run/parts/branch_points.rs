@@ -83,10 +83,8 @@ impl Part for BranchPoints {
         while goes_on && let Some(unreached) = self.due.iter().find(|point| point.seed.is_some()) {
             if self.due[0].time > state.now() {
                 let why = format!("the main phase ended at {}", state.now());
-                return Err(HarnessError::new(
-                    format!("continue with another seed at {}", unreached.time),
-                    why,
-                ));
+                let doing = format!("continue with another seed at {}", unreached.time);
+                return Err(HarnessError::new(doing, why));
             }
             self.replace_plan(executor, state.now(), state)?;
         }

@@ -23,9 +23,7 @@ pub struct EndWithWorkload {
 
 impl Part for EndWithWorkload {
     fn notice(&mut self, notice: &Notice<'_>, _: &State<'_>) -> Result<(), HarnessError> {
-        if matches!(notice, Notice::WorkloadDone) {
-            self.is_done = true;
-        }
+        self.is_done |= matches!(notice, Notice::WorkloadDone);
         Ok(())
     }
 

@@ -19,10 +19,7 @@ impl Interruptions {
     /// Returns `None` if the workload of a test makes no such requests.
     pub fn of(spec: &TestSpec, system: &SystemSpec, concurrency: u32) -> Option<Interruptions> {
         let database = api::of_test(spec, system)?.database?;
-        if concurrency <= 1 {
-            return None;
-        }
-        Some(Interruptions { registry: faults::registry(system), database })
+        (concurrency > 1).then(|| Interruptions { registry: faults::registry(system), database })
     }
 
     /// Checks that the definition has the nodes of the database, and that the target supports the faults.

@@ -18,7 +18,7 @@ const STEP: Duration = Duration::from_millis(50);
 const FIRST_LIMIT: Duration = Duration::from_secs(5);
 
 /// The recovery of a system from the last fault or repair.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Pace {
     /// How long a fault waits at most.
     limit: Duration,
@@ -57,16 +57,7 @@ impl Part for Pace {
 impl Pace {
     /// Creates the pace of a run in which a fault waits at most for `limit`.
     pub fn new(limit: Duration, holds_repairs: bool) -> Pace {
-        Pace {
-            limit,
-            holds_repairs,
-            changed: None,
-            is_fault: false,
-            callers: BTreeSet::new(),
-            has_calls: false,
-            has_writes: false,
-            longest: Duration::ZERO,
-        }
+        Pace { limit, holds_repairs, ..Pace::default() }
     }
 
     /// Follows an event of the run.

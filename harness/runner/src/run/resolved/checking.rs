@@ -87,10 +87,6 @@ impl Resolved {
     pub fn patience(&self) -> Option<Duration> {
         let SystemSpec::Defined(definition) = &self.system else { return None };
         let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
-        if self.checks_recovery() && linux::virtual_time::is_inside() {
-            Some(recovery::PATIENCE.max(start))
-        } else {
-            None
-        }
+        (self.checks_recovery() && linux::virtual_time::is_inside()).then_some(recovery::PATIENCE.max(start))
     }
 }

@@ -127,7 +127,7 @@ impl Resolved {
         }
 
         let mut clients = Clients::new(config.concurrency, cluster.client_nodes(), &rng);
-        clients.set_balance(self.system.application().balance);
+        clients.balance = self.system.application().balance;
         let mut members_of_zones = BTreeMap::new();
         if let Some(zones) = &self.zones {
             clients.set_zones(Arc::clone(zones));
@@ -219,9 +219,7 @@ impl Resolved {
         for branch in &self.test.spec.branch {
             due.push(BranchPoint { time: Time::ZERO + branch.at, seed: Some(branch.seed) });
         }
-        if let Some(time) = copied_at {
-            due.push(BranchPoint { time, seed: None });
-        }
+        due.extend(copied_at.map(|time| BranchPoint { time, seed: None }));
         if due.is_empty() {
             return None;
         }

@@ -32,7 +32,8 @@ struct OpenCall<'r> {
 pub struct CallProgress {
     /// The number of calls that are done, or in the background.
     done: usize,
-    is_open: bool,
+    /// Whether the present call was sent, and has no outcome yet.
+    pub is_open: bool,
     /// When the first attempt of the present call was due.
     pub began: Option<Time>,
     /// How its last attempt has missed the expectation.
@@ -42,22 +43,18 @@ pub struct CallProgress {
 }
 
 impl CallProgress {
-    pub fn is_open(&self) -> bool {
-        self.is_open
+    fn next_call(&mut self) {
+        *self = CallProgress { done: self.done + 1, ..CallProgress::default() };
     }
 }
 
 impl<'r> Calls<'r> {
     pub fn new(scenario: &Scenario) -> Calls<'r> {
-        let mut last_value = 0;
-        for line in &scenario.lines {
-            if let Step::Call { call, .. } = &line.step
-                && let Some(value) = call.largest_value()
-            {
-                last_value = last_value.max(value);
-            }
-        }
-        Calls { open: BTreeMap::new(), last_value }
+        let values = scenario.lines.iter().filter_map(|line| match &line.step {
+            Step::Call { call, .. } => call.largest_value(),
+            _ => None,
+        });
+        Calls { open: BTreeMap::new(), last_value: values.fold(0, i64::max) }
     }
 
     pub fn are_answered(&self, state: &State<'_>) -> bool {
@@ -116,12 +113,8 @@ impl<'r> Calls<'r> {
             let usual = if line.in_background { BACKGROUND_TIMEOUT } else { state.config.timeout };
             let timeout =
                 timeout.map_or(usual, |limit| limit.saturating_sub(now.since(began)).max(RETRY_PAUSE));
-            state.requests.calls.push(CallRequest {
-                process,
-                node,
-                call: call.fill(&mut self.last_value),
-                timeout,
-            });
+            let call = call.fill(&mut self.last_value);
+            state.requests.calls.push(CallRequest { process, node, call, timeout });
             self.open.insert(process, OpenCall { line, node, invoked: 0 });
             if line.in_background {
                 progress.next_call();
@@ -147,12 +140,6 @@ impl<'r> Calls<'r> {
             }
             _ => {}
         }
-    }
-}
-
-impl CallProgress {
-    fn next_call(&mut self) {
-        *self = CallProgress { done: self.done + 1, ..CallProgress::default() };
     }
 }
 

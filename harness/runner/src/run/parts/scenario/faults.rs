@@ -156,12 +156,8 @@ impl Faults {
                     && !fault.is_repair()
                 {
                     let what = format!("{} was skipped: {why}", fault.kind().name());
-                    course.stuck.get_or_insert(Remark {
-                        line: self.last.line,
-                        step: self.last.text.clone(),
-                        what,
-                        events: Vec::new(),
-                    });
+                    let (line, step) = (self.last.line, self.last.text.clone());
+                    course.stuck.get_or_insert(Remark { line, step, what, events: Vec::new() });
                 }
             }
             _ => {}

@@ -59,7 +59,7 @@ impl Load {
         let nodes = state.cluster.nodes();
         let mut owners = call.keys().map(|key| owner(key, &nodes));
         let first = owners.next()?;
-        if owners.any(|other| other != first) { Some(first) } else { None }
+        owners.any(|other| other != first).then_some(first)
     }
 
     /// Returns whether a write has succeeded that began at this time or later.

@@ -113,7 +113,7 @@ impl<'r> ScenarioSteps<'r> {
 
     /// Lets the steps name zones, each of which stands for its nodes.
     pub fn with_zones(mut self, zones: std::collections::BTreeMap<String, Vec<history::NodeId>>) -> Self {
-        self.names.add_zones(zones);
+        self.names.given.extend(zones);
         self
     }
 
@@ -141,8 +141,7 @@ impl<'r> ScenarioSteps<'r> {
             let began = *self.current.began.get_or_insert(now);
             let limit = self.limit_of(line);
             // These end by themselves.
-            let has_limit =
-                !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open();
+            let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open;
 
             let what = match self.poll(line, executor, now, state) {
                 Poll::Done => {
@@ -231,19 +230,13 @@ impl<'r> ScenarioSteps<'r> {
         let Some(fault) = self.faults.last_request else { return };
         let took = now.since(fault);
         // A leader that was there at once has not replaced another. It counts only until one has.
-        let has_waited = self.names.has_waited_for_leader();
         let failover = match self.failover {
-            Some(known) if has_waited => known.min(took),
+            Some(known) if self.names.has_waited => known.min(took),
             Some(known) => known,
             None => took,
         };
         self.failover = Some(failover);
         self.course.failover_ms = Some(failover.as_millis() as u64);
-    }
-
-    fn follow(&mut self, event: &Event, index: usize) {
-        self.calls.follow(event, index, &mut self.current.call, self.course);
-        self.faults.follow(event, self.course);
     }
 }
 
@@ -261,7 +254,9 @@ impl Part for ScenarioSteps<'_> {
                 if matches!(event, Event::Invoke { .. } | Event::Inject(_)) {
                     self.logs.skip_to_end(self.course.taken, state);
                 }
-                self.follow(event, state.journal.events.next_index() as usize);
+                let index = state.journal.events.next_index() as usize;
+                self.calls.follow(event, index, &mut self.current.call, self.course);
+                self.faults.follow(event, self.course);
             }
             Notice::PlanEnds => {
                 self.names.stop_watching(state);

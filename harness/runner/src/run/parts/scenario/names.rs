@@ -9,21 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub struct Names<'r> {
     roles: &'r Roles,
-    given: BTreeMap<String, Vec<NodeId>>,
+    /// The nodes of each name that the scenario has given, and of each zone.
+    pub given: BTreeMap<String, Vec<NodeId>>,
     /// From when on the cluster knows its present leaders, while it watches them closely.
     fresh_at: Option<Time>,
     /// Whether the last look for a leader has found none at first.
-    has_waited: bool,
+    pub has_waited: bool,
 }
 
 impl<'r> Names<'r> {
     pub fn new(roles: &'r Roles) -> Names<'r> {
         Names { roles, given: BTreeMap::new(), fresh_at: None, has_waited: false }
-    }
-
-    /// Gives nodes the names of their zones.
-    pub fn add_zones(&mut self, zones: BTreeMap<String, Vec<NodeId>>) {
-        self.given.extend(zones);
     }
 
     /// Returns the nodes that the scenario has given this name.
@@ -101,10 +97,6 @@ impl<'r> Names<'r> {
         };
         self.stop_watching(state);
         Some(leader)
-    }
-
-    pub fn has_waited_for_leader(&self) -> bool {
-        self.has_waited
     }
 
     pub fn stop_watching(&mut self, state: &State<'_>) {
