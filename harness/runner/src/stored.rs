@@ -37,8 +37,8 @@ const SSH_OPTIONS: [&str; 6] =
 /// The options that count only with `--on ssh` and take no value.
 const SSH_FLAGS: [&str; 2] = ["--accept-new-hosts", "--sudo"];
 
-/// Upgrades the stored arguments of a test. Up to 0.3.0, `--bug` was also called `--flaw`, and a test accepted
-/// some options that it ignored.
+/// Upgrades the stored arguments of a test. Up to 0.3.0, `--bug` was also called `--flaw`, and a test
+/// accepted some options that it ignored.
 pub fn arguments(words: &[String]) -> Vec<String> {
     let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
     let (options, command) = words.split_at(end);
@@ -120,8 +120,8 @@ fn upgrade_arguments_in_list(file: &mut Value, pointer: &str, field: &str) {
     }
 }
 
-/// The field `named_faults` of `test.json`. The fields `nemesis`, `missing` and `left_out` have only the basic
-/// kinds of faults, which the first releases know. This has their entries for all other kinds.
+/// The field `named_faults` of `test.json`. The fields `nemesis`, `missing` and `left_out` have only the
+/// basic kinds of faults, which the first releases know. This has their entries for all other kinds.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct NamedFaults {

@@ -111,8 +111,8 @@ pub fn words(spec: &TestSpec) -> Vec<String> {
     words.0
 }
 
-/// Returns the value that a missing option implies: its `default`. Returns `None` if the option must always be
-/// written, because a swarm or a scenario could replace a missing one.
+/// Returns the value that a missing option implies: its `default`. Returns `None` if the option must always
+/// be written, because a swarm or a scenario could replace a missing one.
 fn implied(default: Duration, could_be_replaced: bool) -> Option<Duration> {
     if could_be_replaced { None } else { Some(default) }
 }

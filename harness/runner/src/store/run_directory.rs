@@ -73,8 +73,8 @@ impl ApplicationFacts {
 }
 
 /// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat
-/// it. Use [`RunDirectory::read_test_file`] and [`RunDirectory::write_test_file`], because the file has some of
-/// the faults in another place.
+/// it. Use [`RunDirectory::read_test_file`] and [`RunDirectory::write_test_file`], because the file has some
+/// of the faults in another place.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TestFile {
     /// The version of Tribunal.

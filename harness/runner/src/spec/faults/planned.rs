@@ -398,7 +398,8 @@ impl FaultPlanner<'_> {
         intent: Option<&Intent>,
         when: Option<Trigger>,
     ) -> Result<(), String> {
-        // Only the objects of a plan and the tables of a nemesis file can name a fault that the definition lacks.
+        // Only the objects of a plan and the tables of a nemesis file can name a fault that the definition
+        // lacks.
         if kind.is_custom() && !self.system.application().own.faults().contains_key(kind.name()) {
             return Err(format!("{} has no [[fault]] {:?}", self.system.name(), kind.name()));
         }

@@ -1,16 +1,17 @@
 //! Follows the unique value of a write through bytes whose format is not known.
 //!
-//! A [`Piece`] is what a node has sent or written at once, and an [`Occurrence`] is a part of a piece that equals
-//! the value in some [`Encoding`]. Values are small numbers, so most occurrences are lengths, log indexes or
-//! parts of timestamps. An occurrence is recognised by its *context*: the bytes before and after it.
+//! A [`Piece`] is what a node has sent or written at once, and an [`Occurrence`] is a part of a piece that
+//! equals the value in some [`Encoding`]. Values are small numbers, so most occurrences are lengths, log
+//! indexes or parts of timestamps. An occurrence is recognised by its *context*: the bytes before and after
+//! it.
 //!
 //! As in an experiment, other writes of the run serve as *controls*. Suppose that the value 17 occurs in
 //! `SET k3 17` and in `term=17`. If the controls have written 15, 16 and 18, then `SET k1 15` first appears
 //! while the write of 15 is in progress, but `term=15` appears at an unrelated time. Most controls agree on
 //! that, so they *confirm* the first occurrence and not the second.
 //!
-//! If nothing is confirmed, as in a short run with too few controls, the value is only *possibly* in the pieces
-//! that have it soon after the write, and whose lengths are rare while no write is under way.
+//! If nothing is confirmed, as in a short run with too few controls, the value is only *possibly* in the
+//! pieces that have it soon after the write, and whose lengths are rare while no write is under way.
 
 use super::traffic::{Piece, Traffic};
 use history::{CallKind, Time, Value};
@@ -249,9 +250,9 @@ fn context_of(bytes: &[u8], range: &Range<usize>) -> [u16; CONTEXT_LENGTH] {
     })
 }
 
-/// Returns the occurrences of a value in groups with the same preceding bytes, such as the copies of a log entry.
-/// Each group has its oldest occurrence first. A group that began before the write cannot stem from it, and is
-/// left out.
+/// Returns the occurrences of a value in groups with the same preceding bytes, such as the copies of a log
+/// entry. Each group has its oldest occurrence first. A group that began before the write cannot stem from
+/// it, and is left out.
 fn new_groups(write: Write, encoding: Encoding, traffic: &Traffic, end: Time) -> Vec<Vec<Occurrence>> {
     let mut by_preceding = BTreeMap::<Vec<u16>, Vec<Occurrence>>::new();
     for occurrence in occurrences_of(write.value, encoding, traffic, Time::ZERO, end) {
@@ -277,8 +278,8 @@ impl Control {
     }
 
     /// Returns the occurrence of this control's value whose context best matches that of `candidate`. Returns
-    /// `None` if the match is poor, or if the value first appeared in such a context while this control was not
-    /// in progress: that context then holds a counter or the like.
+    /// `None` if the match is poor, or if the value first appeared in such a context while this control was
+    /// not in progress: that context then holds a counter or the like.
     fn counterpart(&self, candidate: &Occurrence) -> Option<&Occurrence> {
         let best = self.occurrences.iter().max_by_key(|own| own.similarity(candidate))?;
         let similarity = best.similarity(candidate);
@@ -297,8 +298,8 @@ fn is_confirmed(occurrence: &Occurrence, controls: &[Control]) -> bool {
     if counterparts.len() < FEWEST_CONTROLS || 2 * counterparts.len() <= controls.len() {
         return false;
     }
-    // Binary records are mostly zeros, so all contexts in them are somewhat alike. The occurrence must match the
-    // counterparts almost as well as these match each other.
+    // Binary records are mostly zeros, so all contexts in them are somewhat alike. The occurrence must match
+    // the counterparts almost as well as these match each other.
     let to_occurrence = counterparts.iter().map(|counterpart| counterpart.similarity(occurrence));
     let to_each_other = counterparts.windows(2).map(|pair| pair[0].similarity(pair[1]));
     median(to_occurrence.collect()) + CONFIRMATION_SLACK >= median(to_each_other.collect())
@@ -310,8 +311,8 @@ fn median(mut numbers: Vec<usize>) -> usize {
 }
 
 /// Returns the candidates that appear soon after a write, in pieces of a length that heartbeats and the like
-/// do not have. For messages and for files, only the first encoding that has such occurrences counts. `candidates`
-/// has the result of [`new_groups`] for each of the [`ENCODINGS`].
+/// do not have. For messages and for files, only the first encoding that has such occurrences counts.
+/// `candidates` has the result of [`new_groups`] for each of the [`ENCODINGS`].
 fn in_unusual_pieces(
     write: Write,
     candidates: &[Vec<Vec<Occurrence>>],
