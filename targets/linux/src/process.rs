@@ -118,11 +118,8 @@ pub fn signal_all(pid: u32, signal: i32) -> io::Result<()> {
 /// SIGSTOP); `None` if there is no such process, or it has ended.
 pub fn is_stopped(pid: u32) -> Option<bool> {
     let states: Vec<Vec<char>> = tree_and_group(pid).iter().map(|member| states(member.pid)).collect();
-    let runs = states.first().is_some_and(|states| !states.is_empty());
-    if !runs {
-        return None;
-    }
-    Some(states.iter().flatten().all(|state| *state == 'T'))
+    let has_threads = !states.first()?.is_empty();
+    has_threads.then(|| states.iter().flatten().all(|state| *state == 'T'))
 }
 
 /// Returns the state of every thread of a process that can still run. Zombies, such as children of a program
@@ -265,6 +262,8 @@ fn has_ended(state: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::process::{Child, Stdio};
+    use tiers::wait_until;
 
     #[test]
     fn another_program_represents_no_control_group() {
@@ -277,8 +276,6 @@ mod tests {
         child.wait().unwrap();
         assert!(all.iter().all(|process| process.pid == child.id()), "{all:?}");
     }
-    use std::process::{Child, Stdio};
-    use tiers::wait_until;
 
     /// A shell that leads its own process group, which is killed on drop.
     struct Shell(Child);
@@ -347,6 +344,7 @@ mod tests {
         assert!(!process.is_gone());
         process.signal(libc::SIGKILL).unwrap();
         wait_until(|| process.is_gone());
+        assert_eq!(Process::of(process.pid), None, "a zombie counts as ended");
     }
 
     #[test]
@@ -371,18 +369,5 @@ mod tests {
             let end = child.wait().unwrap();
             assert_eq!(std::os::unix::process::ExitStatusExt::signal(&end), Some(signal));
         }
-    }
-
-    #[test]
-    fn a_zombie_counts_as_ended() {
-        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let process = Process::of(child.id()).unwrap();
-        assert!(!process.is_gone());
-        child.kill().unwrap();
-        while !process.is_gone() {
-            std::thread::yield_now();
-        }
-        assert_eq!(Process::of(child.id()), None);
-        child.wait().unwrap();
     }
 }

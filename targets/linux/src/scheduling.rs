@@ -25,16 +25,11 @@ mod tests {
 
     #[test]
     fn a_thread_gets_a_lower_priority() {
-        let (pid, nice) = std::thread::spawn(|| {
+        let lowered = std::thread::spawn(|| {
             set_nice(0, LOWEST).unwrap();
-            let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
-            let fields: Vec<String> =
-                stat.rsplit_once(')').unwrap().1.split(' ').map(str::to_owned).collect();
-            (stat, fields[17].clone())
-        })
-        .join()
-        .unwrap();
-        assert_eq!(nice, "19", "{pid}");
+            crate::proc::stat("thread-self").unwrap().nice
+        });
+        assert_eq!(lowered.join().unwrap(), 19);
         assert_eq!(set_nice(u32::MAX / 2, 0).unwrap_err().raw_os_error(), Some(libc::ESRCH));
     }
 }

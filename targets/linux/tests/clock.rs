@@ -411,8 +411,7 @@ fn dropping_a_skew_restores_the_clocks() {
 }
 
 fn state(pid: i32) -> char {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    stat.rsplit_once(") ").unwrap().1.chars().next().unwrap()
+    tribunal_linux::proc::stat(pid).unwrap().state
 }
 
 fn signal(pid: i32, name: &str) {

@@ -1,5 +1,4 @@
-//! Tests with limits on real processes. Where cgroups cannot be created, each test reports that it is
-//! skipped.
+//! Tests with limits on real processes.
 
 use super::hierarchy::{Controller, Hierarchy};
 use super::*;
@@ -26,9 +25,8 @@ fn shell(script: &str) -> Child {
 
 /// Returns how much CPU time a process has used, in hundredths of a second.
 fn ticks(child: &Child) -> u64 {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
-    let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
-    fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
+    let stat = crate::proc::stat(child.id()).unwrap();
+    stat.utime + stat.stime
 }
 
 fn ended(mut child: Child) {

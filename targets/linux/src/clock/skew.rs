@@ -60,7 +60,7 @@ impl Skew {
             return Err(ClockError::Refused { pid, why });
         }
         must_share_time_namespace(pid)?;
-        stopped_process::while_stopped(pid, |stopped| replace_functions(stopped, pid))
+        stopped_process::while_stopped(pid, replace_functions)
     }
 
     /// Returns the pid of the process whose clocks can be changed.
@@ -110,7 +110,7 @@ impl Skew {
         let patches = &self.patches;
         stopped_process::while_stopped(pid, |stopped| {
             must_be_in_place(pid, patches)?;
-            undo_patches(stopped, pid, patches)
+            undo_patches(stopped, patches)
         })?;
         self.restored = true;
         Ok(Restored::Wholly)
@@ -148,7 +148,7 @@ impl Heir {
     pub fn of(source: ControlPage, pid: i32) -> Result<Heir, ClockError> {
         must_share_time_namespace(pid)?;
         stopped_process::while_stopped(pid, |stopped| {
-            let mut skew = replace_functions(stopped, pid)?;
+            let mut skew = replace_functions(stopped)?;
             skew.restored = true;
             Ok(Heir { copied: skew.control.copy_from(&source)?, skew, source })
         })
@@ -243,14 +243,15 @@ pub fn check_vdso() -> Result<(), String> {
 }
 
 /// Installs the stub in a stopped process and replaces the functions of its vDSO.
-fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, ClockError> {
+fn replace_functions(stopped: &mut StoppedProcess) -> Result<Skew, ClockError> {
+    let pid = stopped.pid;
     let vdso = Vdso::of(pid)?;
     let functions = entries(&vdso).map_err(|why| ClockError::UnexpectedCode { pid, why })?;
     // If the first function is already a jump to a stub, reuse that stub. Otherwise install one.
     let first = functions[0].map(|(_, code)| code).unwrap_or_default();
     let InstalledStub { page, control, originals } = match processor::destination(&first) {
         Some(to) => find(pid, to.wrapping_sub(processor::offsets()[0]))?,
-        None => install(stopped, pid, &vdso, functions.map(|function| function.map(|(_, code)| code)))?,
+        None => install(stopped, &vdso, functions.map(|function| function.map(|(_, code)| code)))?,
     };
 
     // Each function must begin with either its original code or the jump to the stub.
@@ -269,9 +270,9 @@ fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, Clo
     // A thread that is already reading the true time must finish before any clock is changed.
     stopped.step_out_of(vdso.address_range(), STEPS)?;
     for patch in &patches {
-        if let Err(error) = overwrite_code(stopped, pid, patch.entry, &patch.jump) {
+        if let Err(error) = overwrite_code(stopped, patch.entry, &patch.jump) {
             // All or nothing, as far as that can still be done.
-            undo_patches(stopped, pid, &patches)?;
+            undo_patches(stopped, &patches)?;
             return Err(error);
         }
     }
@@ -280,9 +281,9 @@ fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, Clo
 }
 
 /// Gives the functions of the vDSO their original code.
-fn undo_patches(stopped: &mut StoppedProcess, pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
+fn undo_patches(stopped: &mut StoppedProcess, patches: &[Patch]) -> Result<(), ClockError> {
     for patch in patches {
-        overwrite_code(stopped, pid, patch.entry, &patch.original)?;
+        overwrite_code(stopped, patch.entry, &patch.original)?;
     }
     Ok(())
 }
@@ -312,12 +313,11 @@ fn find(pid: i32, page: u64) -> Result<InstalledStub, ClockError> {
 /// Gives the process a control page with true clocks, and a stub that is not called yet.
 fn install(
     stopped: &mut StoppedProcess,
-    pid: i32,
     vdso: &Vdso,
     originals: [Option<[u8; JUMP]>; FUNCTIONS.len()],
 ) -> Result<InstalledStub, ClockError> {
     let syscall = vdso.find(&SYSTEM_CALL).ok_or_else(|| ClockError::UnexpectedCode {
-        pid,
+        pid: stopped.pid,
         why: "the vDSO contains no instruction that makes a system call".to_owned(),
     })?;
     let code = mmap_arguments(stub::size(), libc::PROT_READ | libc::PROT_EXEC, libc::MAP_PRIVATE);
@@ -337,15 +337,10 @@ fn mmap_arguments(size: usize, protection: i32, flags: i32) -> [u64; 6] {
 }
 
 /// Replaces the beginning of a function.
-fn overwrite_code(
-    stopped: &mut StoppedProcess,
-    pid: i32,
-    entry: u64,
-    code: &[u8; JUMP],
-) -> Result<(), ClockError> {
+fn overwrite_code(stopped: &mut StoppedProcess, entry: u64, code: &[u8; JUMP]) -> Result<(), ClockError> {
     if !stopped.step_out_of(entry..entry + JUMP as u64, STEPS)? {
         let why = "one of its threads does not leave the code to replace; try again".to_owned();
-        return Err(ClockError::UnexpectedCode { pid, why });
+        return Err(ClockError::UnexpectedCode { pid: stopped.pid, why });
     }
     stopped.poke(entry, code)
 }

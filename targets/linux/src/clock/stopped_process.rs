@@ -46,7 +46,7 @@ const SYSCALL_STOP: c_int = libc::SIGTRAP | 0x80;
 /// A process in which every thread is stopped by ptrace(2), so that its code can be changed. It goes on when
 /// this is dropped.
 pub struct StoppedProcess {
-    pid: i32,
+    pub pid: i32,
     threads: Vec<Thread>,
 }
 

@@ -75,10 +75,8 @@ impl Backlog {
     /// Returns the first request behind a barrier; `None` if it belongs to another backlog, such as that
     /// before a power cut.
     pub fn position(&self, Barrier(request): &Barrier) -> Option<u64> {
-        if !self.barriers.iter().any(|own| own.as_ptr() == Arc::as_ptr(request)) {
-            return None;
-        }
-        Some(**request)
+        let is_own = self.barriers.iter().any(|own| own.as_ptr() == Arc::as_ptr(request));
+        is_own.then_some(**request)
     }
 
     /// Holds an entry back, or returns it if it need not wait.

@@ -191,17 +191,10 @@ impl PowerCut {
 
     /// Returns the evidence of the power cut for a history.
     pub fn evidence(&self, torn: bool) -> Evidence {
-        let cut = self;
         let how = if torn { "torn: " } else { "" };
-        fact!(
-            "power-cut",
-            "{how}{cut}",
-            torn,
-            losses = cut.losses,
-            model = cut.model,
-            files = &cut.files,
-            names = &cut.names
-        )
+        let cut = self;
+        let PowerCut { losses, model, files, names, .. } = self;
+        fact!("power-cut", "{how}{cut}", torn, losses, model, files, names)
     }
 }
 

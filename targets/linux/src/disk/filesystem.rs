@@ -78,6 +78,21 @@ impl LossyFilesystem {
         }
     }
 
+    /// Replies with the attributes of a file that was found or created, or with the error.
+    fn reply_entry(&self, request: &Request, file: io::Result<Attributes>, reply: ReplyEntry) {
+        match file {
+            Ok(file) => reply.entry(&CACHE_TIME, &converted(file), Generation(0)),
+            Err(error) => reply.error(refusal(&self.volume, request.pid(), &error)),
+        }
+    }
+
+    fn reply_empty(&self, request: &Request, result: io::Result<()>, reply: ReplyEmpty) {
+        match result {
+            Ok(()) => reply.ok(),
+            Err(error) => reply.error(refusal(&self.volume, request.pid(), &error)),
+        }
+    }
+
     fn sync_one(&self, request: &Request, scope: SyncScope, reply: ReplyEmpty) {
         self.sync(request, scope, true, |result| match result {
             Ok(()) => reply.ok(),
@@ -191,8 +206,7 @@ impl Filesystem for LossyFilesystem {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = answer!(self, request, self.volume.look_up(parent.0, name), reply);
-        reply.entry(&CACHE_TIME, &converted(found), Generation(0));
+        self.reply_entry(request, self.volume.look_up(parent.0, name), reply);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
@@ -251,32 +265,27 @@ impl Filesystem for LossyFilesystem {
     ) {
         let new = new_file_attributes(request, mode);
         let made = self.volume.make(parent.0, name, new, |path| kernel::make_node(path, mode, device));
-        let made = answer!(self, request, made, reply);
-        reply.entry(&CACHE_TIME, &converted(made), Generation(0));
+        self.reply_entry(request, made, reply);
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
         let new = new_file_attributes(request, mode);
         let made = self.volume.make(parent.0, name, new, |path| fs::create_dir(path));
-        let made = answer!(self, request, made, reply);
-        reply.entry(&CACHE_TIME, &converted(made), Generation(0));
+        self.reply_entry(request, made, reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(self, request, self.volume.remove(parent.0, name), reply);
-        reply.ok();
+        self.reply_empty(request, self.volume.remove(parent.0, name), reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(self, request, self.volume.remove(parent.0, name), reply);
-        reply.ok();
+        self.reply_empty(request, self.volume.remove(parent.0, name), reply);
     }
 
     fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
         let new = new_file_attributes(request, 0o777);
         let made = self.volume.make(parent.0, name, new, |path| symlink(target, path));
-        let made = answer!(self, request, made, reply);
-        reply.entry(&CACHE_TIME, &converted(made), Generation(0));
+        self.reply_entry(request, made, reply);
     }
 
     fn rename(
@@ -295,18 +304,12 @@ impl Filesystem for LossyFilesystem {
             libc::RENAME_EXCHANGE => Occupied::Exchange,
             _ => return reply.error(Errno::EINVAL),
         };
-        answer!(
-            self,
-            request,
-            self.volume.rename((parent.0, name), (new_parent.0, new_name), occupied),
-            reply
-        );
-        reply.ok();
+        let renamed = self.volume.rename((parent.0, name), (new_parent.0, new_name), occupied);
+        self.reply_empty(request, renamed, reply);
     }
 
     fn link(&self, request: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = answer!(self, request, self.volume.link(number.0, parent.0, name), reply);
-        reply.entry(&CACHE_TIME, &converted(found), Generation(0));
+        self.reply_entry(request, self.volume.link(number.0, parent.0, name), reply);
     }
 
     fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
@@ -397,11 +400,8 @@ impl Filesystem for LossyFilesystem {
     }
 
     fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, only_data: bool, reply: ReplyEmpty) {
-        self.sync_one(
-            request,
-            if only_data { SyncScope::Data(number.0) } else { SyncScope::File(number.0) },
-            reply,
-        );
+        let scope = if only_data { SyncScope::Data(number.0) } else { SyncScope::File(number.0) };
+        self.sync_one(request, scope, reply);
     }
 
     fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
@@ -448,8 +448,7 @@ impl Filesystem for LossyFilesystem {
         answer!(self, request, supported(name), reply);
         let set =
             self.volume.extended_attributes(number.0, true, |path| xattr::set(path, name, value, flags));
-        answer!(self, request, set, reply);
-        reply.ok();
+        self.reply_empty(request, set, reply);
     }
 
     fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, room: u32, reply: ReplyXattr) {
@@ -469,8 +468,7 @@ impl Filesystem for LossyFilesystem {
     fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         answer!(self, request, supported(name), reply);
         let removed = self.volume.extended_attributes(number.0, true, |path| xattr::remove(path, name));
-        answer!(self, request, removed, reply);
-        reply.ok();
+        self.reply_empty(request, removed, reply);
     }
 
     fn fallocate(
@@ -490,8 +488,7 @@ impl Filesystem for LossyFilesystem {
         };
         let range = offset..offset.saturating_add(length);
         let extends = mode & libc::FALLOC_FL_KEEP_SIZE == 0;
-        answer!(self, request, self.volume.allocate(number.0, range, zeroes, extends), reply);
-        reply.ok();
+        self.reply_empty(request, self.volume.allocate(number.0, range, zeroes, extends), reply);
     }
 
     fn opendir(&self, request: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {

@@ -148,20 +148,20 @@ impl Inodes {
     ///
     /// # Errors
     /// If the directory was removed.
-    pub fn place(&mut self, parent: u64, name: &OsStr) -> io::Result<DirectoryEntry> {
+    pub fn entry(&mut self, parent: u64, name: &OsStr) -> io::Result<DirectoryEntry> {
         let directory = self.get(parent)?.path().ok_or_else(|| io::Error::from_raw_os_error(libc::ENOENT))?;
         let relative = directory.join(name);
         let path = self.backing.child(relative.as_os_str());
-        Ok(DirectoryEntry { number: parent, name: name.to_owned(), relative, path })
+        Ok(DirectoryEntry { directory: parent, name: name.to_owned(), relative, path })
     }
 
-    /// Returns the inode number of the file at `place`. Unlike [`Inodes::look_up`], this does not count a
+    /// Returns the inode number of the file at `entry`. Unlike [`Inodes::look_up`], this does not count a
     /// reference of the kernel.
     ///
     /// # Errors
     /// If there is no such entry, or another file system is mounted there.
-    pub fn find(&self, place: &DirectoryEntry) -> io::Result<u64> {
-        let handle = Handle::of(&place.path)?;
+    pub fn find(&self, entry: &DirectoryEntry) -> io::Result<u64> {
+        let handle = Handle::of(&entry.path)?;
         let metadata = handle.metadata()?;
         if handle.mount_id()? != self.mount {
             return Err(io::Error::from_raw_os_error(libc::EXDEV));
@@ -174,26 +174,26 @@ impl Inodes {
         Ok(if metadata.ino() == self.root { ROOT } else { metadata.ino() })
     }
 
-    /// Returns the inode number of the file at `place`, and counts a new reference of the kernel to it.
+    /// Returns the inode number of the file at `entry`, and counts a new reference of the kernel to it.
     ///
     /// # Errors
     /// If there is no such entry, or another file system is mounted there.
-    pub fn look_up(&mut self, place: &DirectoryEntry) -> io::Result<u64> {
-        let number = self.find(place)?;
+    pub fn look_up(&mut self, entry: &DirectoryEntry) -> io::Result<u64> {
+        let number = self.find(entry)?;
         let inode = self.all.entry(number).or_default();
-        if !inode.paths.contains(&place.relative) {
-            inode.paths.push(place.relative.clone());
+        if !inode.paths.contains(&entry.relative) {
+            inode.paths.push(entry.relative.clone());
         }
         inode.lookups += 1;
         inode.pinned = None;
         Ok(number)
     }
 
-    /// Records that the file with this number has lost the name `place`. `handle` refers to it. Returns
+    /// Records that the file with this number has lost the name `entry`. `handle` refers to it. Returns
     /// whether no other name of it is known.
-    pub fn unlink(&mut self, number: u64, place: &DirectoryEntry, handle: Handle) -> bool {
+    pub fn unlink(&mut self, number: u64, entry: &DirectoryEntry, handle: Handle) -> bool {
         let Some(inode) = self.all.get_mut(&number) else { return false };
-        inode.paths.retain(|path| *path != place.relative);
+        inode.paths.retain(|path| *path != entry.relative);
         inode.pinned = if inode.paths.is_empty() { Some(handle) } else { None };
         inode.pinned.is_some()
     }
@@ -217,7 +217,7 @@ impl Inodes {
     /// again.
     pub fn forget_names(&mut self, changed: &[DirectoryEntry]) {
         let changed: std::collections::BTreeSet<&Path> =
-            changed.iter().map(|place| &*place.relative).collect();
+            changed.iter().map(|entry| &*entry.relative).collect();
         for inode in self.all.values_mut() {
             inode.paths.retain(|path| !path.ancestors().any(|path| changed.contains(path)));
         }

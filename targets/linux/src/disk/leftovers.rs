@@ -65,7 +65,7 @@ pub fn remove_leftovers() -> Result<Vec<PathBuf>, DiskError> {
 /// # Errors
 /// If no lossy disk is mounted there, or it cannot be unmounted.
 pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
-    let result = if mounted()?.iter().any(|ours| ours == path) {
+    let result = if is_mounted("self", path)? {
         match kernel::unmount(path, Unmount::Force) {
             // An ordinary user has mounted it through fusermount3, and can unmount it only in the same way.
             Err(error) if error.raw_os_error() == Some(libc::EPERM) => unmount_with_fusermount(path),
@@ -82,8 +82,7 @@ pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
 /// # Errors
 /// If it is still mounted afterwards.
 pub fn unmount_leftover(path: &Path) -> Result<(), DiskError> {
-    force_unmount(path)
-        .or_else(|error| if mounted()?.iter().any(|ours| ours == path) { Err(error) } else { Ok(()) })
+    force_unmount(path).or_else(|error| if is_mounted("self", path)? { Err(error) } else { Ok(()) })
 }
 
 fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
@@ -101,11 +100,7 @@ fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
 /// # Errors
 /// If a list of mounts cannot be read.
 pub fn is_visible_to(pid: u32, path: &Path) -> Result<bool, DiskError> {
-    if !mounted()?.iter().any(|mount| mount == path) {
-        return Ok(true);
-    }
-    let theirs = mounted_for(&pid.to_string())?;
-    Ok(theirs.iter().any(|mount| mount == path))
+    Ok(!is_mounted("self", path)? || is_mounted(&pid.to_string(), path)?)
 }
 
 /// The mount of a lossy disk.
@@ -137,13 +132,9 @@ impl Mount {
     }
 }
 
-/// Returns the mount points of all lossy disks.
-fn mounted() -> Result<Vec<PathBuf>, DiskError> {
-    mounted_for("self")
-}
-
-fn mounted_for(process: &str) -> Result<Vec<PathBuf>, DiskError> {
-    Ok(mounts(process)?.into_iter().map(|mount| mount.at).collect())
+/// Returns whether a process sees a lossy disk at `path`.
+fn is_mounted(process: &str, path: &Path) -> Result<bool, DiskError> {
+    Ok(mounts(process)?.iter().any(|mount| mount.at == path))
 }
 
 fn mounts(process: &str) -> Result<Vec<Mount>, DiskError> {

@@ -135,8 +135,8 @@ impl LossyDisk {
         let lost = self.volume.lose(tear.map(Rng::new));
         let (lost, renamed) = lost.map_err(DiskError::at("simulate a power cut of", &self.at))?;
         self.invalidate_cache()?;
-        for place in renamed {
-            self.cache_result(self.notifier.inval_entry(INodeNo(place.number), &place.name))?;
+        for entry in renamed {
+            self.cache_result(self.notifier.inval_entry(INodeNo(entry.directory), &entry.name))?;
         }
         Ok(lost)
     }

@@ -29,7 +29,7 @@ pub enum NameDurability {
 pub struct DirectoryEntry {
     /// The inode number by which the kernel refers to the directory: `ROOT` for the one at which the disk is
     /// mounted.
-    pub number: u64,
+    pub directory: u64,
     /// The name of the entry.
     pub name: OsString,
     /// Its path below the disk. Changes are undone in reverse order, so later renames of directories do not
@@ -75,8 +75,8 @@ struct Change {
 
 #[derive(Debug)]
 enum ChangeKind {
-    Made { place: DirectoryEntry },
-    Removed { place: DirectoryEntry, stored: Stored },
+    Made { entry: DirectoryEntry },
+    Removed { entry: DirectoryEntry, stored: Stored },
     Renamed { from: DirectoryEntry, to: DirectoryEntry, replaced: Option<Stored> },
     Exchanged { from: DirectoryEntry, to: DirectoryEntry },
 }
@@ -123,22 +123,22 @@ impl Journal {
         self.removed.get(&number).copied().unwrap_or(0)
     }
 
-    /// Records that a new file, directory or link with this inode number was created at `place`.
+    /// Records that a new file, directory or link with this inode number was created at `entry`.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn record_creation(&mut self, child: u64, place: DirectoryEntry) -> io::Result<()> {
-        self.note(child, ChangeKind::Made { place })
+    pub fn record_creation(&mut self, child: u64, entry: DirectoryEntry) -> io::Result<()> {
+        self.note(child, ChangeKind::Made { entry })
     }
 
-    /// Removes the entry at `place`, which has the inode number `child`. If it is a directory, the caller
+    /// Removes `entry`, which has the inode number `child`. If it is a directory, the caller
     /// must have checked that it is empty.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn remove(&mut self, child: u64, place: DirectoryEntry) -> io::Result<()> {
-        let stored = self.store(child, &place.path)?;
-        self.note(child, ChangeKind::Removed { place, stored })
+    pub fn remove(&mut self, child: u64, entry: DirectoryEntry) -> io::Result<()> {
+        let stored = self.store(child, &entry.path)?;
+        self.note(child, ChangeKind::Removed { entry, stored })
     }
 
     /// Renames the entry `from`, which has the inode number `child`, to `to`. `replaces` is the inode number
@@ -221,7 +221,7 @@ impl Journal {
     pub fn undo(&mut self) -> io::Result<Vec<(DirectoryEntry, Duration)>> {
         let mut touched = Vec::new();
         while let Some(change) = self.changes.pop() {
-            touched.extend(self.revert(change.what)?.into_iter().map(|place| (place, change.time)));
+            touched.extend(self.revert(change.what)?.into_iter().map(|entry| (entry, change.time)));
         }
         Ok(touched)
     }
@@ -257,9 +257,9 @@ impl Journal {
 
     fn revert(&mut self, change: ChangeKind) -> io::Result<Vec<DirectoryEntry>> {
         match change {
-            ChangeKind::Made { place } => remove(&place.path).map(|()| vec![place]),
-            ChangeKind::Removed { place, stored } => {
-                fs::rename(self.release(stored), &place.path).map(|()| vec![place])
+            ChangeKind::Made { entry } => remove(&entry.path).map(|()| vec![entry]),
+            ChangeKind::Removed { entry, stored } => {
+                fs::rename(self.release(stored), &entry.path).map(|()| vec![entry])
             }
             ChangeKind::Renamed { from, to, replaced } => {
                 fs::rename(&to.path, &from.path)?;
@@ -280,9 +280,9 @@ impl Change {
     /// modifies.
     fn concerns(&self, number: u64) -> bool {
         let within = match &self.what {
-            ChangeKind::Made { place } | ChangeKind::Removed { place, .. } => place.number == number,
+            ChangeKind::Made { entry } | ChangeKind::Removed { entry, .. } => entry.directory == number,
             ChangeKind::Renamed { from, to, .. } | ChangeKind::Exchanged { from, to } => {
-                from.number == number || to.number == number
+                from.directory == number || to.directory == number
             }
         };
         within || self.child == number

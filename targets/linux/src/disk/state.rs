@@ -308,8 +308,8 @@ impl State {
         cut.losses.names = self.names.len() as u64;
         let (changed, times): (Vec<DirectoryEntry>, Vec<Duration>) = self.names.undo()?.into_iter().unzip();
         self.inodes.forget_names(&changed);
-        for (place, time) in changed.iter().zip(times) {
-            let path = place.relative.display().to_string();
+        for (entry, time) in changed.iter().zip(times) {
+            let path = entry.relative.display().to_string();
             cut.record_age(&path, self.moment.time.saturating_sub(time));
             cut.names.push(path);
         }

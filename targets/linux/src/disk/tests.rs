@@ -1,4 +1,4 @@
-//! Tests with real mounts. Where mounts are not possible, each test reports that it is skipped.
+//! Tests with real mounts.
 
 use super::faults::DiskFaults;
 use super::names::NameDurability;

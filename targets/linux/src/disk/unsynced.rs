@@ -4,6 +4,19 @@
 //! the later writes and the new length in memory, and lays them over the synced file for reads. A sync writes
 //! them back. A power cut drops them, or writes a random part of them (a torn write): `tear_in_order` follows
 //! the guarantees of ext4, and `tear` only those of POSIX.
+//!
+//! A file has four lengths here. As an example, the synced file has 1,000 bytes, and a program appends 9,000:
+//!
+//! | Field | Meaning | Example |
+//! |---|---|---|
+//! | `size` | the length that programs see | 10,000 |
+//! | `valid_length` | how much of the synced file still belongs to the file | 1,000 |
+//! | `journal_length` | the length that the next commit of the journal of ext4 stores, at least | 1,000 |
+//! | `length_in_last_page` | how far appends reach in the last page of the synced file | 4,096 |
+//!
+//! ext4 allocates blocks for appended data only when it writes the data back, and a commit stores no length
+//! beyond the blocks. The last page has a block already. So a power cut after the next commit leaves 4,096
+//! bytes: the old 1,000, and zeros.
 
 use super::extents::Extents;
 use super::kernel;
@@ -25,17 +38,16 @@ pub struct Unsynced {
     pub size: u64,
     /// The time of the last of these changes.
     pub changed: SystemTime,
-    /// The synced file is valid only up to here: since the last sync it was truncated to this length at least
-    /// once. If it grew again, it contains zeros from here on.
-    valid_until: u64,
-    /// Whether the synced file still has data after `valid_until`.
+    /// The length of the synced file, or the shortest length to which the file was truncated since. Beyond
+    /// it, the file has zeros wherever it was not written. It is at most `journal_length`.
+    valid_length: u64,
+    /// Whether the synced file still has data after `valid_length`.
     is_truncated: bool,
-    /// The length that the next commit of the journal of ext4 records. Appended data counts only when it has
-    /// its blocks.
-    journaled: u64,
-    /// How far appends have filled the last page of the synced file. If that has a block, the commit records
-    /// this length.
-    filled: u64,
+    /// Truncations and fallocate(2) change this at once, but appends only when they are written back. It is
+    /// at most `size`.
+    journal_length: u64,
+    /// 0 if nothing was appended to the page in which `valid_length` lies.
+    length_in_last_page: u64,
     written: Extents,
 }
 
@@ -45,10 +57,10 @@ impl Unsynced {
         Unsynced {
             size: length,
             changed: SystemTime::now(),
-            valid_until: length,
+            valid_length: length,
             is_truncated: false,
-            journaled: length,
-            filled: 0,
+            journal_length: length,
+            length_in_last_page: 0,
             written: Extents::default(),
         }
     }
@@ -60,9 +72,9 @@ impl Unsynced {
         }
         self.written.put(offset, data);
         let end = offset + data.len() as u64;
-        let filled = end.min(self.valid_until.next_multiple_of(PAGE));
-        if filled > self.size.max(offset) {
-            self.filled = filled;
+        let end_in_last_page = end.min(self.valid_length.next_multiple_of(PAGE));
+        if end_in_last_page > self.size.max(offset) {
+            self.length_in_last_page = end_in_last_page;
         }
         self.size = self.size.max(end);
     }
@@ -70,25 +82,26 @@ impl Unsynced {
     /// Adds to the changes that the file has blocks, and therefore a length, up to `end`.
     pub fn allocate(&mut self, end: u64) {
         self.size = self.size.max(end);
-        self.journaled = self.journaled.max(end);
+        self.journal_length = self.journal_length.max(end);
     }
 
     /// Adds a new length of the file to the changes: the file is truncated, or extended with zeros.
     pub fn resize(&mut self, size: u64) {
         // The last page stays dirty, and gets a block, even if all that was written to it is cut off.
+        // So its last remaining byte is recorded as written, with the value that it has.
         let rest_of_page = size..size.next_multiple_of(PAGE);
-        if size > self.valid_until && self.written.iter().any(|(offset, _)| rest_of_page.contains(&offset)) {
+        if size > self.valid_length && self.written.iter().any(|(offset, _)| rest_of_page.contains(&offset)) {
             let mut last = [0];
             self.written.overlay(size - 1, &mut last);
             self.written.put(size - 1, &last);
         }
 
         self.written.cut(size);
-        self.is_truncated |= size < self.valid_until;
-        self.valid_until = self.valid_until.min(size);
+        self.is_truncated |= size < self.valid_length;
+        self.valid_length = self.valid_length.min(size);
         self.size = size;
-        self.journaled = size;
-        self.filled = 0;
+        self.journal_length = size;
+        self.length_in_last_page = 0;
     }
 
     /// Returns how many bytes were written and not synced.
@@ -98,12 +111,12 @@ impl Unsynced {
 
     /// Returns whether all changes are in the synced file.
     pub fn is_empty(&self) -> bool {
-        self.written.iter().next().is_none() && self.valid_until == self.size && !self.is_truncated
+        self.written.iter().next().is_none() && self.valid_length == self.size && !self.is_truncated
     }
 
     /// Returns whether the changes give the file `synced` another length or new blocks.
     pub fn allocates(&self, synced: &File) -> bool {
-        self.size != self.valid_until
+        self.size != self.valid_length
             || self
                 .written
                 .iter()
@@ -117,7 +130,7 @@ impl Unsynced {
     /// If the synced file cannot be read.
     pub fn read(&self, synced: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; self.size.saturating_sub(offset).min(length as u64) as usize];
-        let old = self.valid_until.saturating_sub(offset).min(buffer.len() as u64) as usize;
+        let old = self.valid_length.saturating_sub(offset).min(buffer.len() as u64) as usize;
         read_at(synced, offset, &mut buffer[..old])?;
         self.written.overlay(offset, &mut buffer);
         Ok(buffer)
@@ -134,10 +147,10 @@ impl Unsynced {
             synced.write_all_at(piece, offset)?;
         }
         if let Some((offset, piece)) = self.written.iter().last() {
-            self.valid_until = self.valid_until.max(offset + piece.len() as u64);
+            self.valid_length = self.valid_length.max(offset + piece.len() as u64);
         }
         self.written = Extents::default();
-        self.journaled = self.size;
+        self.journal_length = self.size;
         self.commit_length(synced)?;
         debug_assert!(self.is_empty(), "a sync leaves changes that a power cut would lose");
         Ok(())
@@ -150,13 +163,16 @@ impl Unsynced {
     /// If the synced file cannot be written.
     pub fn commit_length(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
-        if self.filled > self.journaled && !kernel::has_hole(synced, self.valid_until - 1, self.valid_until) {
-            self.journaled = self.filled;
+        // Appends to the last page count unless that page is a hole, which has no block.
+        if self.length_in_last_page > self.journal_length
+            && !kernel::has_hole(synced, self.valid_length - 1, self.valid_length)
+        {
+            self.journal_length = self.length_in_last_page;
         }
-        if self.journaled != self.valid_until && synced.metadata()?.len() != self.journaled {
-            synced.set_len(self.journaled)?;
+        if self.journal_length != self.valid_length && synced.metadata()?.len() != self.journal_length {
+            synced.set_len(self.journal_length)?;
         }
-        self.valid_until = self.journaled;
+        self.valid_length = self.journal_length;
         Ok(())
     }
 
@@ -166,7 +182,7 @@ impl Unsynced {
     /// # Errors
     /// If the synced file cannot be written.
     pub fn write_through(&mut self, synced: &File, offset: u64, data: &[u8]) -> io::Result<()> {
-        let inside = &data[..self.valid_until.saturating_sub(offset).min(data.len() as u64) as usize];
+        let inside = &data[..self.valid_length.saturating_sub(offset).min(data.len() as u64) as usize];
         if !inside.is_empty() {
             synced.write_all_at(inside, offset)?;
             self.written.clear(offset, offset + inside.len() as u64);
@@ -174,9 +190,10 @@ impl Unsynced {
         Ok(())
     }
 
+    /// Applies a pending truncation to the file `synced`.
     fn truncate(&mut self, synced: &File) -> io::Result<()> {
         if self.is_truncated {
-            synced.set_len(self.valid_until)?;
+            synced.set_len(self.valid_length)?;
         }
         self.is_truncated = false;
         Ok(())
@@ -189,7 +206,7 @@ impl Unsynced {
     /// # Errors
     /// If the synced file cannot be written.
     pub fn tear_in_order(&self, synced: &File, committed: bool, rng: &mut Rng) -> io::Result<u64> {
-        let old = self.valid_until;
+        let old = self.valid_length;
         // Draw the length after the power cut: the old one, the new one, or a page boundary between them.
         let length = match rng.below(6) {
             _ if !committed => old,
@@ -223,22 +240,20 @@ impl Unsynced {
     /// # Errors
     /// If the synced file cannot be written.
     pub fn tear(&self, synced: &File, rng: &mut Rng) -> io::Result<u64> {
-        let shortened = synced.metadata()?.len() > self.valid_until;
+        let shortened = synced.metadata()?.len() > self.valid_length;
         // The journal of a file system keeps its order: without the truncation there is no later length
         // either, and nothing can be where the truncated part still is.
         let is_truncation_durable = !shortened || rng.coin(0.5);
         if shortened && is_truncation_durable {
-            synced.set_len(self.valid_until)?;
+            synced.set_len(self.valid_length)?;
         }
-        let limit = if is_truncation_durable { u64::MAX } else { self.valid_until };
+        let limit = if is_truncation_durable { u64::MAX } else { self.valid_length };
         let fate = SurvivingSectors::draw(self.size, rng);
         let mut kept = 0;
-        for (offset, piece) in self.written.iter() {
-            for (at, sector) in sectors(offset, piece) {
-                if at + sector.len() as u64 <= limit && fate.keeps(at) {
-                    synced.write_all_at(sector, at)?;
-                    kept += sector.len() as u64;
-                }
+        for (at, sector) in self.written.iter().flat_map(|(offset, piece)| sectors(offset, piece)) {
+            if at + sector.len() as u64 <= limit && fate.keeps(at) {
+                synced.write_all_at(sector, at)?;
+                kept += sector.len() as u64;
             }
         }
         if is_truncation_durable && synced.metadata()?.len() < self.size && rng.coin(0.5) {
@@ -352,9 +367,7 @@ mod tests {
     }
 
     fn content(file: &File) -> Vec<u8> {
-        let mut bytes = vec![0; file.metadata().unwrap().len() as usize];
-        read_at(file, 0, &mut bytes).unwrap();
-        bytes
+        read_plain(file, 0, usize::MAX).unwrap()
     }
 
     #[test]
@@ -400,12 +413,12 @@ mod tests {
             for (at, byte) in found.iter().enumerate() {
                 let was = old.get(at);
                 let is = new.get(at);
-                let hole = *byte == 0 && at as u64 >= unsynced.valid_until;
+                let hole = *byte == 0 && at as u64 >= unsynced.valid_length;
                 assert!(was == Some(byte) || is == Some(byte) || hole, "seed {seed}, byte {at}");
             }
             // Bytes before the shortest length that the file had since its last sync must be there.
-            assert!(found.len() as u64 >= unsynced.valid_until.min(old.len() as u64), "seed {seed}");
-            for at in (0..unsynced.valid_until as usize).filter(|at| old[*at] == new[*at]) {
+            assert!(found.len() as u64 >= unsynced.valid_length.min(old.len() as u64), "seed {seed}");
+            for at in (0..unsynced.valid_length as usize).filter(|at| old[*at] == new[*at]) {
                 assert_eq!(found[at], old[at], "seed {seed}: synced byte {at} was damaged");
             }
             match kept {

@@ -159,8 +159,8 @@ impl Volume {
     /// reference of the kernel to it.
     pub fn look_up(&self, parent: u64, name: &OsStr) -> io::Result<Attributes> {
         self.serve(|state| {
-            let place = state.inodes.place(parent, name)?;
-            let number = state.inodes.look_up(&place)?;
+            let entry = state.inodes.entry(parent, name)?;
+            let number = state.inodes.look_up(&entry)?;
             attributes(state, number)
         })
     }
@@ -293,21 +293,21 @@ impl Volume {
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Attributes> {
         self.serve(|state| {
-            let place = state.inodes.place(parent, name)?;
-            if fs::symlink_metadata(&place.path).is_err() {
+            let entry = state.inodes.entry(parent, name)?;
+            if fs::symlink_metadata(&entry.path).is_err() {
                 state.writable(true)?;
             }
 
-            make(&place.path)?;
+            make(&entry.path)?;
             if self.privileged {
-                lchown(&place.path, Some(new.uid), Some(new.gid))?;
+                lchown(&entry.path, Some(new.uid), Some(new.gid))?;
             }
-            if !fs::symlink_metadata(&place.path)?.is_symlink() {
-                fs::set_permissions(&place.path, Permissions::from_mode(new.mode & 0o7777))?;
+            if !fs::symlink_metadata(&entry.path)?.is_symlink() {
+                fs::set_permissions(&entry.path, Permissions::from_mode(new.mode & 0o7777))?;
             }
 
-            let number = state.inodes.look_up(&place)?;
-            state.names.record_creation(number, place)?;
+            let number = state.inodes.look_up(&entry)?;
+            state.names.record_creation(number, entry)?;
             state.record(number, Event::Created);
             attributes(state, number)
         })
@@ -318,11 +318,11 @@ impl Volume {
     pub fn link(&self, number: u64, parent: u64, name: &OsStr) -> io::Result<Attributes> {
         self.serve(|state| {
             state.writable(true)?;
-            let place = state.inodes.place(parent, name)?;
-            kernel::link(&state.inodes.handle(number)?.path(), &place.path)?;
+            let entry = state.inodes.entry(parent, name)?;
+            kernel::link(&state.inodes.handle(number)?.path(), &entry.path)?;
 
-            state.inodes.look_up(&place)?;
-            state.names.record_creation(number, place)?;
+            state.inodes.look_up(&entry)?;
+            state.names.record_creation(number, entry)?;
             state.record(number, Event::Touched);
             attributes(state, number)
         })
@@ -331,18 +331,18 @@ impl Volume {
     /// Removes the file or empty directory called `name` from the directory `parent`.
     pub fn remove(&self, parent: u64, name: &OsStr) -> io::Result<()> {
         self.serve(|state| {
-            let place = state.inodes.place(parent, name)?;
-            let (number, handle) = removable(state, &place)?;
-            state.names.remove(number, place.clone())?;
-            record_removal(state, number, &place, handle)
+            let entry = state.inodes.entry(parent, name)?;
+            let (number, handle) = removable(state, &entry)?;
+            state.names.remove(number, entry.clone())?;
+            record_removal(state, number, &entry, handle)
         })
     }
 
     /// Renames an entry. `from` and `to` are the inode number of a directory and a name in it.
     pub fn rename(&self, from: (u64, &OsStr), to: (u64, &OsStr), occupied: Occupied) -> io::Result<()> {
         self.serve(|state| {
-            let from = state.inodes.place(from.0, from.1)?;
-            let to = state.inodes.place(to.0, to.1)?;
+            let from = state.inodes.entry(from.0, from.1)?;
+            let to = state.inodes.entry(to.0, to.1)?;
             let number = state.inodes.find(&from)?;
             let other = match state.inodes.find(&to) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound && occupied != Occupied::Exchange => {
@@ -588,8 +588,8 @@ impl Volume {
     }
 }
 
-fn is_directory(place: &DirectoryEntry) -> bool {
-    fs::symlink_metadata(&place.path).is_ok_and(|file| file.is_dir())
+fn is_directory(entry: &DirectoryEntry) -> bool {
+    fs::symlink_metadata(&entry.path).is_ok_and(|file| file.is_dir())
 }
 
 fn attributes(state: &mut State, number: u64) -> io::Result<Attributes> {
@@ -616,18 +616,18 @@ fn check_write(state: &mut State, number: u64, end: u64) -> io::Result<()> {
     state.writable(grows)
 }
 
-/// Returns the number and a handle of the file at `place`, unless it is a directory with entries.
-fn removable(state: &State, place: &DirectoryEntry) -> io::Result<(u64, Handle)> {
-    let handle = Handle::of(&place.path)?;
-    if handle.metadata()?.is_dir() && !names::is_empty(&place.path)? {
+/// Returns the number and a handle of the file at `entry`, unless it is a directory with entries.
+fn removable(state: &State, entry: &DirectoryEntry) -> io::Result<(u64, Handle)> {
+    let handle = Handle::of(&entry.path)?;
+    if handle.metadata()?.is_dir() && !names::is_empty(&entry.path)? {
         return Err(errno(libc::ENOTEMPTY));
     }
-    Ok((state.inodes.find(place)?, handle))
+    Ok((state.inodes.find(entry)?, handle))
 }
 
-fn record_removal(state: &mut State, number: u64, place: &DirectoryEntry, handle: Handle) -> io::Result<()> {
+fn record_removal(state: &mut State, number: u64, entry: &DirectoryEntry, handle: Handle) -> io::Result<()> {
     state.record(number, Event::Touched);
-    let has_unknown_name = state.inodes.unlink(number, place, handle) && attributes(state, number)?.links > 0;
+    let has_unknown_name = state.inodes.unlink(number, entry, handle) && attributes(state, number)?.links > 0;
     // Without a known name, the file could not be found for a later write-back.
     if has_unknown_name {
         state.release_all()?;
@@ -662,8 +662,8 @@ mod tests {
 
     #[test]
     fn a_directory_always_contains_a_file_that_is_replaced_by_a_rename() {
-        let place = tempfile::tempdir().unwrap();
-        let data = place.path().join("data");
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("data");
         fs::create_dir(&data).unwrap();
         let volume = Volume::new(&data, NameDurability::Kept).unwrap();
         let file = OsStr::new("file");

@@ -1,9 +1,11 @@
 //! One program in virtual time: runs its threads in turn, and moves its input and output.
 //!
-//! [`Sandbox::run`] lets the scheduler choose a ready thread, and runs that thread until it waits
-//! (`turn.rs`). When no thread is ready, it polls the descriptors for which threads wait, but only if the
-//! sandbox is *stirred*: if something may have made a descriptor ready. When still no thread is ready, it
-//! returns the next deadline, and its caller advances the time.
+//! [`Sandbox::run`] repeats the first of these steps that is possible:
+//!
+//! 1. It lets the scheduler choose a ready thread, and runs that thread until it waits (`turn.rs`).
+//! 2. It moves input and output, and polls the descriptors for which threads wait, which may make threads
+//!    ready. A poll costs a system call, so this needs a reason to expect a change (`needs_poll`).
+//! 3. It returns the next deadline. Its caller then advances the time.
 
 use super::calls::Machine;
 use super::places::Places;
@@ -22,19 +24,24 @@ use std::collections::BTreeMap;
 use std::io::PipeReader;
 use std::rc::Rc;
 
-/// The size of the output at which [`Sandbox::run`] returns although a thread is still writing.
+/// After so many bytes of output, [`Sandbox::run`] returns although a thread is still writing.
 const MAX_OUTPUT: usize = 32 << 20;
 
 /// A program in virtual time, with all its threads and processes. They are killed when this is dropped.
 #[derive(Debug)]
 pub struct Sandbox {
+    /// Its processes, threads, clocks and timers.
     pub(super) scheduler: Scheduler,
+    /// What the handlers of system calls remember.
     pub(super) machine: Machine,
     /// Whether a descriptor may have become ready since the last poll.
-    pub(super) is_stirred: bool,
+    pub(super) needs_poll: bool,
     streams: Streams,
+    /// The list for poll(2). It is kept only so that it need not be allocated each time.
     polled: Vec<libc::pollfd>,
+    /// The parent of the program, and process 1 of its PID namespace. All processes end with it.
     pub(super) init: Tracee,
+    /// A pipe that holds the cause if the program could not be executed.
     failure: PipeReader,
     tracer: Rc<Tracer>,
 }
@@ -52,7 +59,7 @@ impl Sandbox {
         let mut sandbox = Sandbox {
             scheduler,
             machine,
-            is_stirred: true,
+            needs_poll: true,
             streams,
             polled: Vec::new(),
             init,
@@ -60,7 +67,7 @@ impl Sandbox {
             tracer,
         };
         match sandbox.scheduler.obstacle.take() {
-            Some(obstacle) => Err(obstacle),
+            Some(why) => Err(why),
             None => Ok(sandbox),
         }
     }
@@ -68,13 +75,13 @@ impl Sandbox {
     /// Adds to the standard input of the program.
     pub fn write(&mut self, bytes: &[u8]) {
         self.streams.write(bytes);
-        self.is_stirred = true;
+        self.needs_poll = true;
     }
 
     /// Ends its standard input after all that was written.
     pub fn close_input(&mut self) {
         self.streams.close_input();
-        self.is_stirred = true;
+        self.needs_poll = true;
     }
 
     /// Sends a signal other than `SIGKILL` and `SIGSTOP` to each of its processes.
@@ -96,7 +103,7 @@ impl Sandbox {
         self.scheduler.order.rng = rng.split("threads");
     }
 
-    /// Also takes the random bytes of its processes from `rng`.
+    /// Like [`Sandbox::reseed`], and also takes the random bytes of the processes from `rng`.
     pub(super) fn reseed_all(&mut self, rng: &Rng) {
         self.reseed(rng);
         self.scheduler.reseed_bytes(rng);
@@ -118,31 +125,35 @@ impl Sandbox {
     /// If it cannot be executed, or does something that cannot be followed.
     pub fn run(&mut self, clocks: Clocks, output: &mut Output) -> Result<State, String> {
         self.scheduler.set_clocks(clocks);
-        self.is_stirred |= self.scheduler.fire_timers();
-        self.is_stirred |= self.machine.complete_io(&mut self.scheduler);
-        self.exchange(output);
+        self.needs_poll |= self.scheduler.fire_timers();
+        self.needs_poll |= self.machine.complete_io(&mut self.scheduler);
+        self.poll_and_transfer(output);
 
-        let flood = output.data.len() + output.errors.len() + MAX_OUTPUT;
+        let output_limit = output.data.len() + output.errors.len() + MAX_OUTPUT;
         loop {
-            self.is_stirred |= self.scheduler.announce_signals();
+            self.needs_poll |= self.scheduler.announce_signals();
             if self.scheduler.exit.is_some() || self.scheduler.obstacle.is_some() {
                 break;
             }
+            // A thread has reached the point at which a fault is to strike. No other may run until the
+            // controller has injected that fault, so the sandbox returns although threads may be ready.
             if self.machine.is_held {
-                self.exchange(output);
+                self.poll_and_transfer(output);
                 return Ok(State::Waiting(clocks.monotonic));
             }
-            if output.data.len() + output.errors.len() > flood {
+            // A program that writes without end must not fill the memory before the caller can react.
+            if output.data.len() + output.errors.len() > output_limit {
                 return Ok(State::Waiting(self.scheduler.after(PAUSE)));
             }
 
             match self.scheduler.order.choose(&self.scheduler.threads) {
-                Some(index) => self.is_stirred |= Turn::run(&mut self.scheduler, &mut self.machine, index),
-                None if self.is_stirred => self.exchange(output),
+                Some(index) => self.needs_poll |= Turn::run(&mut self.scheduler, &mut self.machine, index),
+                None if self.needs_poll => self.poll_and_transfer(output),
                 None => return Ok(State::Waiting(self.scheduler.due().min(self.machine.next_completion()))),
             }
         }
 
+        // The program has ended or cannot go on. Take what is left in both output pipes.
         self.streams.collect([true; 2], output);
         match self.scheduler.obstacle.clone().or_else(|| launch::failure(&mut self.failure)) {
             Some(failure) => Err(failure),
@@ -152,11 +163,12 @@ impl Sandbox {
 
     /// Moves input, output and the data of sockets, and makes the threads ready that wait for ready
     /// descriptors.
-    fn exchange(&mut self, output: &mut Output) {
+    fn poll_and_transfer(&mut self, output: &mut Output) {
         let network = &mut self.machine.shared.borrow_mut().network;
-        while std::mem::take(&mut self.is_stirred) {
+        while std::mem::take(&mut self.needs_poll) {
             self.streams.flush();
             network.flush();
+            // The poll below sees all that has arrived so far, so the world need not wake this machine for it.
             network.woken.remove(&self.machine.host);
 
             let threads = &mut self.scheduler.threads;
@@ -168,20 +180,21 @@ impl Sandbox {
             }
             streams::poll(&mut self.polled);
 
-            // The first three are standard output, standard error and the network.
-            let (own, mut results) = self.polled.split_at(3);
+            let Some(([stdout, stderr, sockets], mut of_threads)) = self.polled.split_first_chunk::<3>()
+            else {
+                unreachable!("two streams and the network were added first")
+            };
             for thread in threads.iter_mut() {
-                let results = results.split_off(..thread.watched().len()).unwrap_or_default();
+                let results = of_threads.split_off(..thread.watched().len()).unwrap_or_default();
                 thread.is_ready |= results.iter().any(|result| result.revents != 0);
             }
 
-            // Taking data makes room for more.
-            if self.streams.collect([0, 1].map(|stream| own[stream].revents & libc::POLLIN != 0), output) {
-                self.is_stirred = true;
-            }
-            if own[2].revents != 0 {
+            // Reading the output makes room in its pipes, for which a thread may wait.
+            let has_data = [stdout, stderr].map(|stream| stream.revents & libc::POLLIN != 0);
+            self.needs_poll |= self.streams.collect(has_data, output);
+            if sockets.revents != 0 {
                 network.collect();
-                self.is_stirred |= network.woken.contains(&self.machine.host);
+                self.needs_poll |= network.woken.contains(&self.machine.host);
             }
             if self.scheduler.has_async_signals {
                 self.scheduler.find_async_signals();
@@ -203,7 +216,7 @@ impl Sandbox {
         thread.is_ready = true;
     }
 
-    /// Holds a thread before one of its next calls while the others go on, unless one is held.
+    /// Pauses a thread before one of its next calls while the others go on, unless one is paused already.
     pub(super) fn pause_thread(&mut self) {
         if self.paused_thread().is_none() {
             self.scheduler.order.pause_soon();
@@ -216,11 +229,12 @@ impl Sandbox {
         Some(PausedThread { id: thread.id, name, call: table::name(thread.call?.number()) })
     }
 
-    /// Describes where its threads wait. Those that wait without a timeout come first, since a deadlock is
-    /// among them.
+    /// Describes where its threads wait: a line with a count for each name, system call and stack. Those that
+    /// wait without a timeout come first, since a deadlock is among them.
     pub(super) fn waits(&self) -> Vec<String> {
         const MAX_LINES: usize = 12;
-        // These places have no ambushes, and so set no breakpoints.
+        // `Places` reads the functions of programs, which name the frames of a stack. A new one has no faults
+        // to inject, and so sets no breakpoints.
         let mut places = Places::default();
         let mut programs = BTreeMap::new();
         let mut counts = BTreeMap::new();
@@ -232,7 +246,8 @@ impl Sandbox {
             {
                 let name = thread.tracee.file("comm");
                 let line = format!("{}: {}{stack}", name.trim_end(), table::name(call.number()));
-                *counts.entry((thread.deadline != super::NEVER, line)).or_insert(0) += 1;
+                let has_timeout = thread.deadline != super::NEVER;
+                *counts.entry((has_timeout, line)).or_insert(0) += 1;
             }
         }
         counts.into_iter().take(MAX_LINES).map(|((_, line), count)| format!("{count} × {line}")).collect()

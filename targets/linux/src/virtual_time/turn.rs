@@ -58,7 +58,7 @@ pub struct Turn<'t> {
     machine: &'t mut Machine,
     thread: &'t mut Thread,
     /// Whether the thread may have made a descriptor ready.
-    has_stirred: bool,
+    needs_poll: bool,
 }
 
 /// How the running thread goes on.
@@ -93,17 +93,17 @@ impl Turn<'_> {
         }
         thread.is_throttled = false;
 
-        let mut turn = Turn { scheduler, machine, thread: &mut thread, has_stirred: false };
+        let mut turn = Turn { scheduler, machine, thread: &mut thread, needs_poll: false };
         let mut next = Next::Continues;
         while next == Next::Continues {
             next = turn.step();
         }
-        let has_stirred = turn.has_stirred || machine.watches_files;
+        let needs_poll = turn.needs_poll || machine.watches_files;
         if next == Next::Waits {
             scheduler.rouse_monitor(&thread);
             scheduler.threads.push(thread);
         }
-        has_stirred
+        needs_poll
     }
 
     fn step(&mut self) -> Next {
@@ -171,7 +171,7 @@ impl Turn<'_> {
         let number = system_call.number();
         let shared = Rc::clone(&self.machine.shared);
         let row = table::row(number);
-        self.has_stirred |= !row.is_quiet;
+        self.needs_poll |= !row.is_quiet;
 
         let outcome = match row.policy {
             _ if row.needs_users && !self.machine.profile.has_users => Ok(Step::Execute),
@@ -251,14 +251,10 @@ impl Turn<'_> {
             let Some(examination) = examinations.next_if(|next| worked >= next.after_work) else { continue };
             // A program with a long loop may spin in it for each request, and should not take seconds each
             // time.
-            let known = if examination.after_work > EXAMINATIONS[0].after_work {
-                self.machine.longest_spin
-            } else {
-                0
-            };
-            if let Some(halt) =
-                interrupt(tracee).or_else(|| self.examine(known.max(examination.longest_loop)))
-            {
+            let is_first = examination.after_work == EXAMINATIONS[0].after_work;
+            let known = if is_first { 0 } else { self.machine.longest_spin };
+            let longest = known.max(examination.longest_loop);
+            if let Some(halt) = interrupt(tracee).or_else(|| self.examine(longest)) {
                 return halt;
             }
             if examination.after_work == LONGEST_WORK || self.machine.inexact.is_some() {
@@ -312,7 +308,7 @@ impl Turn<'_> {
                 "has blocked in the kernel, so it was interrupted, and made again a millisecond later",
             );
         }
-        self.has_stirred = true;
+        self.needs_poll = true;
         Halt::For(PAUSE)
     }
 
@@ -326,7 +322,7 @@ impl Turn<'_> {
             Stop::Event(libc::PTRACE_EVENT_SECCOMP) => return self.enter_call(),
             _ => {
                 thread.stops.count += 1;
-                self.has_stirred = true;
+                self.needs_poll = true;
             }
         }
 

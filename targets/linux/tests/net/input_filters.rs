@@ -83,11 +83,7 @@ pub fn a_filter_is_removed() {
     let list = || {
         let listed = network.inside(|| Command::new("nft").args(["list", "ruleset"]).output()).unwrap();
         // An ordinary user may not list the tables.
-        if super::user() == 0 {
-            Some(String::from_utf8(listed.expect("there is nft").stdout).unwrap())
-        } else {
-            None
-        }
+        (super::user() == 0).then(|| String::from_utf8(listed.expect("there is nft").stdout).unwrap())
     };
     if let Some(text) = list() {
         for words in ["table inet tribunal-gate", "type ipv4_addr", "ip saddr @cut4", "ip6 saddr @cut6"] {

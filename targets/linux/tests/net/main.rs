@@ -79,9 +79,7 @@ fn main() -> ExitCode {
 }
 
 fn user() -> u32 {
-    let status = fs::read_to_string("/proc/self/status").unwrap();
-    let uid = status.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap();
-    uid.split_whitespace().nth(1).unwrap().parse().unwrap()
+    tribunal_linux::proc::status("self").unwrap().euid
 }
 
 /// Runs a test as an ordinary user, in a copy of this program that the user can read.

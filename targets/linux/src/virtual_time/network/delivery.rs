@@ -154,7 +154,7 @@ impl Network {
             .collect();
 
         let (newest, best) =
-            *fitting.iter().max_by_key(|(_, socket)| (specificity(socket), socket.place_at_port))?;
+            *fitting.iter().max_by_key(|(_, socket)| (specificity(socket), socket.bind_order))?;
         fitting.retain(|(id, socket)| {
             *id == newest || best.has(libc::SO_REUSEPORT) && specificity(socket) == specificity(best)
         });

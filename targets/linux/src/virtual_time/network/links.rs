@@ -166,7 +166,7 @@ impl<P: Clone> Link<P> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Body, Event, Network};
+    use super::super::{Body, Datagram, Event, Network, Packet};
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
@@ -189,16 +189,10 @@ mod tests {
         let send = |network: &mut Network, number| {
             let address = "10.0.0.1:80".parse().unwrap();
             let bytes = vec![number; 4_000];
-            let datagram = super::super::Datagram {
-                from: address,
-                to: address,
-                bytes,
-                hop_limit: 1,
-                traffic_class: 0,
-                arrived: 0,
-            };
+            let datagram =
+                Datagram { from: address, to: address, bytes, hop_limit: 1, traffic_class: 0, arrived: 0 };
             let body = Body::Datagram(Box::new(datagram));
-            network.carry(super::super::Packet { hosts: (1, 2), from: address, to: address, body });
+            network.carry(Packet { hosts: (1, 2), from: address, to: address, body });
         };
         network.set_faults((1, 2), LinkFaults { is_cut: false, impairment });
         for number in 1..=2 {
@@ -213,7 +207,7 @@ mod tests {
 
         let late = network.events.split_off(&(SECOND + 1_000_000, 0));
         let number = |event| match event {
-            Event::Arrival(super::super::Packet { body: Body::Datagram(it), .. }) => it.bytes[0],
+            Event::Arrival(Packet { body: Body::Datagram(it), .. }) => it.bytes[0],
             other => panic!("{other:?}"),
         };
         (network.events.into_values().map(number).collect(), late.len())

@@ -90,10 +90,10 @@ impl Network {
             }
         }
 
-        let newest = self.at_port(host, address.port()).map(|(_, other)| other.place_at_port + 1).max();
+        let newest = self.at_port(host, address.port()).map(|(_, other)| other.bind_order + 1).max();
         let socket = self.existing(id)?;
         socket.local = address;
-        socket.place_at_port = newest.unwrap_or(0);
+        socket.bind_order = newest.unwrap_or(0);
         self.by_port.insert((host, address.port(), id));
         Ok(())
     }

@@ -28,7 +28,7 @@ pub struct Socket {
     /// connection, and loses it when the connection ends.
     pub requested: SocketAddr,
     /// Orders the sockets at one port: a socket that was bound later has a higher number.
-    pub place_at_port: u64,
+    pub bind_order: u64,
     /// The error number that its next call returns, or 0.
     pub error: i32,
     /// The options that were set, by level and name.
@@ -114,7 +114,7 @@ impl Socket {
             local: any,
             peer: None,
             requested: any,
-            place_at_port: 0,
+            bind_order: 0,
             error: 0,
             options: BTreeMap::new(),
             channel: None,
@@ -200,15 +200,11 @@ impl Socket {
     }
 
     pub fn settings(&self) -> Settings {
-        let keepalive = if self.has(libc::SO_KEEPALIVE) {
-            Some(Keepalive {
-                idle: self.tcp_option(libc::TCP_KEEPIDLE).max(1) * SECOND,
-                interval: self.tcp_option(libc::TCP_KEEPINTVL).max(1) * SECOND,
-                count: self.tcp_option(libc::TCP_KEEPCNT) as u32,
-            })
-        } else {
-            None
-        };
+        let keepalive = self.has(libc::SO_KEEPALIVE).then(|| Keepalive {
+            idle: self.tcp_option(libc::TCP_KEEPIDLE).max(1) * SECOND,
+            interval: self.tcp_option(libc::TCP_KEEPINTVL).max(1) * SECOND,
+            count: self.tcp_option(libc::TCP_KEEPCNT) as u32,
+        });
 
         let receive_buffer = self.buffer_size(libc::SO_RCVBUF);
         // The option is in milliseconds, and the setting in nanoseconds.

@@ -71,6 +71,7 @@ pub struct World {
     layout: Layout,
     now: u64,
     rng: Rng,
+    /// How many programs were started so far, on all machines.
     starts: u32,
     /// Until when threads of nodes are delayed harshly.
     harsh_until: u64,
@@ -320,7 +321,7 @@ impl World {
         let state = self.hosts.entry(host).or_default();
         state.due = state.due.min(self.now);
         if let Some(sandbox) = &mut state.sandbox {
-            sandbox.is_stirred = true;
+            sandbox.needs_poll = true;
         }
         state
     }
