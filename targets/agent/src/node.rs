@@ -119,7 +119,7 @@ impl Node {
         if self.child.is_some() {
             self.signal(Signal::SIGKILL)?;
         }
-        let status = self.until(ProcessState::Gone)?;
+        let status = self.wait_for_state(ProcessState::Gone)?;
         systemd::stop_starting_service(&self.home)?;
         Ok(status)
     }
@@ -131,9 +131,6 @@ impl Node {
     /// If the node is not running, or the kernel refuses.
     pub fn terminate(&mut self) -> Result<ProcessStatus, String> {
         self.reap();
-        if self.child.is_none() {
-            return Err("the node is not running".to_owned());
-        }
         self.signal(Signal::SIGTERM)?;
         Ok(self.status())
     }
@@ -145,21 +142,18 @@ impl Node {
     /// # Errors
     /// If the node is not running, or its state does not change within two seconds.
     pub fn set_stopped(&mut self, stopped: bool) -> Result<ProcessStatus, String> {
-        self.reap();
-        if self.child.is_none() {
-            return Err("the node is not running".to_owned());
-        }
         let (signal, state) = if stopped {
             (Signal::SIGSTOP, ProcessState::Stopped)
         } else {
             (Signal::SIGCONT, ProcessState::Runs)
         };
+        self.reap();
         self.signal(signal)?;
-        self.until(state)
+        self.wait_for_state(state)
     }
 
     fn signal(&self, signal: Signal) -> Result<(), String> {
-        let Some(child) = &self.child else { return Ok(()) };
+        let child = self.child.as_ref().ok_or("the node is not running")?;
         // The pid cannot be reused before this process has reaped the child.
         let sent = process::signal_all(child.id(), signal as i32);
         sent.map_err(|why| {
@@ -169,7 +163,7 @@ impl Node {
 
     /// Waits until the process has the state `wanted`. Fails after `SIGNAL_TIMEOUT`, or if the process ends
     /// instead.
-    fn until(&mut self, wanted: ProcessState) -> Result<ProcessStatus, String> {
+    fn wait_for_state(&mut self, wanted: ProcessState) -> Result<ProcessStatus, String> {
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let status = self.status();
@@ -297,6 +291,8 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tempfile::TempDir;
+    use tiers::wait_until;
 
     /// Replaces this program in tests: `agent --tie PID -- PROGRAM ARGS`.
     fn own_program(directory: &Path) -> PathBuf {
@@ -315,19 +311,22 @@ mod tests {
         Line { program: "/bin/sh".to_owned(), args, env: vec![("GREETING".to_owned(), "hello".to_owned())] }
     }
 
-    #[test]
-    fn a_node_is_started_stopped_continued_and_killed() {
+    /// Starts a node that runs this script, and returns it with its pid.
+    fn start(script: &str) -> (TempDir, Node, u32) {
         let directory = tempfile::tempdir().unwrap();
         let mut node = Node::new(directory.path().join("n1"));
-        let line = shell("echo $GREETING; echo there > draft; mv draft ready; exec sleep 60");
-        let pid = node.start(&own_program(directory.path()), &line).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while node.read_ready_file().unwrap().is_none() && Instant::now() < deadline {
-            sleep(Duration::from_millis(5));
-        }
+        let pid = node.start(&own_program(directory.path()), &shell(script)).unwrap();
+        (directory, node, pid)
+    }
+
+    #[test]
+    fn a_node_is_started_stopped_continued_and_killed() {
+        let (directory, mut node, pid) =
+            start("echo $GREETING; echo there > draft; mv draft ready; exec sleep 60");
+        wait_until(|| node.read_ready_file().unwrap().is_some());
         assert_eq!(node.read_ready_file().unwrap().as_deref(), Some("there\n"));
         assert_eq!(node.status(), ProcessStatus { pid, state: ProcessState::Runs });
-        assert!(node.start(Path::new("/bin/true"), &line).unwrap_err().contains("already running"));
+        assert!(node.start(Path::new("/bin/true"), &shell("")).unwrap_err().contains("already running"));
         assert_eq!(node.set_stopped(true).unwrap().state, ProcessState::Stopped);
         assert_eq!(node.set_stopped(false).unwrap().state, ProcessState::Runs);
         assert!(node.wipe().is_err(), "it is still running");
@@ -375,19 +374,12 @@ mod tests {
 
     #[test]
     fn a_terminated_node_may_finish_its_work() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut node = Node::new(directory.path().join("n1"));
         // `touch` could still be running when the signal is sent, and the shell would log its end.
         let script = "trap 'echo goodbye; exit 0' TERM; : > ready; while :; do :; done";
-        node.start(&own_program(directory.path()), &shell(script)).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while node.read_ready_file().unwrap().is_none() && Instant::now() < deadline {
-            sleep(Duration::from_millis(5));
-        }
+        let (_directory, mut node, _) = start(script);
+        wait_until(|| node.read_ready_file().unwrap().is_some());
         node.terminate().unwrap();
-        while node.status().state != ProcessState::Gone && Instant::now() < deadline {
-            sleep(Duration::from_millis(5));
-        }
+        wait_until(|| node.status().state == ProcessState::Gone);
         assert_eq!(node.take_exits().iter().map(|end| end.status).collect::<Vec<_>>(), [Some(0)]);
         assert_eq!(node.read_log(0).unwrap().0, "goodbye\n");
         assert!(node.terminate().unwrap_err().contains("not running"));
@@ -395,36 +387,21 @@ mod tests {
 
     #[test]
     fn a_node_is_paused_and_killed_with_descendants_that_left_its_group_or_were_never_reaped() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut node = Node::new(directory.path().join("n1"));
         // The shell is replaced by `sleep` before it could reap `true`.
         let script = "setsid sleep 60 & touch ready; true & exec sleep 60";
-        let pid = node.start(&own_program(directory.path()), &shell(script)).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while (process::tree(pid).len() < 2 || node.read_ready_file().unwrap().is_none())
-            && Instant::now() < deadline
-        {
-            sleep(Duration::from_millis(5));
-        }
+        let (_directory, mut node, pid) = start(script);
+        wait_until(|| process::tree(pid).len() >= 2 && node.read_ready_file().unwrap().is_some());
         let tree = process::tree(pid);
         assert_eq!(node.set_stopped(true).unwrap().state, ProcessState::Stopped);
         assert_eq!(process::is_stopped(pid), Some(true));
         assert_eq!(node.kill().unwrap().state, ProcessState::Gone);
-        while !tree.iter().all(|process| process.is_gone()) {
-            assert!(Instant::now() < deadline, "{tree:?}");
-            sleep(Duration::from_millis(5));
-        }
+        wait_until(|| tree.iter().all(|process| process.is_gone()));
     }
 
     #[test]
     fn an_exit_of_the_node_itself_is_reported_with_its_status() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut node = Node::new(directory.path().join("n1"));
-        node.start(&own_program(directory.path()), &shell("echo failed; exit 3")).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while node.status().state != ProcessState::Gone && Instant::now() < deadline {
-            sleep(Duration::from_millis(5));
-        }
+        let (_directory, mut node, _) = start("echo failed; exit 3");
+        wait_until(|| node.status().state == ProcessState::Gone);
         let exits = node.take_exits();
         assert!(exits.len() == 1 && exits[0].status == Some(3 << 8), "{exits:?}");
         assert_eq!(node.read_log(0).unwrap().0, "failed\n");

@@ -67,8 +67,8 @@ pub enum Request {
         from: IpAddr,
         /// The addresses of the other nodes.
         at: Vec<IpAddr>,
-        /// The port at which the other nodes accept connections of nodes. Without it, nothing is checked.
-        port: Option<u16>,
+        /// The port at which the other nodes accept connections of nodes.
+        port: u16,
     },
     /// Return how many incoming packets were received, dropped or changed, by source address. Only addresses
     /// that a [`Request::Paths`] named are counted, from then on.
@@ -255,6 +255,13 @@ pub enum Answer {
     OtherAddresses(Vec<IpAddr>),
     /// The connections that have failed.
     ClosedPorts(Vec<ClosedPort>),
+}
+
+impl Answer {
+    /// Returns the error for an answer that does not fit its request.
+    pub fn unexpected(&self) -> String {
+        format!("the agent returned an unexpected answer; please report this bug: {self:?}")
+    }
 }
 
 /// An address to which no connection could be made.

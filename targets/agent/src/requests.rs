@@ -104,7 +104,6 @@ impl RequestHandler {
             Request::Paths { conditions, seed } => self.packets.set(&conditions, seed).map(|()| Answer::Done),
             Request::SendProbes { from, at, port } => {
                 let node_runs = self.node.status().state == ProcessState::Runs;
-                let Some(port) = port else { return Ok(Answer::Done) };
                 match source_addresses::check_source(from, &at, port, node_runs) {
                     Ok(()) => Ok(Answer::Done),
                     Err(why) => Ok(Answer::WrongSource(why)),

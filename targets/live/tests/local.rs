@@ -4,28 +4,18 @@
 
 mod toy;
 
-use cluster::{
-    Addresses, BoxFuture, Cluster, ClusterEvent, Connecting, Framing, NodeCommand, NodeConfig, NodeStatus,
-    System,
-};
+use cluster::{Cluster, ClusterEvent};
 use history::{
-    Call, CallKind, FailReason, Fault, FaultKind, FileCorruption, Injection, Key, LinkFault, NodeId, Outcome,
-    ProcessId, Reply, UnknownReason, Value,
+    Call, Fault, FaultKind, FileCorruption, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value,
 };
-use std::io;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 use tiers::wait_until;
-use toy::{
-    Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
-};
+use toy::{Bench, Toy, cut, installed, kill, link, nodes, processes, scenarios, start, toy};
 use tribunal_live::LocalCluster;
-
-const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);
 
 #[test]
 fn a_cluster_serves_clients_follows_redirects_and_leaves_nothing_behind() {
@@ -75,27 +65,7 @@ fn nothing_survives_a_controller_that_is_killed() {
 
 #[test]
 fn a_killed_node_refuses_connections_until_it_is_restarted() {
-    let mut bench = Bench::<LocalCluster>::start(3);
-    assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done));
-    assert!(installed(bench.inject(kill(1))).contains("SIGKILL"));
-    assert_eq!(bench.processes(), 2);
-    assert_eq!(bench.read(1), UNREACHABLE);
-    assert_eq!(bench.read(2), UNREACHABLE, "n2 redirects to n1");
-    assert_eq!(bench.cluster.primaries(), []);
-    assert!(matches!(bench.inject(kill(1)), Injection::Skipped(why) if why.contains("already down")));
-    let both = installed(bench.inject(Fault::Kill { nodes: nodes([1, 2]) }));
-    assert!(both.contains("n1 was already down") && both.contains("n2, process"), "{both}");
-
-    assert!(installed(bench.inject(start(1))).contains("serves"));
-    assert_eq!(
-        bench.read(1),
-        Outcome::Ok(Reply::Read(Some(Value(0)))),
-        "the toy's number is lost with its process"
-    );
-    assert!(matches!(bench.inject(start(1)), Injection::Skipped(why) if why.contains("was already running")));
-    assert!(bench.repair(FaultKind::Kill).contains("n2"));
-    assert_eq!(bench.repair(FaultKind::Kill), "no node was down because of a fault");
-    assert_eq!(bench.processes(), 3);
+    scenarios::killed_node(&mut Bench::<LocalCluster>::start(3));
 }
 
 #[test]
@@ -116,18 +86,23 @@ fn a_start_waits_for_the_kill_before_it() {
     assert_eq!(bench.processes(), 3);
 }
 
-/// Starts a cluster of three nodes. The process of each is a shell that executes these commands and then the
+/// Creates a cluster of three nodes. The process of each is a shell that executes these commands and then the
 /// toy.
-fn start_after(commands: &str) -> Bench<LocalCluster> {
+fn prepare_with(commands: &str) -> Bench<LocalCluster> {
     let directory = TempDir::new().unwrap();
     let draft = directory.path().join("draft");
     let program = directory.path().join("toy");
     std::fs::write(&draft, format!("#!/bin/sh\n{commands}\nexec {} \"$@\"\n", toy().display())).unwrap();
     // Linux starts no program that is open for writing, and processes of other tests may hold the draft open.
     assert!(Command::new("install").args([&draft, &program]).status().unwrap().success());
-    let mut cluster = LocalCluster::new(Arc::new(Toy { program }), 3, directory.path().join("run"), 7);
-    cluster.start().unwrap();
+    let cluster = LocalCluster::new(Arc::new(Toy { program }), 3, directory.path().join("run"), 7);
     Bench::of(cluster, directory)
+}
+
+fn start_after(commands: &str) -> Bench<LocalCluster> {
+    let mut bench = prepare_with(commands);
+    bench.cluster.start().unwrap();
+    bench
 }
 
 #[test]
@@ -192,27 +167,7 @@ fn data_is_not_restored_if_a_later_start_of_the_node_succeeded() {
 
 #[test]
 fn calls_to_a_paused_node_have_an_unknown_outcome() {
-    let mut bench = Bench::<LocalCluster>::start(3);
-    bench.connect_clients(1, 2);
-    let pause = || Fault::Pause { nodes: nodes([1]) };
-    assert!(installed(bench.inject(pause())).contains("state T"));
-    let write = Call::Write { key: Key(0), value: Value(5) };
-    assert_eq!(bench.call(1, write, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
-    let read = Call::Read { key: Key(0) };
-    assert_eq!(bench.call(1, read, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
-    let cas = Call::Cas { key: Key(0), expected: None, new: Value(6) };
-    assert_eq!(bench.call(1, cas, SHORT_TIMEOUT), UNREACHABLE, "it has only read so far");
-    assert_eq!(bench.cluster.primaries(), []);
-    assert!(matches!(bench.inject(pause()), Injection::Skipped(why) if why.contains("paused already")));
-    assert!(installed(bench.inject(Fault::Resume { nodes: nodes([1]) })).contains("is running"));
-    let late = Outcome::Ok(Reply::Read(Some(Value(5))));
-    // The write takes effect later.
-    wait_until(|| bench.read(1) == late);
-
-    installed(bench.inject(pause()));
-    assert!(installed(bench.inject(kill(1))).contains("SIGKILL"), "a paused node can be killed");
-    assert_eq!(bench.repair(FaultKind::Pause), "no node was paused");
-    assert!(bench.repair(FaultKind::Kill).contains("serves"));
+    scenarios::paused_node(&mut Bench::<LocalCluster>::start(3));
 }
 
 #[test]
@@ -240,34 +195,12 @@ fn a_cut_is_installed_when_messages_were_blocked() {
 
 #[test]
 fn an_impairment_is_installed_when_messages_met_it() {
-    let mut bench = Bench::<LocalCluster>::start(3);
-    let trouble = LinkFault { delay_ms: 1, loss: 300, duplicate: 300, reorder: 300, ..LinkFault::default() };
-    let evidence = installed(bench.inject(Fault::Impair { links: vec![link(1, 2), link(1, 3)], trouble }));
-    assert!(evidence.contains("on 2 of 2 links") && !evidence.contains(" 0 delayed"), "{evidence}");
-    let hold = LinkFault { hold: true, ..LinkFault::default() };
-    let evidence = installed(bench.inject(Fault::Impair { links: vec![link(2, 1)], trouble: hold }));
-    assert!(!evidence.contains(" 0 held"), "{evidence}");
-    assert!(bench.repair(FaultKind::Packets).starts_with("3 links were repaired, and 3 carried"));
+    scenarios::impaired_links(&mut Bench::<LocalCluster>::start(3), "messages");
 }
 
 #[test]
 fn an_unexpected_exit_is_reported_and_not_repaired() {
-    let mut bench = Bench::<LocalCluster>::start(3);
-    let write = Call::Write { key: Key(0), value: Value(666) };
-    bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
-    let mut outcome = None;
-    let mut exit = None;
-    while outcome.is_none() || exit.is_none() {
-        match bench.next_event() {
-            ClusterEvent::Completed { outcome: seen, .. } => outcome = Some(seen),
-            ClusterEvent::Exited { node: NodeId(1), how } => exit = Some(how),
-            other => panic!("{other:?}"),
-        }
-    }
-    assert_eq!(outcome, Some(Outcome::Unknown(UnknownReason::Disconnected)));
-    assert_eq!(exit.unwrap(), "exit status: 3; last log line: exit requested by a write of 666");
-    assert_eq!(bench.repair(FaultKind::Kill), "no node was down because of a fault");
-    assert_eq!(bench.read(1), UNREACHABLE);
+    scenarios::unexpected_exit(&mut Bench::<LocalCluster>::start(3));
 }
 
 #[test]
@@ -323,62 +256,17 @@ fn a_node_that_could_not_be_started_is_started_by_the_next_repair() {
     assert_eq!(bench.processes(), 3);
 }
 
-/// The toy system, except that its nodes announce addresses that cannot be parsed.
-struct WithInvalidAddresses(Toy);
-
-impl System for WithInvalidAddresses {
-    fn name(&self) -> String {
-        self.0.name()
-    }
-
-    fn serves(&self) -> Vec<CallKind> {
-        self.0.serves()
-    }
-
-    fn framing(&self) -> Framing {
-        self.0.framing()
-    }
-
-    fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        self.0.node_command(config)
-    }
-
-    fn addresses(&self, _: &NodeConfig) -> io::Result<Option<Addresses>> {
-        Err(io::Error::new(io::ErrorKind::InvalidData, "the ready file has no line \"clients ADDRESS\""))
-    }
-
-    fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting {
-        self.0.connect(process, node, address)
-    }
-
-    fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
-        self.0.status(address)
-    }
-}
-
 #[test]
 fn a_node_that_announces_invalid_addresses_fails_at_once() {
-    let directory = TempDir::new().unwrap();
-    let system = Arc::new(WithInvalidAddresses(Toy { program: toy() }));
-    let mut cluster = LocalCluster::new(system, 1, directory.path().join("run"), 7);
-    let error = cluster.start().unwrap_err().to_string();
-    assert!(error.contains("invalid addresses: the ready file has no line"), "{error}");
+    // The second argument of a node is its ready file.
+    let mut bench = prepare_with("echo nonsense > \"$2.draft\"; mv \"$2.draft\" \"$2\"; exec tail -f \"$2\"");
+    let error = bench.cluster.start().unwrap_err().to_string();
+    assert!(error.contains("invalid addresses: invalid socket address syntax"), "{error}");
     assert!(!error.contains("within"), "it should not wait for the time limit: {error}");
-    assert_eq!(processes(directory.path()), 0);
+    assert_eq!(bench.processes(), 0);
 }
 
 #[test]
 fn a_cluster_that_cannot_start_reports_why_and_leaves_nothing_behind() {
-    let attempt = |program: PathBuf, directory: &Path| {
-        let mut local = LocalCluster::new(Arc::new(Toy { program }), 3, directory.to_owned(), 7);
-        local.start().unwrap_err().to_string()
-    };
-    let directory = TempDir::new().unwrap();
-    let error = attempt("/no/such/program".into(), &directory.path().join("a"));
-    assert!(error.contains("start node n1") && error.contains("/no/such/program"), "{error}");
-    let error = attempt("/bin/ls".into(), &directory.path().join("b"));
-    assert!(error.contains("exited before it was ready") && error.contains("its log ends"), "{error}");
-    let error = attempt(toy(), &directory.path().join("b"));
-    assert!(error.contains("use a new directory"), "{error}");
-    assert_eq!(processes(directory.path()), 0);
+    scenarios::failed_starts(LocalCluster::new);
 }

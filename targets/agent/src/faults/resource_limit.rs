@@ -173,9 +173,7 @@ mod tests {
         let mut command = std::process::Command::new("/bin/sh");
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut child = command.args(["-c", "setsid sleep 60 & while :; do :; done"]).spawn().unwrap();
-        while node_processes(child.id()).len() < 2 {
-            sleep(Duration::from_millis(2));
-        }
+        tiers::wait_until(|| node_processes(child.id()).len() >= 2);
         let mut limit = ResourceLimit::default();
         let group = || Group::New(name("node").unwrap());
         assert!(limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen);
@@ -185,11 +183,7 @@ mod tests {
         limit.thaw().unwrap();
         assert!(limit.stats().is_err());
         let before = limit.apply(child.id(), Limit::Cpu { permille: 10 }, group()).unwrap().throttled;
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while limit.stats().unwrap().throttled == before && Instant::now() < deadline {
-            sleep(Duration::from_millis(10));
-        }
-        assert!(limit.stats().unwrap().throttled > before);
+        tiers::wait_until(|| limit.stats().unwrap().throttled > before);
         limit.release().unwrap();
         assert!(!path.exists() && cgroup::find(&name("node").unwrap()).is_empty());
         process::signal_all(child.id(), nix::sys::signal::Signal::SIGKILL as i32).unwrap();

@@ -16,9 +16,7 @@ macro_rules! content {
     ($variant:ident, $answer:expr) => {
         match $answer? {
             Answer::$variant(content) => Ok(content),
-            other => {
-                Err(format!("the agent returned an unexpected answer; please report this bug: {other:?}"))
-            }
+            other => Err(other.unexpected()),
         }
     };
 }

@@ -1,25 +1,17 @@
 //! The tests.
 
 use crate::CONTROLLER;
-use crate::toy::{
-    Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
-};
-use cluster::{Cluster, ClusterEvent};
-use history::{
-    Call, FailReason, Fault, FaultKind, Injection, Key, LinkFault, NodeId, Outcome, ProcessId, Reply,
-    UnknownReason, Value,
-};
+use crate::toy::{Bench, cut, installed, kill, link, nodes, pids, processes, scenarios, start};
+use cluster::Cluster;
+use history::{Call, Fault, FaultKind, Key, LinkFault, NodeId, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 use tiers::wait_until;
 use tribunal_live::NetnsCluster;
-
-const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);
 
 fn five() -> Bench<NetnsCluster> {
     Bench::start(5)
@@ -63,16 +55,6 @@ fn have_ended(expected: &BTreeSet<(PathBuf, String)>) -> bool {
     expected.iter().all(|(process, birth)| start_time(process).is_none_or(|start_time| start_time != *birth))
 }
 
-/// Returns the PIDs of the processes that belong to this cluster.
-fn members(directory: &Path) -> Vec<String> {
-    let works = |entry: &fs::DirEntry| {
-        let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
-        String::from_utf8_lossy(&line).contains(&directory.display().to_string())
-    };
-    let members = fs::read_dir("/proc").unwrap().flatten().filter(works);
-    members.map(|entry| entry.file_name().display().to_string()).collect()
-}
-
 pub fn own_namespaces() {
     let before = traces();
     let mut bench = five();
@@ -83,7 +65,7 @@ pub fn own_namespaces() {
     let during = traces();
     assert_eq!((&during.0, &during.1), (&before.0, &before.1), "network interfaces and mounts");
     assert_eq!(during.2.len(), before.2.len() + 6, "the network namespaces of five nodes and the hub");
-    let members = members(bench.directory.path());
+    let members = pids(bench.directory.path());
     let mut inside = during.2.clone();
     for number in members.iter() {
         inside.extend(namespaces(&Path::new("/proc").join(number)));
@@ -135,7 +117,7 @@ pub fn killed_controller() {
     wait_until(|| directory.path().join("up").exists());
     assert_eq!(processes(directory.path()), 5);
     let mut inside = BTreeSet::new();
-    for number in members(directory.path()).iter() {
+    for number in pids(directory.path()).iter() {
         inside.extend(namespaces(&Path::new("/proc").join(number)));
     }
     assert_eq!(inside.len(), 20);
@@ -170,33 +152,12 @@ pub fn cut_and_mend() {
 }
 
 pub fn impaired() {
-    let mut bench = five();
-    let trouble = LinkFault { delay_ms: 1, loss: 300, duplicate: 300, reorder: 300, ..LinkFault::default() };
-    let evidence = installed(bench.inject(Fault::Impair { links: vec![link(1, 2), link(1, 3)], trouble }));
-    assert!(evidence.contains("on 2 of 2 links") && !evidence.contains(" 0 delayed"), "{evidence}");
-    let hold = LinkFault { hold: true, ..LinkFault::default() };
-    let evidence = installed(bench.inject(Fault::Impair { links: vec![link(2, 1)], trouble: hold }));
-    assert!(!evidence.contains(" 0 held"), "{evidence}");
-    assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done), "clients' packets are not affected");
-    let evidence = bench.repair(FaultKind::Packets);
-    assert!(evidence.starts_with("3 links were repaired, and 3 carried packets"), "{evidence}");
+    scenarios::impaired_links(&mut five(), "packets");
 }
 
 pub fn killed() {
     let mut bench = five();
-    assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done));
-    assert!(installed(bench.inject(kill(1))).contains("SIGKILL"));
-    assert_eq!(bench.processes(), 4);
-    assert_eq!(bench.read(1), UNREACHABLE);
-    assert_eq!(bench.cluster.primaries(), []);
-    assert!(matches!(bench.inject(kill(1)), Injection::Skipped(why) if why.contains("already down")));
-    assert!(installed(bench.inject(start(1))).contains("serves"));
-    // The client's old connection led to another process at the same address, so it is not reused.
-    assert_eq!(
-        bench.read(1),
-        Outcome::Ok(Reply::Read(Some(Value(0)))),
-        "the toy's number is lost with its process"
-    );
+    scenarios::killed_node(&mut bench);
     for _ in 0..5 {
         installed(bench.inject(kill(2)));
         assert!(bench.repair(FaultKind::Kill).contains("n2"), "its ports can be reused immediately");
@@ -206,55 +167,15 @@ pub fn killed() {
 }
 
 pub fn paused() {
-    let mut bench = five();
-    bench.connect_clients(1, 1);
-    let pause = || Fault::Pause { nodes: nodes([1]) };
-    assert!(installed(bench.inject(pause())).contains("state T"));
-    let write = Call::Write { key: Key(0), value: Value(5) };
-    assert_eq!(bench.call(1, write, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
-    assert_eq!(bench.cluster.primaries(), []);
-    assert!(matches!(bench.inject(pause()), Injection::Skipped(why) if why.contains("paused already")));
-    assert!(installed(bench.inject(Fault::Resume { nodes: nodes([1]) })).contains("is running"));
-    let late = Outcome::Ok(Reply::Read(Some(Value(5))));
-    // The write takes effect later.
-    wait_until(|| bench.read(1) == late);
-    installed(bench.inject(pause()));
-    assert!(installed(bench.inject(kill(1))).contains("SIGKILL"), "a paused node can be killed");
-    assert_eq!(bench.repair(FaultKind::Pause), "no node was paused");
-    assert!(bench.repair(FaultKind::Kill).contains("serves"));
+    scenarios::paused_node(&mut five());
 }
 
 pub fn unexpected_exit() {
-    let mut bench = five();
-    let write = Call::Write { key: Key(0), value: Value(666) };
-    bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
-    let mut outcome = None;
-    let mut exit = None;
-    while outcome.is_none() || exit.is_none() {
-        match bench.next_event() {
-            ClusterEvent::Completed { outcome: traces, .. } => outcome = Some(traces),
-            ClusterEvent::Exited { node: NodeId(1), how } => exit = Some(how),
-            other => panic!("{other:?}"),
-        }
-    }
-    assert_eq!(outcome, Some(Outcome::Unknown(UnknownReason::Disconnected)));
-    assert_eq!(exit.unwrap(), "exit status: 3; last log line: exit requested by a write of 666");
-    assert_eq!(bench.read(1), UNREACHABLE);
+    scenarios::unexpected_exit(&mut five());
 }
 
 pub fn cannot_start() {
     let before = traces();
-    let directory = TempDir::new().unwrap();
-    let attempt = |program: PathBuf, name: &str| {
-        let mut cluster = NetnsCluster::new(Arc::new(Toy { program }), 3, directory.path().join(name), 7);
-        cluster.start().unwrap_err().to_string()
-    };
-    let error = attempt("/no/such/program".into(), "a");
-    assert!(error.contains("start node n1") && error.contains("/no/such/program"), "{error}");
-    let error = attempt("/bin/ls".into(), "b");
-    assert!(error.contains("exited before it was ready") && error.contains("its log ends"), "{error}");
-    let error = attempt(toy(), "b");
-    assert!(error.contains("use a new directory"), "{error}");
-    assert_eq!(processes(directory.path()), 0);
+    scenarios::failed_starts(NetnsCluster::new);
     assert_eq!(traces(), before);
 }

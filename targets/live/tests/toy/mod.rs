@@ -1,5 +1,7 @@
 //! A test cluster of the toy system in `examples/toy.rs`.
 
+pub mod scenarios;
+
 use cluster::{
     Addresses, BoxFuture, Client, Cluster, ClusterEvent, Connecting, Framing, NodeCommand, NodeConfig,
     NodeStatus, Ports, System,
@@ -57,7 +59,8 @@ impl System for Toy {
 
     fn addresses(&self, config: &NodeConfig) -> std::io::Result<Option<Addresses>> {
         let Ok(text) = std::fs::read_to_string(&config.ready) else { return Ok(None) };
-        let all: Vec<SocketAddr> = text.lines().map(|line| line.parse().unwrap()).collect();
+        let all: Result<Vec<SocketAddr>, _> = text.lines().map(str::parse).collect();
+        let all = all.map_err(|why| std::io::Error::new(std::io::ErrorKind::InvalidData, why))?;
         Ok(Some(Addresses { peers: all[0], clients: all[1], control: all[2] }))
     }
 
@@ -215,11 +218,17 @@ impl<C: Cluster> Bench<C> {
 
 /// Returns the number of processes with this directory in their arguments.
 pub fn processes(directory: &Path) -> usize {
+    pids(directory).len()
+}
+
+/// Returns the PIDs of the processes with this directory in their arguments.
+pub fn pids(directory: &Path) -> Vec<String> {
     let ours = |entry: &std::fs::DirEntry| {
         let line = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
         String::from_utf8_lossy(&line).contains(&directory.display().to_string())
     };
-    std::fs::read_dir("/proc").unwrap().flatten().filter(ours).count()
+    let found = std::fs::read_dir("/proc").unwrap().flatten().filter(ours);
+    found.map(|entry| entry.file_name().display().to_string()).collect()
 }
 
 /// Returns the evidence of a fault, which must be installed.

@@ -2,7 +2,10 @@
 //!
 //! Clients and commands run on this machine, which may be unable to reach pods. Their connections go through
 //! the *relay*, a pod in the cluster. A [`Mirror`] opens local ports that lead through the relay to each node
-//! and Service, and a thread keeps them pointed at the current pods.
+//! and Service, and a thread keeps them pointed at the current pods. So a node has two addresses: that of its
+//! current pod, and a *local address* on this machine, which stays when the pod is replaced.
+//!
+//! Clients connect to the pod of each node, unless the system's definition names a *client Service* for all.
 //!
 //! Kubernetes starts the processes, so [`Hosts::spawn`] only waits for a new container and takes it over.
 
@@ -21,6 +24,7 @@ use crate::platform::{ChildProcess, Endpoint, Hosts, Orchestrator, PORTS, Placem
 use crate::platforms::containers::helper_link::{Helper, Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig, Orchestration};
+use history::wording::joined;
 use history::{Evidence, Injection, NodeId};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
@@ -52,84 +56,87 @@ pub struct PodNode {
 }
 
 /// What the hosts need to know about their run.
-pub struct Setting {
+pub struct PodSetup {
     pub helpers: HelperPods,
+    /// Whether a privileged helper pod runs on each machine, to inject faults.
     pub is_privileged: bool,
     pub nodes: BTreeMap<NodeId, PodNode>,
     /// The address of the Service of each reference node; `None` for other systems.
-    pub own_services: Option<BTreeMap<NodeId, IpAddr>>,
+    pub reference_services: Option<BTreeMap<NodeId, IpAddr>>,
     /// The name of the Service through which clients connect.
-    pub service: Option<String>,
+    pub client_service: Option<String>,
     /// The seed for link faults.
     pub seed: u64,
 }
 
 /// The Service through which clients connect.
 #[derive(Clone, Copy)]
-struct Front {
+struct ClientService {
     /// Its address in the cluster.
-    service: SocketAddr,
+    in_cluster: SocketAddr,
     /// The address of this machine that leads there.
-    entrance: SocketAddr,
+    local: SocketAddr,
 }
 
 /// The pods of a running cluster.
 pub struct PodHosts {
+    /// For the thread that reports a lost connection, which must not keep the hosts alive.
     this: Weak<PodHosts>,
-    setting: Setting,
+    setup: PodSetup,
     processes: Arc<Processes>,
     disruptions: Disruptions,
     /// The pod from which clients connect, and the ports of this machine that lead there.
     relay: Arc<Helper>,
     mirror: Mirror,
-    /// The address that commands get for each node. It stays when the pod is replaced.
-    shown: BTreeMap<NodeId, IpAddr>,
-    front: Option<Front>,
+    /// The local address of each node, which commands and clients get.
+    local_addresses: BTreeMap<NodeId, IpAddr>,
+    client_service: Option<ClientService>,
+    /// The environment variables by which commands of the user find the cluster and its Services.
     environment: Vec<(String, String)>,
     /// The nodes whose present processes are ready.
     ready: Mutex<BTreeSet<NodeId>>,
     /// The thread that follows the pods until the end of the watch.
     follower: Mutex<Option<JoinHandle<()>>>,
+    /// What the run holds in the Kubernetes cluster, until the cleanup releases it.
     claim: Claim,
 }
 
 impl PodHosts {
     /// Takes over the pods, which the roster must have assigned to their nodes. `relay` is the pod through
-    /// which clients connect, and `clients` its address.
+    /// which clients connect, and `relay_address` its address.
     ///
     /// # Errors
     /// If a helper does not start, or a Service or a port of this machine is missing.
     pub fn new(
         mut claim: Claim,
         relay: Arc<Helper>,
-        clients: IpAddr,
-        setting: Setting,
+        relay_address: IpAddr,
+        setup: PodSetup,
     ) -> Result<Arc<PodHosts>, HarnessError> {
         let watch = claim.watch()?;
         let footprint = claim.footprint.clone();
-        let helpers = if setting.is_privileged { Some(setting.helpers.clone()) } else { None };
-        let machines = Machines::new(helpers, setting.seed, clients);
-        let pods: BTreeMap<NodeId, Pod> = setting
-            .nodes
-            .keys()
-            .filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone())))
-            .collect();
+        let helpers = if setup.is_privileged { Some(setup.helpers.clone()) } else { None };
+        let machines = Machines::new(helpers, setup.seed, relay_address);
+        let pods: BTreeMap<NodeId, Pod> =
+            setup.nodes.keys().filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone()))).collect();
+        // This starts the helper on each machine that has a node.
         for pod in pods.values() {
             machines.helper(&pod.machine)?;
         }
 
         let mirror = Mirror::new(&relay);
-        let shown = show(&mirror, &setting.nodes, &pods);
-        let all = if setting.own_services.is_some() { Vec::new() } else { Service::all(&footprint.kubectl)? };
-        let mut environment = services::open(&all, &mirror)
+        let local_addresses = forward_nodes(&mirror, &setup.nodes, &pods);
+        let all_services =
+            if setup.reference_services.is_some() { Vec::new() } else { Service::all(&footprint.kubectl)? };
+        let mut environment = services::open(&all_services, &mirror)
             .map_err(|why| HarnessError::new("open ports for the Services", why))?;
         environment.push(("TRIBUNAL_NAMESPACE".to_owned(), footprint.kubectl.namespace().to_owned()));
         if let Some(context) = footprint.kubectl.context() {
             environment.push(("TRIBUNAL_KUBE_CONTEXT".to_owned(), context.to_owned()));
         }
-        let front = match &setting.service {
+        let client_service = match &setup.client_service {
             Some(name) => Some(
-                front(name, &all, &setting.nodes, &mirror)
+                forward_client_service(name, &all_services, &setup.nodes, &mirror)
                     .map_err(|why| HarnessError::new(format!("use service = {name:?} in [client]"), why))?,
             ),
             None => None,
@@ -138,15 +145,15 @@ impl PodHosts {
         let mut logs = Logs::new(&footprint, claim.logs.clone(), &watch);
         let hosts = Arc::new_cyclic(|this| PodHosts {
             this: this.clone(),
-            disruptions: Disruptions::new(footprint.clone(), Arc::clone(&watch), setting.helpers.patience),
+            disruptions: Disruptions::new(footprint.clone(), Arc::clone(&watch), setup.helpers.patience),
             processes: Arc::new(Processes::new(Arc::clone(&watch), machines)),
             ready: Mutex::default(),
             follower: Mutex::default(),
-            setting,
+            setup,
             relay,
             mirror,
-            shown,
-            front,
+            local_addresses,
+            client_service,
             environment,
             claim,
         });
@@ -162,13 +169,13 @@ impl PodHosts {
         }));
 
         if footprint.owns_namespace() {
-            hosts.await_services(&all);
+            hosts.await_services(&all_services);
         }
         Ok(hosts)
     }
 
-    /// Waits until new Services accept connections, which is a moment after their pods are ready. One may
-    /// also have no pods.
+    /// Waits until new Services accept connections, which is a moment after their pods are ready. A Service
+    /// without pods never does, so the end of [`SERVICE_TIME`] is no error.
     fn await_services(&self, services: &[Service]) {
         let begin = Instant::now();
         for service in services {
@@ -187,7 +194,7 @@ impl PodHosts {
     fn follow(&self, logs: &mut Logs) {
         // The loss of a helper ends the run.
         let _lost = self.publish_addresses();
-        for (node, pod) in self.shown.keys().filter_map(|node| Some((*node, self.pod(*node)?))) {
+        for (node, pod) in self.local_addresses.keys().filter_map(|node| Some((*node, self.pod(*node)?))) {
             logs.follow(node, &pod);
         }
     }
@@ -197,12 +204,12 @@ impl PodHosts {
     fn publish_addresses(&self) -> Result<(), String> {
         self.processes.machines.readdress(|| {
             let mut all = BTreeMap::new();
-            for node in self.shown.keys() {
+            for node in self.local_addresses.keys() {
                 let addresses = self.pod(*node).map(|pod| pod.addresses).unwrap_or_default();
-                self.mirror.lead(node.0 as u8, addresses.first().copied());
+                self.mirror.set_destination(node.0 as u8, addresses.first().copied());
 
                 // Replies through a Service have its address.
-                let service = self.setting.own_services.as_ref().and_then(|services| services.get(node));
+                let service = self.setup.reference_services.as_ref().and_then(|services| services.get(node));
                 all.insert(*node, addresses.iter().chain(service).copied().collect());
             }
             all
@@ -211,19 +218,20 @@ impl PodHosts {
 
     /// Returns the node whose pod has this address.
     fn node_at(&self, address: IpAddr) -> Option<NodeId> {
-        self.shown
+        self.local_addresses
             .keys()
             .copied()
             .find(|node| self.pod(*node).is_some_and(|pod| pod.addresses.contains(&address)))
     }
 
     fn client_port(&self, node: NodeId) -> Option<u16> {
-        if self.setting.own_services.is_some() {
+        if self.setup.reference_services.is_some() {
             return Some(PORTS.clients);
         }
-        self.setting.nodes.get(&node)?.client_port
+        self.setup.nodes.get(&node)?.client_port
     }
 
+    /// Returns whether the relay can connect to this address in the cluster.
     fn connects(&self, server: SocketAddr) -> bool {
         self.relay.ask(&SiteRequest::Connects(server)).unwrap_or(false)
     }
@@ -236,6 +244,7 @@ impl PodHosts {
         self.client_port(node).is_none_or(|port| self.connects(SocketAddr::new(address, port)))
     }
 
+    /// Returns why the watch of the pods, the relay or a helper is lost; `None` while all of them work.
     fn loss(&self) -> Option<String> {
         let Processes { watch, machines, .. } = &*self.processes;
         let loss = watch.loss().or_else(|| self.relay.loss()).or_else(|| machines.loss())?;
@@ -244,49 +253,50 @@ impl PodHosts {
     }
 }
 
-/// Opens the ports of each node on this machine, and returns its address here.
-fn show(
+/// Opens the ports of each node on this machine, and returns the local address of each node.
+fn forward_nodes(
     mirror: &Mirror,
     nodes: &BTreeMap<NodeId, PodNode>,
     pods: &BTreeMap<NodeId, Pod>,
 ) -> BTreeMap<NodeId, IpAddr> {
-    let mut shown = BTreeMap::new();
-    let mut closed = BTreeSet::new();
+    let mut local_addresses = BTreeMap::new();
+    let mut unreachable = BTreeSet::new();
     for (node, PodNode { workload, ports, .. }) in nodes {
         let declared = pods.get(node).into_iter().flat_map(|pod| &pod.ports);
-        let (address, reasons) = mirror.show(node.0 as u8, &ports.iter().chain(declared).copied().collect());
-        closed.extend(reasons.iter().map(|reason| format!("{workload} {reason}")));
-        shown.insert(*node, address);
+        let (address, reasons) =
+            mirror.forward_ports(node.0 as u8, &ports.iter().chain(declared).copied().collect());
+        unreachable.extend(reasons.iter().map(|reason| format!("{workload} {reason}")));
+        local_addresses.insert(*node, address);
     }
 
-    if !closed.is_empty() {
+    if !unreachable.is_empty() {
         tracing::warn!(
             "commands and client programs must use Services to reach {}",
-            closed.into_iter().collect::<Vec<_>>().join(", and ")
+            joined(unreachable, ", and ")
         );
     }
-    shown
+    local_addresses
 }
 
 /// Opens a port of this machine for the clients' Service, which has this name.
-fn front(
+fn forward_client_service(
     name: &str,
     all: &[Service],
     nodes: &BTreeMap<NodeId, PodNode>,
     mirror: &Mirror,
-) -> Result<Front, String> {
+) -> Result<ClientService, String> {
     let index = all.iter().position(|service| service.name == name);
-    let (Some(index), Some(place)) = (index, index.and_then(services::place)) else {
+    let (Some(index), Some(slot)) = (index, index.and_then(services::slot)) else {
         let known = all.iter().map(|service| &*service.name).collect::<Vec<_>>().join(", ");
         return Err(format!("there is no such Service with an address of its own; Services: {known}"));
     };
 
-    let of_pods = nodes.values().find_map(|node| node.client_port).unwrap_or_default();
+    let pod_port = nodes.values().find_map(|node| node.client_port).unwrap_or_default();
     let port = all[index]
-        .port_for(of_pods)
-        .ok_or_else(|| format!("none of its ports has the targetPort {of_pods}"))?;
-    let entrance = mirror.entrance(place, port).map_err(|why| why.to_string())?;
-    Ok(Front { service: SocketAddr::new(all[index].address, port), entrance })
+        .port_for(pod_port)
+        .ok_or_else(|| format!("none of its ports has the targetPort {pod_port}"))?;
+    let local = mirror.local_address(slot, port).map_err(|why| why.to_string())?;
+    Ok(ClientService { in_cluster: SocketAddr::new(all[index].address, port), local })
 }
 
 impl Hosts for PodHosts {
@@ -299,13 +309,13 @@ impl Hosts for PodHosts {
     }
 
     fn placement(&self, node: NodeId) -> Placement {
-        Placement::direct(node, self.shown.keys(), PORTS, |node| self.shown[&node])
+        Placement::direct(node, self.local_addresses.keys(), PORTS, |node| self.local_addresses[&node])
     }
 
     fn spawn(&self, node: NodeId, _: Command) -> io::Result<Box<dyn ChildProcess>> {
         self.ready.lock().remove(&node);
         let processes = &self.processes;
-        let patience = self.setting.helpers.patience;
+        let patience = self.setup.helpers.patience;
         let pod = processes.watch.wait(patience, |roster| processes.new_container(roster, node));
         let pod = pod.ok_or_else(|| io::Error::other("its pod does not run"))?;
 
@@ -313,6 +323,7 @@ impl Hosts for PodHosts {
         Ok(Box::new(process.map_err(io::Error::other)?))
     }
 
+    /// Pods have no ready file. This checks whether the pod is ready, and records that for `known_addresses`.
     fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
         if self.pod(config.node).is_some_and(|pod| pod.is_ready) && self.listens(config.node) {
             self.ready.lock().insert(config.node);
@@ -323,9 +334,11 @@ impl Hosts for PodHosts {
     }
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
-        let clients = SocketAddr::new(self.shown[&node], self.client_port(node).unwrap_or_default());
-        let control = match self.setting.own_services {
-            Some(_) => self.mirror.entrance(node.0 as u8, PORTS.control).ok()?,
+        let clients =
+            SocketAddr::new(self.local_addresses[&node], self.client_port(node).unwrap_or_default());
+        // Only a reference node reports its status at a port of its own.
+        let control = match self.setup.reference_services {
+            Some(_) => self.mirror.local_address(node.0 as u8, PORTS.control).ok()?,
             None => clients,
         };
         if !self.ready.lock().contains(&node) {
@@ -335,23 +348,27 @@ impl Hosts for PodHosts {
     }
 
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
-        let shown = self.shown.iter().find(|(_, address)| **address == at.ip()).map(|(node, _)| *node);
-        let node = shown.or_else(|| self.node_at(at.ip())).ok_or(io::ErrorKind::NotFound)?;
+        // Clients ask for a local address. The copy of a request goes to the address of the pod that got the
+        // original, and must not pass a Service, which could choose another pod.
+        let mut local = self.local_addresses.iter();
+        let by_local_address = local.find(|(_, address)| **address == at.ip()).map(|(node, _)| *node);
+        let node = by_local_address.or_else(|| self.node_at(at.ip())).ok_or(io::ErrorKind::NotFound)?;
 
-        let address = match self.front {
-            Some(front) if shown.is_some() => front.entrance,
-            _ => self.mirror.entrance(node.0 as u8, at.port())?,
+        let address = match self.client_service {
+            Some(service) if by_local_address.is_some() => service.local,
+            _ => self.mirror.local_address(node.0 as u8, at.port())?,
         };
         Ok(Endpoint { address, proxy: None })
     }
 
     fn address_for_commands(&self, node: NodeId) -> Option<IpAddr> {
-        self.shown.get(&node).copied()
+        self.local_addresses.get(&node).copied()
     }
 
     fn report_lost_hosts(&self, lost: UnboundedSender<NodeId>) {
         let hosts = self.this.clone();
-        let node = self.shown.keys().next().copied().unwrap_or(NodeId(1));
+        // A loss concerns all nodes and ends the run, so it is enough to report one of them.
+        let node = self.local_addresses.keys().next().copied().unwrap_or(NodeId(1));
         report_loss(node, lost, move || hosts.upgrade().map(|hosts| hosts.loss().is_some()));
     }
 
@@ -359,6 +376,7 @@ impl Hosts for PodHosts {
         self.loss().is_none()
     }
 
+    /// A lost connection cannot be restored, so this ends the run with the reason.
     fn reconnect(&self, _: NodeId) -> Result<(), HarnessError> {
         Err(HarnessError::new("go on with the pods", self.loss().unwrap_or_default()))
     }
@@ -381,7 +399,7 @@ impl Hosts for PodHosts {
     /// The exit of a pod's container is no failure, since Kubernetes restarts it. A reference node is the
     /// exception: only a bug ends it.
     fn restarts(&self, _: NodeId, _: bool) -> bool {
-        self.setting.own_services.is_none()
+        self.setup.reference_services.is_none()
     }
 
     fn network(&self) -> &dyn Network {
@@ -430,14 +448,14 @@ impl Orchestrator for PodHosts {
     }
 
     fn accepts_clients(&self, node: NodeId) -> bool {
-        match self.front {
-            Some(front) => self.connects(front.service),
+        match self.client_service {
+            Some(service) => self.connects(service.in_cluster),
             None => self.listens(node),
         }
     }
 
     fn patience(&self) -> Duration {
-        self.setting.helpers.patience
+        self.setup.helpers.patience
     }
 
     fn for_commands(&self) -> Orchestration {

@@ -8,7 +8,7 @@ use super::claim::Claim;
 use super::deployment::Deployment;
 use super::footprint::Footprint;
 use super::helper_pods::HelperPods;
-use super::hosts::{PodHosts, PodNode, Setting};
+use super::hosts::{PodHosts, PodNode, PodSetup};
 use super::kubectl::Kubectl;
 use super::manifests::Manifests;
 use super::objects::Pod;
@@ -336,15 +336,15 @@ impl Platform for PodPlatform {
             watch.roster().seat(*node, pod);
         }
 
-        let setting = Setting {
+        let setup = PodSetup {
             helpers: self.helpers.clone(),
             is_privileged: self.limits.helpers.is_none(),
             nodes,
-            own_services: if is_reference { Some(services) } else { None },
-            service: self.options.service.clone(),
+            reference_services: if is_reference { Some(services) } else { None },
+            client_service: self.options.service.clone(),
             seed: rng.split("network").bits(),
         };
-        Ok((runtime()?, PodHosts::new(claim, relay, clients, setting)?))
+        Ok((runtime()?, PodHosts::new(claim, relay, clients, setup)?))
     }
 
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {

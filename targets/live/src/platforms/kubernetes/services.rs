@@ -8,8 +8,8 @@ use serde_json::Value;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-/// The places in a [`Mirror`] for Services. The lower ones are those of the nodes, by their numbers.
-const PLACES: std::ops::RangeInclusive<u8> = 100..=254;
+/// The slots in a [`Mirror`] for Services. The lower ones are those of the nodes, by their numbers.
+const SLOTS: std::ops::RangeInclusive<u8> = 100..=254;
 
 /// A Service with an address of its own.
 #[derive(Debug, Clone)]
@@ -70,9 +70,9 @@ impl Service {
     }
 }
 
-/// Returns the place of the Service with this index in a [`Mirror`].
-pub fn place(index: usize) -> Option<u8> {
-    PLACES.clone().nth(index)
+/// Returns the slot of the Service with this index in a [`Mirror`].
+pub fn slot(index: usize) -> Option<u8> {
+    SLOTS.clone().nth(index)
 }
 
 /// Opens a port of this machine for each port of these Services. Returns the environment variables with their
@@ -81,18 +81,18 @@ pub fn place(index: usize) -> Option<u8> {
 /// # Errors
 /// If the kernel refuses.
 pub fn open(services: &[Service], mirror: &Mirror) -> io::Result<Vec<(String, String)>> {
-    if services.len() > PLACES.len() {
-        tracing::warn!("commands reach only the first {} of {} Services", PLACES.len(), services.len());
+    if services.len() > SLOTS.len() {
+        tracing::warn!("commands reach only the first {} of {} Services", SLOTS.len(), services.len());
     }
 
     let mut variables = Vec::new();
-    for (service, place) in services.iter().zip(PLACES) {
-        mirror.lead(place, Some(service.address));
-        variables.push(variable(&service.name, mirror.entrance(place, service.ports[0].number)?));
+    for (service, slot) in services.iter().zip(SLOTS) {
+        mirror.set_destination(slot, Some(service.address));
+        variables.push(variable(&service.name, mirror.local_address(slot, service.ports[0].number)?));
         if service.ports.len() > 1 {
             for port in &service.ports {
                 let name = format!("{}_{}", service.name, port.name);
-                variables.push(variable(&name, mirror.entrance(place, port.number)?));
+                variables.push(variable(&name, mirror.local_address(slot, port.number)?));
             }
         }
     }

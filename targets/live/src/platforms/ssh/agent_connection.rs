@@ -8,7 +8,9 @@
 //! input and output, and are matched by id. If the agent receives nothing for the time of its lease, it
 //! repairs all faults by itself.
 
+use super::deploy::AgentProgram;
 use super::session::Connection;
+use super::{HostLine, SshOptions};
 use agent::protocol::{
     AgentMessage, Answer, Hello, LOCK_TIMEOUT, NumberedRequest, ProcessExit, Request, VERSION,
 };
@@ -37,21 +39,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an agent may take to repair everything and exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The arguments with which an agent is started on a host.
-#[derive(Debug, Clone)]
-pub struct AgentLaunch {
-    /// The path of the program on the host.
-    pub program: String,
-    /// The node's directory on the host.
-    pub home: String,
-    /// The lock file that ensures that only one agent runs on the host.
-    pub lock: String,
-    /// Whether the agent runs as root, by sudo.
-    pub sudo: bool,
-    /// How long the agent and the controller may be silent before the connection counts as lost.
-    pub silence_timeout: Duration,
-}
 
 /// What an agent reports without a request.
 #[derive(Debug)]
@@ -83,23 +70,29 @@ pub struct AgentConnection {
 }
 
 impl AgentConnection {
-    /// Starts an agent on the host to which `host` is connected. `on_event` is called with the agent's
-    /// events, in the thread of the connection, so it must not wait for an answer of the agent.
+    /// Copies `program` to a host, and starts it there as an agent whose directory is `home`. `on_event` is
+    /// called with the agent's events, in the thread of the connection, so it must not wait for an answer of
+    /// the agent.
     ///
     /// # Errors
-    /// If it does not start, or has another version of the protocol.
+    /// If the host cannot be used, or the agent does not start or has another version of the protocol.
     pub fn open(
-        host: Connection,
-        launch: &AgentLaunch,
+        line: &HostLine,
+        options: &SshOptions,
+        program: &AgentProgram,
+        home: &str,
         on_event: impl Fn(AgentEvent) + Send + 'static,
     ) -> Result<AgentConnection, HarnessError> {
+        let program = program.deploy(&Connection::open(line, options)?, &options.remote_dir)?;
+        let host = Connection::open(line, options)?;
         let doing = format!("start the agent on {}", host.label());
 
-        let AgentLaunch { program, home, lock, sudo, silence_timeout: silence } = launch;
-        let become_root = if *sudo { "sudo -n " } else { "" };
-        let program = shell_word(program);
+        let SshOptions { sudo, silence_timeout: silence, .. } = *options;
+        let become_root = if sudo { "sudo -n " } else { "" };
+        let program = shell_word(&program);
         let home = shell_word(home);
-        let lock = shell_word(lock);
+        // The lock ensures that only one agent runs on the host.
+        let lock = shell_word(&format!("{}/agent.lock", options.remote_dir));
         let command = format!(
             "exec {become_root}{program} agent --guard --home {home} --lock {lock} --spare {} --lease {}",
             host.local_address,
@@ -124,9 +117,9 @@ impl AgentConnection {
         };
 
         // First the guard may wait for its lock, and then the agent. Neither is silence of the host.
-        let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + *silence).map_err(|why| {
+        let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + silence).map_err(|why| {
             let error = HarnessError::new(&doing, &why);
-            if *sudo { error.advise(sudo_advice(&why)) } else { error }
+            if sudo { error.advise(sudo_advice(&why)) } else { error }
         })?;
 
         let (sender, requests) = mpsc::channel();
@@ -137,13 +130,13 @@ impl AgentConnection {
             pending: BTreeMap::new(),
             is_busy: Arc::clone(&is_busy),
             last_id: 0,
-            silence: *silence,
+            silence,
         };
         let thread = thread::Builder::new()
             .name("agent connection".to_owned())
             .spawn(move || agent_loop.serve(on_event));
         let thread = thread.map_err(|why| HarnessError::new(&doing, why))?;
-        let limit = *silence + ANSWER_MARGIN;
+        let limit = silence + ANSWER_MARGIN;
         Ok(AgentConnection {
             hello,
             requests: Some(sender),
@@ -306,7 +299,7 @@ impl AgentChannel {
     /// Returns all messages that have arrived.
     fn receive(&mut self) -> Result<Vec<AgentMessage>, String> {
         drain(&mut self.channel.stderr(), |bytes| {
-            self.error_output = format!("{}{}", self.error_output, String::from_utf8_lossy(bytes));
+            self.error_output.push_str(&String::from_utf8_lossy(bytes));
         })?;
         drain(&mut self.channel, |bytes| {
             self.incoming.extend_from_slice(bytes);

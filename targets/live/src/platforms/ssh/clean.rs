@@ -1,7 +1,7 @@
 //! Removes what runs have left on hosts.
 
+use super::agent_connection::AgentConnection;
 use super::deploy::AgentProgram;
-use super::probe::start_agent;
 use super::session::Connection;
 use super::{HostLine, SshOptions};
 use agent::protocol::Request;
@@ -17,10 +17,11 @@ use history::typed::shell_word;
 pub fn clean(hosts: &[HostLine], options: &SshOptions) -> Result<(), HarnessError> {
     let doing = "clean the hosts";
     let deployment = AgentProgram::load(options.program.as_deref())?;
+    let home = format!("{}/runs", options.remote_dir);
     let mut left = Vec::new();
     for host in hosts {
         // The agent does it, because it may run as root: files of root can only be removed by root.
-        let removed = start_agent(host, options, &deployment, "runs").and_then(|agent| {
+        let removed = AgentConnection::open(host, options, &deployment, &home, drop).and_then(|agent| {
             let answer = agent.request(Request::RemoveRuns);
             answer.map(|_| ()).map_err(|why| HarnessError::new(format!("clean {}", host.name), why))
         });

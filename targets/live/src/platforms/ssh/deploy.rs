@@ -67,17 +67,17 @@ impl AgentProgram {
     /// # Errors
     /// If the directory belongs to another user, the disk is full, or the program does not run there.
     pub fn deploy(&self, host: &Connection, directory: &str) -> Result<String, HarnessError> {
-        let place = self.path_on_host(directory);
+        let remote_path = self.path_on_host(directory);
         let doing = format!("deploy Tribunal to {}", host.label());
         let folder = format!("{directory}/{}", self.folder);
         let program =
             self.portable.linked_to(&folder).map_err(|why| HarnessError::new(&doing, why).advise(STATIC))?;
         let libraries =
             self.portable.libraries.iter().map(|(name, content)| (format!("{folder}/{name}"), content));
-        let files: Vec<_> = libraries.chain([(place.clone(), &program)]).collect();
+        let files: Vec<_> = libraries.chain([(remote_path.clone(), &program)]).collect();
 
         // One command for everything, because each command starts the login shell, which may be slow.
-        let quoted_path = shell_word(&place);
+        let quoted_path = shell_word(&remote_path);
         let quoted_directory = shell_word(directory);
         let mut command =
             format!("umask 077; mkdir -p {quoted_directory} && test -O {quoted_directory} && uname -sm");
@@ -118,7 +118,7 @@ impl AgentProgram {
         if version.code != 0 {
             let supported = format!("Linux {}", std::env::consts::ARCH);
             let foreign = machine != supported;
-            let why = format!("{place} does not run on this host ({machine}): {}", version.err.trim());
+            let why = format!("{remote_path} does not run on this host ({machine}): {}", version.err.trim());
             let advice =
                 format!("the host is {machine}, but the program is for {supported}: build one for the host");
             return Err(HarnessError::new(doing, why).advise(if foreign {
@@ -127,26 +127,29 @@ impl AgentProgram {
                 STATIC.to_owned()
             }));
         }
-        Ok(place)
+        Ok(remote_path)
     }
 
-    /// Uploads a file under a temporary name, and renames it to `place` when it is complete.
-    fn send(host: &Connection, place: &str, content: &[u8]) -> Result<(), HarnessError> {
-        let draft = shell_word(&format!("{place}.{}", std::process::id()));
+    /// Uploads a file under a temporary name, and renames it to `remote_path` when it is complete.
+    fn send(host: &Connection, remote_path: &str, content: &[u8]) -> Result<(), HarnessError> {
+        let draft = shell_word(&format!("{remote_path}.{}", std::process::id()));
         // A lost connection also ends the input, so the size is compared. After an error, the rest of the
         // input is discarded, so that the sender gets to read the error.
         let script = format!(
             "umask 077; cat > {draft} && test $(wc -c < {draft}) -eq {} && chmod 700 {draft} && mv -f {draft} {} \
              || {{ cat > /dev/null; rm -f {draft}; exit 1; }}",
             content.len(),
-            shell_word(place)
+            shell_word(remote_path)
         );
         let output = host.run_with_input(&script, content)?;
         if output.code == 0 {
             return Ok(());
         }
-        Err(HarnessError::new(format!("copy Tribunal to {place} on {}", host.label()), output.err.trim())
-            .advise("make room there, or choose another directory on the hosts: --remote-dir"))
+        Err(HarnessError::new(
+            format!("copy Tribunal to {remote_path} on {}", host.label()),
+            output.err.trim(),
+        )
+        .advise("make room there, or choose another directory on the hosts: --remote-dir"))
     }
 }
 

@@ -3,7 +3,7 @@
 //! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of
 //! other hosts. Other traffic is not affected, so the controller's connections keep working.
 
-use super::probe::probe_with_ports;
+use super::probe::{in_parallel, probe_with_ports};
 use super::reachability::{self, IdleHost, NodePorts};
 use super::{AgentProgram, HostLine, RemoteHost, SshOptions};
 use crate::control::node_control::NodeControl;
@@ -11,7 +11,7 @@ use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::{ChildProcess, Hosts, Placement, Platform};
 use crate::platforms::runtime;
-use agent::protocol::{self, Answer, ProcessState, Request};
+use agent::protocol::{self, Answer, DiskRequest, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, Link, NodeId, Rng};
 use nix::sys::signal::Signal;
@@ -19,12 +19,11 @@ use nix::unistd::Pid;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{fs, io, thread};
+use std::{fs, io};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::block_in_place;
@@ -103,15 +102,17 @@ impl Platform for SshPlatform {
         for (node, line) in nodes.iter().zip(&self.lines) {
             // Each node has one directory, so that nothing is left when that is removed.
             let home = format!("{}/runs/{run}-{node}", options.remote_dir);
-            let shared = (Arc::clone(&options), Arc::clone(&deployment));
             let seed = link_seed(rng, *node);
-            hosts.insert(*node, Arc::new(RemoteHost::new((*node, line.clone()), shared, home, seed)?));
+            let host = RemoteHost::new(*node, line.clone(), options.clone(), deployment.clone(), home, seed)?;
+            hosts.insert(*node, Arc::new(host));
         }
         refuse_shared_addresses(&hosts)?;
 
         let hosts = SshHosts { hosts, options, links: Mutex::default() };
-        let mut errors: Vec<HarnessError> =
-            hosts.everywhere(|host| host.connect()).into_iter().flat_map(Result::err).collect();
+        let mut errors: Vec<HarnessError> = in_parallel(hosts.hosts.values(), RemoteHost::connect)
+            .into_iter()
+            .flat_map(Result::err)
+            .collect();
         errors.extend(self.unreachable(&hosts));
         match errors.as_slice() {
             [] => Ok((runtime, Arc::new(hosts))),
@@ -194,18 +195,10 @@ impl SshHosts {
         self.hosts.get(&node).expect("only members have a host")
     }
 
-    /// Runs an action on all hosts in parallel.
-    fn everywhere<T: Send>(&self, action: impl Fn(&Arc<RemoteHost>) -> T + Sync) -> Vec<T> {
-        thread::scope(|scope| {
-            let doing: Vec<_> = self.hosts.values().map(|host| scope.spawn(|| action(host))).collect();
-            doing.into_iter().map(|done| done.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
-        })
-    }
-
     /// Link faults apply only to packets from a host's data address. Returns the reasons why packets from
     /// these nodes to the given addresses may have another source address.
     fn wrong_sources(&self, destinations: BTreeMap<NodeId, Vec<IpAddr>>) -> Vec<String> {
-        let port = Some(self.options.ports.peers);
+        let port = self.options.ports.peers;
         // Send all requests before waiting for the first answer.
         let mut sent = Vec::new();
         for (node, at) in destinations {
@@ -308,8 +301,10 @@ impl Hosts for SshHosts {
     }
 
     fn clean_up(&self) -> Result<(), String> {
-        let left: Vec<String> =
-            self.everywhere(|host| host.remove_directory()).into_iter().filter_map(Result::err).collect();
+        let left: Vec<String> = in_parallel(self.hosts.values(), RemoteHost::remove_directory)
+            .into_iter()
+            .filter_map(Result::err)
+            .collect();
         if left.is_empty() { Ok(()) } else { Err(left.join("; ")) }
     }
 }
@@ -407,7 +402,7 @@ impl NodeControl for SshHosts {
             Request::Mount => {
                 host.mount().map(|()| Answer::Done).map_err(|why| format!("{}: {why}", host.line.name))
             }
-            Request::LossyDisk(request) => host.request_of_disk(request).map(Answer::LossyDisk),
+            Request::LossyDisk(DiskRequest::SetModel(model)) => host.set_disk_model(model),
             Request::SetDiskFaults(faults) => host.set_disk_faults(faults),
             Request::Pressure => block_in_place(|| host.request(request)),
             // If the agent has ended, it has removed all limits.
@@ -465,8 +460,8 @@ mod tests {
         let options = Arc::new(SshOptions { config: Some("none".into()), ..SshOptions::default() });
         let program = Arc::new(AgentProgram::load(Some(Path::new("/dev/null"))).unwrap());
         let host = |(node, line): (NodeId, HostLine)| {
-            let shared = (Arc::clone(&options), Arc::clone(&program));
-            (node, Arc::new(RemoteHost::new((node, line), shared, String::new(), 0).unwrap()))
+            let host = RemoteHost::new(node, line, options.clone(), program.clone(), String::new(), 0);
+            (node, Arc::new(host.unwrap()))
         };
         let lines = HostLine::parse(text).unwrap();
         NodeId::all(lines.len() as u16).into_iter().zip(lines).map(host).collect()

@@ -1,9 +1,8 @@
 //! Checks which faults can be injected on each host.
 
-use super::agent_connection::{AgentConnection, AgentLaunch};
+use super::agent_connection::AgentConnection;
 use super::deploy::AgentProgram;
 use super::reachability::{self, IdleHost, NodePorts};
-use super::session::Connection;
 use super::{HostLine, SshOptions};
 use agent::protocol::{Answer, Request};
 use cluster::HarnessError;
@@ -41,7 +40,8 @@ pub(super) fn probe_with_ports(
 ) -> Result<Vec<HostAbility>, HarnessError> {
     let deployment = AgentProgram::load(options.program.as_deref())?;
     let started = in_parallel(hosts, |host| -> Result<_, HarnessError> {
-        let agent = Arc::new(start_agent(host, options, &deployment, "probe")?);
+        let home = format!("{}/probe", options.remote_dir);
+        let agent = Arc::new(AgentConnection::open(host, options, &deployment, &home, drop)?);
         Ok(IdleHost { name: &host.name, address: host.data(options)?, ports: ports.clone(), agent })
     });
 
@@ -57,7 +57,7 @@ pub(super) fn probe_with_ports(
 }
 
 /// Calls `action` for each item in a thread of its own, and returns the results in the same order.
-fn in_parallel<I: Send, T: Send>(
+pub(super) fn in_parallel<I: Send, T: Send>(
     items: impl IntoIterator<Item = I>,
     action: impl Fn(I) -> T + Sync,
 ) -> Vec<T> {
@@ -73,35 +73,8 @@ fn abilities(host: &HostLine, agent: Result<Arc<AgentConnection>, HarnessError>)
         Ok(Answer::Abilities(abilities)) => {
             abilities.into_iter().map(|ability| (ability.fault, ability.able)).collect()
         }
-        Ok(other) => {
-            let why = format!("the agent returned an unexpected answer; please report this bug: {other:?}");
-            vec![(FaultKind::Partition, Err(why))]
-        }
+        Ok(other) => vec![(FaultKind::Partition, Err(other.unexpected()))],
         Err(why) => FaultKind::BASIC.into_iter().map(|fault| (fault, Err(why.clone()))).collect(),
     };
     abilities.into_iter().map(|(fault, able)| HostAbility { host: host.name.clone(), fault, able }).collect()
-}
-
-/// Copies the program to a host and starts an agent there, but no node. `home` is the name of the agent's
-/// directory in this program's directory on the host; [`Request::Wipe`] removes it.
-///
-/// # Errors
-/// If the host cannot be used, or another agent is running there.
-pub fn start_agent(
-    host: &HostLine,
-    options: &SshOptions,
-    deployment: &AgentProgram,
-    home: &str,
-) -> Result<AgentConnection, HarnessError> {
-    let connection = Connection::open(host, options)?;
-    let program = deployment.deploy(&connection, &options.remote_dir)?;
-    drop(connection);
-    let launch = AgentLaunch {
-        program,
-        home: format!("{}/{home}", options.remote_dir),
-        lock: format!("{}/agent.lock", options.remote_dir),
-        sudo: options.sudo,
-        silence_timeout: options.silence_timeout,
-    };
-    AgentConnection::open(Connection::open(host, options)?, &launch, |_| {})
 }

@@ -89,7 +89,7 @@ pub fn check(hosts: &[IdleHost<'_>]) -> Vec<Result<(), HarnessError>> {
     let mut results = Vec::new();
     for (host, addresses) in hosts.iter().zip(open) {
         let stopped = addresses.and_then(|_| host.request(Request::StopListening));
-        results.push(stopped.and_then(|_| host.judge(&of_controller, &of_peers)));
+        results.push(stopped.and_then(|_| host.check_failures(&of_controller, &of_peers)));
     }
     results
 }
@@ -119,15 +119,16 @@ impl IdleHost<'_> {
                      the other hosts reach; in a cloud, run Tribunal on a machine in the same private network",
                 ))
             }
-            other => Err(HarnessError::new(
-                doing,
-                format!("the agent returned an unexpected answer; please report this bug: {other:?}"),
-            )),
+            other => Err(HarnessError::new(doing, other.unexpected())),
         }
     }
 
     /// Returns an error if a connection that the node needs has failed, and warns about other failures.
-    fn judge(&self, of_controller: &[Failure<'_>], of_peers: &[Failure<'_>]) -> Result<(), HarnessError> {
+    fn check_failures(
+        &self,
+        of_controller: &[Failure<'_>],
+        of_peers: &[Failure<'_>],
+    ) -> Result<(), HarnessError> {
         let mut needed: Vec<_> =
             of_controller.iter().filter(|failure| failure.port.address.ip() == self.address).collect();
         let mut optional = Vec::new();

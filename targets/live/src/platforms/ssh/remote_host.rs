@@ -5,12 +5,11 @@
 //! Connections are numbered, so that a process can tell whether the connection on which it was started has
 //! been lost.
 
-use super::agent_connection::{AgentConnection, AgentEvent, AgentLaunch, PendingAnswer};
+use super::agent_connection::{AgentConnection, AgentEvent, PendingAnswer};
 use super::deploy::AgentProgram;
-use super::session::Connection;
 use super::{HostLine, SshOptions};
 use crate::platform::ChildProcess;
-use agent::protocol::{Answer, Command as Line, DiskAnswer, DiskRequest, Request, SourceFaults};
+use agent::protocol::{Answer, Command as Line, DiskRequest, Request, SourceFaults};
 use cluster::HarnessError;
 use history::NodeId;
 use linux::disk::{DiskFaults, DiskModel};
@@ -104,8 +103,10 @@ impl RemoteHost {
     /// # Errors
     /// If the name of the host cannot be resolved, or `ssh_config` has an unsupported setting.
     pub fn new(
-        (node, line): (NodeId, HostLine),
-        (options, deployment): (Arc<SshOptions>, Arc<AgentProgram>),
+        node: NodeId,
+        line: HostLine,
+        options: Arc<SshOptions>,
+        deployment: Arc<AgentProgram>,
         home: String,
         seed: u64,
     ) -> Result<RemoteHost, HarnessError> {
@@ -142,16 +143,6 @@ impl RemoteHost {
     /// # Errors
     /// If one of these steps fails.
     pub fn connect(self: &Arc<Self>) -> Result<(), HarnessError> {
-        let host = Connection::open(&self.line, &self.options)?;
-        let program = self.deployment.deploy(&host, &self.options.remote_dir)?;
-        drop(host);
-        let launch = AgentLaunch {
-            program,
-            home: self.home.clone(),
-            lock: format!("{}/agent.lock", self.options.remote_dir),
-            sudo: self.options.sudo,
-            silence_timeout: self.options.silence_timeout,
-        };
         let connection = {
             let mut events = self.events.lock();
             events.attempts += 1;
@@ -159,7 +150,7 @@ impl RemoteHost {
         };
         let host = Arc::downgrade(self);
         let remote =
-            AgentConnection::open(Connection::open(&self.line, &self.options)?, &launch, move |event| {
+            AgentConnection::open(&self.line, &self.options, &self.deployment, &self.home, move |event| {
                 if let Some(host) = host.upgrade() {
                     host.handle_event(event, connection);
                 }
@@ -262,7 +253,7 @@ impl RemoteHost {
             self.request(Request::Mount)?;
             self.request(Request::SetDiskFaults(faults))?;
             let model = self.active.lock().disk_model;
-            self.request_of_disk(DiskRequest::SetModel(model))?;
+            self.request(Request::LossyDisk(DiskRequest::SetModel(model)))?;
         }
         Ok(())
     }
@@ -315,17 +306,13 @@ impl RemoteHost {
         Ok(())
     }
 
-    /// Sends a request to the node's lossy disk, and waits for the answer.
-    pub(crate) fn request_of_disk(&self, request: DiskRequest) -> Result<DiskAnswer, String> {
-        if let DiskRequest::SetModel(model) = request {
-            self.active.lock().disk_model = model;
-        }
-        match self.request(Request::LossyDisk(request))? {
-            Answer::LossyDisk(answer) => Ok(answer),
-            other => {
-                Err(format!("the agent returned an unexpected answer; please report this bug: {other:?}"))
-            }
-        }
+    /// Lets the node's lossy disk follow this model, also after a reconnect.
+    ///
+    /// # Errors
+    /// If the request fails.
+    pub fn set_disk_model(&self, model: DiskModel) -> Result<Answer, String> {
+        self.active.lock().disk_model = model;
+        self.request(Request::LossyDisk(DiskRequest::SetModel(model)))
     }
 
     /// Sets the faults of the node's lossy disk. Returns the agent's answer, which contains the disk's
@@ -359,9 +346,7 @@ impl RemoteHost {
         let connection = self.events.lock().connection;
         match self.request(Request::Start(line)).map_err(io::Error::other)? {
             Answer::Started(pid) => Ok(RemoteProcess { host: Arc::clone(self), pid, connection }),
-            other => Err(io::Error::other(format!(
-                "the agent returned an unexpected answer; please report this bug: {other:?}"
-            ))),
+            other => Err(io::Error::other(other.unexpected())),
         }
     }
 
@@ -374,8 +359,7 @@ impl RemoteHost {
     }
 
     fn wipe(&self) -> Result<(), String> {
-        self.request(Request::Wipe)?;
-        Ok(())
+        self.request(Request::Wipe).map(drop)
     }
 
     /// Removes the node's directory on the host. If the connection was lost, connects again for that.

@@ -23,7 +23,7 @@ pub struct Connection {
     /// The socket of the connection, for polling.
     pub socket: TcpStream,
     /// The name and address of the host, for messages.
-    place: String,
+    label: String,
 }
 
 /// The output and the exit code of a command that has run on a host.
@@ -54,16 +54,16 @@ impl Connection {
     /// If the host cannot be reached, its key cannot be trusted, or the login is rejected.
     pub fn open(line: &HostLine, options: &SshOptions) -> Result<Connection, HarnessError> {
         let route = Route::find(line, options)?;
-        let place = format!("{} ({}:{})", line.name, route.host, route.port);
+        let label = format!("{} ({}:{})", line.name, route.host, route.port);
         let mut login = Login::new(&route, options);
         let mut disconnected = false;
         loop {
-            let connection = match Connection::connect(&route, options, &place) {
+            let connection = match Connection::connect(&route, options, &label) {
                 Ok(connection) => connection,
                 // Servers may block an address for a while after failed logins.
                 Err(why) if disconnected => {
                     let why = format!("{}; then: {why}", login.failures());
-                    return Err(HarnessError::new(format!("log in to {place}"), why));
+                    return Err(HarnessError::new(format!("log in to {label}"), why));
                 }
                 Err(why) => return Err(why),
             };
@@ -71,7 +71,7 @@ impl Connection {
                 AttemptResult::LoggedIn => return Ok(connection),
                 AttemptResult::Disconnected => disconnected = true,
                 AttemptResult::Refused => {
-                    let doing = format!("log in to {place} as {}", route.user);
+                    let doing = format!("log in to {label} as {}", route.user);
                     return Err(HarnessError::new(doing, login.failures())
                         .advise("use a key (--key), a password or a user that the host accepts"));
                 }
@@ -80,8 +80,8 @@ impl Connection {
     }
 
     /// Connects and checks the host key.
-    fn connect(route: &Route, options: &SshOptions, place: &str) -> Result<Connection, HarnessError> {
-        let doing = format!("connect to {place}");
+    fn connect(route: &Route, options: &SshOptions, label: &str) -> Result<Connection, HarnessError> {
+        let doing = format!("connect to {label}");
         let addresses = (route.host.as_str(), route.port).to_socket_addrs();
         let addresses = addresses.map_err(|why| HarnessError::new(&doing, why).advise(NO_ADDRESS))?;
         let socket = connect_to_any(addresses, options).map_err(|why| {
@@ -95,8 +95,8 @@ impl Connection {
 
         let known = known(route)?;
         handshake(&mut session, &known).map_err(|why| HarnessError::new(&doing, why))?;
-        verify_host_key(&session, route, place)?;
-        Ok(Connection { session, local_address, socket, place: place.to_owned() })
+        verify_host_key(&session, route, label)?;
+        Ok(Connection { session, local_address, socket, label: label.to_owned() })
     }
 
     /// Starts a script in `/bin/sh`, and returns its channel, without the greeting of the login shell.
@@ -107,7 +107,7 @@ impl Connection {
     /// # Errors
     /// If the connection fails, or the login shell does not start `sh`.
     pub fn start(&self, script: &str) -> Result<Channel, HarnessError> {
-        let doing = format!("run /bin/sh on {}", self.place);
+        let doing = format!("run /bin/sh on {}", self.label);
         let mut channel = self.session.channel_session().map_err(|why| HarnessError::new(&doing, why))?;
         channel.exec(START_SH).map_err(|why| HarnessError::new(&doing, why))?;
 
@@ -145,7 +145,7 @@ impl Connection {
     /// Like [`Connection::run`], for a script that reads `input`.
     pub fn run_with_input(&self, script: &str, input: &[u8]) -> Result<CommandOutput, HarnessError> {
         Connection::finish(self.start(script)?, input)
-            .map_err(|why| HarnessError::new(format!("run {script:?} on {}", self.place), why))
+            .map_err(|why| HarnessError::new(format!("run {script:?} on {}", self.label), why))
     }
 
     fn finish(mut channel: Channel, input: &[u8]) -> Result<CommandOutput, Box<dyn Error>> {
@@ -176,7 +176,7 @@ impl Connection {
 
     /// Returns the host's name and address for messages, such as "db1 (10.0.0.1:22)".
     pub fn label(&self) -> &str {
-        &self.place
+        &self.label
     }
 }
 
@@ -232,9 +232,9 @@ fn known(route: &Route) -> Result<KnownHost, HarnessError> {
 }
 
 /// Compares the host's key with the known ones, and adds it if that is allowed.
-fn verify_host_key(session: &Session, route: &Route, place: &str) -> Result<(), HarnessError> {
+fn verify_host_key(session: &Session, route: &Route, label: &str) -> Result<(), HarnessError> {
     let name = &route.names[0];
-    let doing = format!("verify the host key of {place}");
+    let doing = format!("verify the host key of {label}");
     let (key, _) = session.host_key().ok_or_else(|| HarnessError::new(&doing, "the host sent no key"))?;
     let fingerprint = session.host_key_hash(HashType::Sha256).map(base64::encode).unwrap_or_default();
     let fingerprint = format!("SHA256:{}", fingerprint.trim_end_matches('='));
@@ -251,9 +251,9 @@ fn verify_host_key(session: &Session, route: &Route, place: &str) -> Result<(), 
         }
         Trust::New(authority) => {
             let authority = authority.map(|entry| {
-                let place = format!("{} line {}", entry.file.display(), entry.line);
+                let location = format!("{} line {}", entry.file.display(), entry.line);
                 format!(
-                    " ({place} has a certificate authority for it, but host certificates are not supported)"
+                    " ({location} has a certificate authority for it, but host certificates are not supported)"
                 )
             });
             let file = route.new_keys.as_ref().or(route.known_hosts.first());
@@ -277,10 +277,10 @@ fn verify_host_key(session: &Session, route: &Route, place: &str) -> Result<(), 
             )))
         }
         Trust::Revoked(entry) => {
-            let place = format!("{} line {}", entry.file.display(), entry.line);
+            let location = format!("{} line {}", entry.file.display(), entry.line);
             Err(HarnessError::new(
                 &doing,
-                format!("THE HOST KEY IS REVOKED in {place}: it is the {presented}"),
+                format!("THE HOST KEY IS REVOKED in {location}: it is the {presented}"),
             )
             .advise("do not use the host until it has another key"))
         }

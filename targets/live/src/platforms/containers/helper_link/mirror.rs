@@ -1,9 +1,9 @@
 //! Lets programs of this machine reach containers in another network, by port forwarding.
 //!
-//! A place is a destination in that network, such as the container of a node. Each place has a number, and
-//! gets the loopback address `127.x.y.NUMBER`, where `x.y` identifies the run. A thread accepts the
-//! connections at each opened port of that address, and forwards them through the helper to the current
-//! address of the place.
+//! Each destination in that network, such as the container of a node, has a *slot*: a number, which for a
+//! node is the node's number. The slot gets the loopback address `127.x.y.SLOT`, where `x.y` identifies the
+//! run. A thread accepts the connections at each opened port of that address, and forwards them through the
+//! helper to the current destination of the slot.
 
 use super::Helper;
 use super::streams::{Streams, reset_on_close};
@@ -23,9 +23,9 @@ pub struct Mirror {
     streams: Arc<Streams>,
     /// The two bytes in the middle of the addresses.
     network: [u8; 2],
-    /// The address that each place has now.
-    places: Arc<Mutex<BTreeMap<u8, IpAddr>>>,
-    /// The listener for each port of a place.
+    /// The current destination of each slot.
+    destinations: Arc<Mutex<BTreeMap<u8, IpAddr>>>,
+    /// The listeners, by their slot and the port of the destination to which they forward.
     listeners: Mutex<BTreeMap<(u8, u16), Arc<TcpListener>>>,
 }
 
@@ -40,67 +40,68 @@ impl Mirror {
         Mirror {
             streams: Arc::clone(&helper.shared.streams),
             network,
-            places: Arc::default(),
+            destinations: Arc::default(),
             listeners: Mutex::default(),
         }
     }
 
-    /// Forwards new connections for a place to this address. With `None`, they are reset.
-    pub fn lead(&self, place: u8, to: Option<IpAddr>) {
-        let mut places = self.places.lock();
+    /// Forwards new connections for a slot to this address. With `None`, they are reset.
+    pub fn set_destination(&self, slot: u8, to: Option<IpAddr>) {
+        let mut destinations = self.destinations.lock();
         match to {
-            Some(address) => places.insert(place, address),
-            None => places.remove(&place),
+            Some(address) => destinations.insert(slot, address),
+            None => destinations.remove(&slot),
         };
     }
 
-    /// Opens the ports of a place under the same numbers. Returns the address for commands, and a reason for
-    /// each port that they cannot use.
-    pub fn show(&self, place: u8, ports: &BTreeSet<u16>) -> (IpAddr, Vec<String>) {
+    /// Forwards these ports of a slot under the same numbers. Returns the address for commands, and a reason
+    /// for each port that they cannot use.
+    pub fn forward_ports(&self, slot: u8, ports: &BTreeSet<u16>) -> (IpAddr, Vec<String>) {
         let mut failures = Vec::new();
         for &port in ports {
-            if let Err(error) = self.listen(place, port, port) {
+            if let Err(error) = self.listen(slot, port, port) {
                 failures.push((port, error.kind()));
             }
         }
 
         // If a port is in use, a local program that listens on all addresses would get the connections for
-        // the place. So commands get a multicast address instead, to which TCP never connects.
+        // the slot. So commands get a multicast address instead, to which TCP never connects.
         if let Some((port, _)) = failures.iter().find(|(_, kind)| *kind == ErrorKind::AddrInUse) {
-            let nowhere = Ipv4Addr::new(224, 0, 0, place);
+            let nowhere = Ipv4Addr::new(224, 0, 0, slot);
             let reason = format!("at any port, because the port {port} is in use on this machine");
             return (nowhere.into(), vec![reason]);
         }
 
         let reasons = failures.iter().map(|(port, kind)| format!("at the port {port} ({kind})"));
-        (self.address(place).into(), reasons.collect())
+        (self.address(slot).into(), reasons.collect())
     }
 
-    /// Returns an address of this machine that leads to a port of a place.
-    pub fn entrance(&self, place: u8, port: u16) -> io::Result<SocketAddr> {
-        self.listen(place, 0, port)
+    /// Returns an address of this machine that leads to a port of a slot.
+    pub fn local_address(&self, slot: u8, port: u16) -> io::Result<SocketAddr> {
+        self.listen(slot, 0, port)
     }
 
-    fn address(&self, place: u8) -> Ipv4Addr {
-        Ipv4Addr::new(127, self.network[0], self.network[1], place)
+    fn address(&self, slot: u8) -> Ipv4Addr {
+        Ipv4Addr::new(127, self.network[0], self.network[1], slot)
     }
 
-    /// Listens at this port of a place's loopback address, unless some port leads to its port `to` already.
-    fn listen(&self, place: u8, port: u16, to: u16) -> io::Result<SocketAddr> {
+    /// Forwards `port` of a slot's loopback address (0 for any free one) to the port `to` of its destination.
+    /// If some port leads there already, returns that one instead.
+    fn listen(&self, slot: u8, port: u16, to: u16) -> io::Result<SocketAddr> {
         let mut listeners = self.listeners.lock();
-        if let Some(listener) = listeners.get(&(place, to)) {
+        if let Some(listener) = listeners.get(&(slot, to)) {
             return listener.local_addr();
         }
 
-        let listener = Arc::new(TcpListener::bind((self.address(place), port))?);
+        let listener = Arc::new(TcpListener::bind((self.address(slot), port))?);
         let accepting = Arc::clone(&listener);
         let streams = Arc::clone(&self.streams);
-        let places = Arc::clone(&self.places);
+        let destinations = Arc::clone(&self.destinations);
         thread::Builder::new().spawn(move || {
             loop {
                 match accepting.accept() {
                     Ok((socket, _)) => {
-                        let address = places.lock().get(&place).copied();
+                        let address = destinations.lock().get(&slot).copied();
                         match address {
                             Some(address) => streams.forward(socket, SocketAddr::new(address, to)),
                             None => reset_on_close(&socket),
@@ -112,7 +113,7 @@ impl Mirror {
                 }
             }
         })?;
-        listeners.entry((place, to)).or_insert(listener).local_addr()
+        listeners.entry((slot, to)).or_insert(listener).local_addr()
     }
 }
 

@@ -86,8 +86,8 @@ impl ComposeHosts {
                 sockets.listening.iter().filter(|at| !at.ip().is_loopback()).map(SocketAddr::port).collect();
             let mut address = first.address;
             if let Some(mirror) = &mirror {
-                mirror.lead(node.0 as u8, Some(first.address));
-                let (mirrored, reasons) = mirror.show(node.0 as u8, &ports);
+                mirror.set_destination(node.0 as u8, Some(first.address));
+                let (mirrored, reasons) = mirror.forward_ports(node.0 as u8, &ports);
                 address = mirrored;
                 unreachable.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
             }
@@ -224,7 +224,7 @@ impl Hosts for ComposeHosts {
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
         let service = self.services.iter().find(|(_, service)| service.has_address(at.ip()));
         let address = match (&self.mirror, service) {
-            (Some(mirror), Some((node, _))) => mirror.entrance(node.0 as u8, at.port())?,
+            (Some(mirror), Some((node, _))) => mirror.local_address(node.0 as u8, at.port())?,
             _ => at,
         };
         Ok(Endpoint { address, proxy: None })
