@@ -20,9 +20,6 @@ pub fn get(path: &Path, name: &OsStr) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the names of the extended attributes of a file, each with a zero at its end.
-///
-/// # Errors
-/// If the file system refuses.
 pub fn names(path: &Path) -> io::Result<Vec<u8>> {
     let path = c_string(path)?;
     // SAFETY: the path is a string that ends with zero, and the buffer has this size.
@@ -30,9 +27,6 @@ pub fn names(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Sets an extended attribute, with the flags of setxattr(2).
-///
-/// # Errors
-/// If the file system refuses.
 pub fn set(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
     let path = c_string(path)?;
     let name = c_string(name)?;

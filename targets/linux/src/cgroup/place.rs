@@ -125,9 +125,6 @@ fn enable_for_children(controller: Controller, parent: &Path) -> Result<(), Cgro
 
 /// Disables the controllers that this program has enabled for the children of the cgroup `parent` and
 /// of its ancestors. A group that still contains a cgroup of this program is skipped.
-///
-/// # Errors
-/// If the kernel refuses.
 pub fn disable_controllers(parent: &Path) -> Result<(), CgroupError> {
     for group in parent.ancestors().take_while(|above| above.join("cgroup.procs").exists()) {
         if attributes::get(group, ENABLED).is_some() {

@@ -30,9 +30,6 @@ impl Handle {
     }
 
     /// Returns the metadata of the file, such as its length and owner.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn metadata(&self) -> io::Result<Metadata> {
         self.held.metadata()
     }

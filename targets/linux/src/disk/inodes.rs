@@ -107,9 +107,6 @@ impl Inodes {
     }
 
     /// Returns the regular file or directory with this number, which is opened if necessary.
-    ///
-    /// # Errors
-    /// If it cannot be opened.
     pub fn open(&mut self, number: u64) -> io::Result<Arc<File>> {
         if let Some(file) = self.open.get(&number) {
             return Ok(Arc::clone(file));
@@ -123,9 +120,6 @@ impl Inodes {
     }
 
     /// Returns the metadata that the file with this number has in the backing directory.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn metadata(&self, number: u64) -> io::Result<Metadata> {
         match self.open.get(&number) {
             Some(file) => file.metadata(),
@@ -134,9 +128,6 @@ impl Inodes {
     }
 
     /// Returns the length of the file with this number, with its unsynced changes.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn size(&mut self, number: u64) -> io::Result<u64> {
         match &self.get(number)?.unsynced {
             Some(unsynced) => Ok(unsynced.size),
@@ -247,9 +238,6 @@ impl Inodes {
 
     /// Returns the unsynced changes of the file with this number, so that the caller can add one. `time` is
     /// the wall-clock time of that change, and `at` its time on the clock of the durability rules.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn change(&mut self, number: u64, time: SystemTime, at: Duration) -> io::Result<&mut Unsynced> {
         let length = self.size(number)?;
         let inode = self.get(number)?;

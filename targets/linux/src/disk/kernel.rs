@@ -44,9 +44,6 @@ fn umount2(path: &CStr, flag: libc::c_int) -> io::Result<()> {
 
 /// Creates a hard link `new` to the file at `old`. Unlike the standard library's function, it follows
 /// symbolic links, such as those in /proc/self/fd.
-///
-/// # Errors
-/// If the file system refuses.
 pub fn link(old: &Path, new: &Path) -> io::Result<()> {
     let old = c_string(old)?;
     let new = c_string(new)?;
@@ -89,9 +86,6 @@ pub fn mount_id_of(file: &File) -> io::Result<u64> {
 }
 
 /// Exchanges the files at two paths.
-///
-/// # Errors
-/// If the file system refuses.
 pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     let one = c_string(one)?;
     let other = c_string(other)?;
@@ -104,9 +98,6 @@ pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
 }
 
 /// Creates a file of the type in `mode`, such as a socket or a FIFO (mknod(2)).
-///
-/// # Errors
-/// If the file system refuses.
 pub fn make_node(path: &Path, mode: u32, device: u32) -> io::Result<()> {
     let path = c_string(path)?;
     // SAFETY: the path is a string that ends with zero and outlives the call.
@@ -114,9 +105,6 @@ pub fn make_node(path: &Path, mode: u32, device: u32) -> io::Result<()> {
 }
 
 /// Sets the times of the last access and write of a file without opening it. `None` leaves a time as it is.
-///
-/// # Errors
-/// If the file system refuses.
 pub fn set_times(path: &Path, accessed: Option<SystemTime>, written: Option<SystemTime>) -> io::Result<()> {
     let path = c_string(path)?;
     let times = [accessed, written].map(timespec_of);

@@ -85,9 +85,6 @@ impl Journal {
     /// Returns an empty journal. `names` says whether changes can be undone at all. `attic` is the path of
     /// the directory for removed files. It must be on the same file system as the files, and is created when
     /// it is needed. Files that a killed process left there had been removed, and are deleted.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn new(names: NameDurability, attic: &Path) -> io::Result<Journal> {
         match fs::remove_dir_all(attic) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -124,18 +121,12 @@ impl Journal {
     }
 
     /// Records that a new file, directory or link with this inode number was created at `entry`.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn record_creation(&mut self, child: u64, entry: DirectoryEntry) -> io::Result<()> {
         self.note(child, ChangeKind::Made { entry })
     }
 
     /// Removes `entry`, which has the inode number `child`. If it is a directory, the caller
     /// must have checked that it is empty.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn remove(&mut self, child: u64, entry: DirectoryEntry) -> io::Result<()> {
         let stored = self.store(child, &entry.path)?;
         self.note(child, ChangeKind::Removed { entry, stored })
@@ -143,9 +134,6 @@ impl Journal {
 
     /// Renames the entry `from`, which has the inode number `child`, to `to`. `replaces` is the inode number
     /// of the entry at `to`, if there is one.
-    ///
-    /// # Errors
-    /// If the file system refuses.
     pub fn rename(
         &mut self,
         child: u64,
@@ -167,9 +155,6 @@ impl Journal {
     }
 
     /// Exchanges the entry `from`, which has the inode number `child`, with the entry `to`.
-    ///
-    /// # Errors
-    /// If the file system refuses.
     pub fn exchange(&mut self, child: u64, from: DirectoryEntry, to: DirectoryEntry) -> io::Result<()> {
         kernel::exchange(&from.path, &to.path)?;
         self.note(child, ChangeKind::Exchanged { from, to })
@@ -177,18 +162,12 @@ impl Journal {
 
     /// Makes durable every change up to the last of the first `count` that concerns the file or directory
     /// with this inode number.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn sync(&mut self, number: u64, count: usize) -> io::Result<()> {
         let last = self.changes[..count].iter().rposition(|change| change.concerns(number));
         self.commit(last.map_or(0, |last| last + 1))
     }
 
     /// Makes the first `count` changes durable, so that a power cut no longer undoes them.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn commit(&mut self, count: usize) -> io::Result<()> {
         let durable: Vec<Change> = self.changes.drain(..count.min(self.changes.len())).collect();
         for change in durable {
@@ -202,9 +181,6 @@ impl Journal {
     }
 
     /// Makes all changes durable and removes the attic, until it is needed again.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn close(&mut self) -> io::Result<()> {
         self.commit(self.changes.len())?;
         match fs::remove_dir(&self.attic) {
@@ -215,9 +191,6 @@ impl Journal {
 
     /// Undoes every change that is not durable, the last one first, as a power cut does. Returns the
     /// directory entries that this has changed, each with the time of its change.
-    ///
-    /// # Errors
-    /// If the file system fails.
     pub fn undo(&mut self) -> io::Result<Vec<(DirectoryEntry, Duration)>> {
         let mut touched = Vec::new();
         while let Some(change) = self.changes.pop() {
@@ -295,9 +268,6 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 /// Returns whether a directory is empty.
-///
-/// # Errors
-/// If it cannot be read.
 pub fn is_empty(directory: &Path) -> io::Result<bool> {
     Ok(fs::read_dir(directory)?.next().is_none())
 }

@@ -125,9 +125,6 @@ impl Unsynced {
 
     /// Returns `length` bytes of the file with these changes, from `offset` on; fewer only at its end.
     /// `synced` is the file without them.
-    ///
-    /// # Errors
-    /// If the synced file cannot be read.
     pub fn read(&self, synced: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; self.size.saturating_sub(offset).min(length as u64) as usize];
         let old = self.valid_length.saturating_sub(offset).min(buffer.len() as u64) as usize;
@@ -138,9 +135,6 @@ impl Unsynced {
 
     /// Writes the changes to the file `synced`, which does not have them yet. After an error it can be called
     /// again.
-    ///
-    /// # Errors
-    /// If the synced file cannot be written.
     pub fn write_back(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
         for (offset, piece) in self.written.iter() {
@@ -158,9 +152,6 @@ impl Unsynced {
 
     /// Gives the file `synced` the length that the journal has for it. Where its data is not written yet, it
     /// has zeros.
-    ///
-    /// # Errors
-    /// If the synced file cannot be written.
     pub fn commit_length(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
         // Appends to the last page count unless that page is a hole, which has no block.
@@ -178,9 +169,6 @@ impl Unsynced {
 
     /// Moves the write of `data` at `offset` from the changes to the file `synced`, as far as it overwrites
     /// data there.
-    ///
-    /// # Errors
-    /// If the synced file cannot be written.
     pub fn write_through(&mut self, synced: &File, offset: u64, data: &[u8]) -> io::Result<()> {
         let inside = &data[..self.valid_length.saturating_sub(offset).min(data.len() as u64) as usize];
         if !inside.is_empty() {
@@ -202,9 +190,6 @@ impl Unsynced {
     /// Writes what ext4 may contain after a power cut during a write-back: any sectors of what was
     /// overwritten and, if the journal was `committed`, the first pages of what was appended. Returns how
     /// many of the written bytes are on the disk.
-    ///
-    /// # Errors
-    /// If the synced file cannot be written.
     pub fn tear_in_order(&self, synced: &File, committed: bool, rng: &mut Rng) -> io::Result<u64> {
         let old = self.valid_length;
         // Draw the length after the power cut: the old one, the new one, or a page boundary between them.
@@ -236,9 +221,6 @@ impl Unsynced {
     /// Writes what the disk may contain after a power cut during a write-back: any part of the written data,
     /// in sectors, in any order, with or without the truncation, with or without the new length. Data that
     /// was synced and not written since survives. Returns how many of the written bytes are on the disk.
-    ///
-    /// # Errors
-    /// If the synced file cannot be written.
     pub fn tear(&self, synced: &File, rng: &mut Rng) -> io::Result<u64> {
         let shortened = synced.metadata()?.len() > self.valid_length;
         // The journal of a file system keeps its order: without the truncation there is no later length
@@ -315,9 +297,6 @@ fn sectors(offset: u64, piece: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
 }
 
 /// Returns `length` bytes of a file that has no unsynced changes, from `offset` on; fewer only at its end.
-///
-/// # Errors
-/// If it cannot be read.
 pub fn read_plain(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
     let size = file.metadata()?.len();
     let mut buffer = vec![0; size.saturating_sub(offset).min(length as u64) as usize];

@@ -104,9 +104,6 @@ impl Socket {
 
     /// Sends a request for a list, such as that of all network interfaces, and returns its items: the data of
     /// each message after the header.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn list(&mut self, message: Message) -> Result<Vec<Vec<u8>>, NetError> {
         self.last += 1;
         let operation = message.operation.clone();

@@ -29,9 +29,6 @@ struct Setting {
 /// Switches off all offloads of the network interface `link`, which must be in the calling thread's network
 /// namespace. With offloads the kernel merges packets into frames of up to 64 KiB without checksums, so one
 /// lost frame would be up to forty lost packets.
-///
-/// # Errors
-/// If the kernel refuses.
 pub fn disable_offloads(link: &str) -> Result<(), NetError> {
     // Any socket will do; an unbound one occupies no port.
     let socket = UdpSocket::bind(("0.0.0.0", 0)).map_err(|error| refusal("offloads", link, error))?;

@@ -33,9 +33,6 @@ mod rule {
 }
 
 /// Adds the routes to the calling thread's network namespace. `interface` is an interface index.
-///
-/// # Errors
-/// If the kernel refuses.
 pub(super) fn add(interface: u32, gateway: Ipv4Addr) -> Result<(), NetError> {
     let socket = Socket::open(libc::NETLINK_ROUTE);
     let mut socket = socket.map_err(NetError::of("open a netlink socket for routes"))?;

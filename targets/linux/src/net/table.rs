@@ -184,9 +184,6 @@ impl Table {
     }
 
     /// Returns the keys of a set, and the traffic that matched each key since the key was added.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn counts(&mut self, set: Set) -> Result<Vec<(Vec<u8>, Traffic)>, NetError> {
         let operation = format!("read the counters of {}", set.name);
         let mut message = self.request(request::GET_ELEMENT, DUMP, &operation);
@@ -199,9 +196,6 @@ impl Table {
 
     /// Returns the names of all tables of a family in the calling thread's network namespace, including those
     /// of other programs.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn all(family: Family) -> Result<Vec<String>, NetError> {
         let operation = "list the nftables tables";
         let socket = Socket::open(libc::NETLINK_NETFILTER).map_err(NetError::of(operation));

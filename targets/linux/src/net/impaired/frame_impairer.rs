@@ -30,9 +30,6 @@ const LONGEST: usize = 64 << 10;
 /// Starts the thread that delivers the frames of a bridge's impaired links, with a packet socket on each of
 /// these ports. A port is given by its interface index and by the MAC address of the machine behind it. The
 /// bridge must be in the calling thread's network namespace.
-///
-/// # Errors
-/// If the kernel refuses.
 pub fn start_impairer(ports: &[(u32, Mac)]) -> Result<FrameImpairer, NetError> {
     let sockets: io::Result<Vec<RawSocket>> = ports.iter().map(|(link, _)| packet::open(*link)).collect();
     let switch = Switch::new(ports.iter().map(|(_, mac)| *mac).collect());

@@ -41,9 +41,6 @@ pub struct Injector {
 
 impl Injector {
     /// Opens raw sockets in the calling thread's network namespace, to which packets can then be delivered.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn open() -> io::Result<Injector> {
         Ok(Injector { ipv4: raw(libc::AF_INET)?, ipv6: raw(libc::AF_INET6).ok() })
     }

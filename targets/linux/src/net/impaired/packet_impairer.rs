@@ -34,9 +34,6 @@ const READ_BATCH: usize = 64;
 impl PacketImpairer {
     /// Opens a packet queue in this network namespace, and starts the thread that reads it. No packets are
     /// sent to it yet.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn open(network: &Namespace) -> Result<PacketImpairer, NetError> {
         let queue = Queue::open(network)?;
         let number = queue.number;
