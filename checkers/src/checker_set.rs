@@ -46,11 +46,8 @@ impl<'c> CheckerSet<'c> {
     pub fn new(checkers: &[&'c dyn Checker], bytes: usize) -> CheckerSet<'c> {
         let members: Vec<Member<'c>> = checkers.iter().copied().map(Member::start).collect();
         let needs_copy = members.iter().any(|member| member.online.is_none());
-        let whole = if needs_copy {
-            Some(SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None })
-        } else {
-            None
-        };
+        let whole =
+            needs_copy.then(|| SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None });
         CheckerSet { members, whole, limit: bytes / 3 * 2, ending: Ending::default() }
     }
 
@@ -185,8 +182,7 @@ mod tests {
         let script = "A:w1[0,1]; B:rnil[2,3]";
         let checkers: [&dyn Checker; 2] = [&Linearizable::default(), &FinalSet];
         let history = text::parse(script).unwrap();
-        let alone: Vec<_> =
-            checkers.iter().map(|checker| checker.check(&history, &Budget::default())).collect();
+        let alone: Vec<_> = checkers.iter().map(|checker| checker.report(&history)).collect();
         let together = checked(script, &checkers, 1 << 20);
         assert_eq!(
             together.iter().map(|r| r.verdict).collect::<Vec<_>>(),
@@ -213,7 +209,7 @@ mod tests {
             checkers.observe(index, entry.clone());
         }
         assert!(checkers.whole.is_none());
-        let alone = each.map(|checker| checker.check(&history, &Budget::default()));
+        let alone = each.map(|checker| checker.report(&history));
         assert_eq!(alone.clone().map(|report| report.anomalies[0].events[0]), [2, 1]);
         assert_eq!(checkers.finish(&Budget::default()).0, alone);
     }

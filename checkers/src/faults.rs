@@ -224,14 +224,10 @@ impl<'h> FaultSpan<'h> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::Evidence;
+    use crate::testing::installed;
 
     fn nodes(nodes: &[u16]) -> Vec<NodeId> {
         nodes.iter().copied().map(NodeId).collect()
-    }
-
-    fn installed() -> Injection {
-        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     /// Returns a history with an event each millisecond: the request of a fault, or its result.

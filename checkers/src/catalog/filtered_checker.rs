@@ -125,25 +125,19 @@ impl OnlineChecker for FilteredOnline<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::catalog::{Guess, lookup};
-    use crate::{Budget, Report, Verdict, online};
+    use crate::catalog::lookup;
+    use crate::testing::{guessed, observed};
+    use crate::{Budget, Report, Verdict};
     use history::{History, text};
 
     /// Checks the history with the checker of each model, at once and event by event, and returns the
     /// reports.
     fn checked(history: &History) -> Vec<(&'static str, Report)> {
-        let mut guess = Guess::default();
-        for entry in history.entries().iter() {
-            guess.observe(&entry.event);
-        }
+        let guess = guessed(history);
         let checked = |model: &'static str| {
             let checker = guess.only(model, lookup(model).unwrap().checker(None, true).unwrap());
-            let report = checker.check(history, &Budget::default());
-            let mut online = online(&*checker);
-            for (index, entry) in history.entries().iter().enumerate() {
-                online.observe(index, entry);
-            }
-            assert_eq!(online.finish(&Budget::default()), report, "{model}");
+            let report = checker.report(history);
+            assert_eq!(observed(&*checker, history).finish(&Budget::default()), report, "{model}");
             (model, report)
         };
         guess.models().into_iter().map(checked).collect()

@@ -1,5 +1,5 @@
 use super::*;
-use crate::{Budget, Verdict};
+use crate::Verdict;
 use history::{History, text};
 
 #[test]
@@ -54,7 +54,7 @@ fn a_history_without_successful_operations_is_unknown() {
         for level in entry.levels(true) {
             let checker = entry.checker(Some(level), true).unwrap();
             for history in [History::new(), only("!"), only("?")] {
-                let report = checker.check(&history, &Budget::default());
+                let report = checker.report(&history);
                 let calls = history.len();
                 // This checker only counts, so it always has a result.
                 if entry.name == "errors" && calls > 0 {
@@ -108,8 +108,7 @@ fn a_history_of_failures_only_is_unknown_to_its_own_model() {
             for model in models.split(' ') {
                 let entry = lookup(model).unwrap();
                 for level in entry.levels(true) {
-                    let report =
-                        entry.checker(Some(level), true).unwrap().check(&history, &Budget::default());
+                    let report = entry.checker(Some(level), true).unwrap().report(&history);
                     assert_eq!(
                         report.verdict,
                         Verdict::Unknown,
@@ -186,11 +185,11 @@ fn names_of_levels_in_other_tools_are_accepted() {
         ("owner-aware-mutex", None, Verdict::Invalid),
     ] {
         let checker = lookup(model).unwrap().checker(level, true).unwrap();
-        assert_eq!(checker.check(&history, &Budget::default()).verdict, verdict, "{model} {level:?}");
+        assert_eq!(checker.report(&history).verdict, verdict, "{model} {level:?}");
     }
     let checker = lookup("list-append").unwrap().checker(Some(":pl_si"), true).unwrap();
     let history = text::parse("A:[ax1]; A:[rx1]").unwrap();
-    let report = checker.check(&history, &Budget::default());
+    let report = checker.report(&history);
     assert!(report.summary.starts_with("snapshot-isolation"), "{}", report.summary);
     for (model, level, why) in [
         ("list-append", "rc", "rc-atomic-visibility"),

@@ -82,6 +82,8 @@ struct Versions {
     numbers: FxHashMap<Value, u32>,
     /// The version with the initial value, if the history begins with a write of it.
     first: Option<u32>,
+    /// The versions that were written.
+    written: FxHashSet<u32>,
     /// Why values do not identify the versions, if so.
     ambiguous: Option<&'static str>,
     /// The longest list that was read.
@@ -96,7 +98,7 @@ impl Versions {
 
     /// Returns the versions that an operation read and wrote, if it is one on a register or a list. Remembers
     /// whether the object is a set.
-    fn access(&mut self, op: &Op<'_>, written: &mut FxHashMap<u32, usize>) -> Option<Access> {
+    fn access(&mut self, op: &Op<'_>) -> Option<Access> {
         let certain = if op.outcome.is_unknown() { None } else { op.completed.map(|at| at as u32) };
         let (saw, wrote) = match (op.call, op.outcome) {
             (Call::Read { .. }, Outcome::Ok(Reply::Read(value))) => (Some(*value), None),
@@ -125,12 +127,8 @@ impl Versions {
         };
         let saw = saw.map(|saw| self.number(saw));
         let wrote = wrote.map(|wrote| self.number(Some(wrote)));
-        if let Some(wrote) = wrote {
-            let times = written.entry(wrote).or_default();
-            *times += 1;
-            if *times > 1 {
-                self.ambiguous = Some("a value was written twice");
-            }
+        if wrote.is_some_and(|wrote| !self.written.insert(wrote)) {
+            self.ambiguous = Some("a value was written twice");
         }
         Some(Access { saw, wrote, invoked: op.invoked as u32, returned: certain })
     }
@@ -427,9 +425,8 @@ impl Sessions {
         for (key, ops) in history.by_key() {
             let mut versions = Versions::default();
             let mut sessions: BTreeMap<u32, Vec<Access>> = BTreeMap::new();
-            let mut written = FxHashMap::default();
             for op in ops {
-                let Some(access) = versions.access(&op, &mut written) else { continue };
+                let Some(access) = versions.access(&op) else { continue };
                 if op.process == ProcessId::INITIAL_VALUES {
                     versions.first = access.wrote;
                 } else {
@@ -453,8 +450,7 @@ impl Sessions {
             let Some(mut operations) = graph.cycle() else { continue };
             operations.sort_unstable();
             operations.dedup();
-            let explainer =
-                OpExplainer { history, key: object.key, beginning: "nil".to_owned(), names_objects: false };
+            let explainer = OpExplainer::new(history, object.key, "nil".to_owned());
             anomalies.push(explainer.listing(name, &operations, |_, list| {
                 format!(
                     "No order of the versions of {} satisfies the guarantee \"{name}\". Each of these operations requires \
@@ -525,7 +521,7 @@ mod tests {
     use history::{Rng, text};
 
     fn violated(script: &str) -> Vec<String> {
-        let report = Sessions::default().check(&text::parse(script).unwrap(), &Budget::default());
+        let report = Sessions::default().report(&text::parse(script).unwrap());
         assert_eq!(report.verdict == Verdict::Invalid, !report.anomalies.is_empty());
         report.anomalies.into_iter().map(|anomaly| anomaly.name).collect()
     }
@@ -554,7 +550,7 @@ mod tests {
             ("A:app1; A:app2; B:r{1,2}; B:r{1,2,1}", "1 because a list contains an element twice"),
             ("A:w1; A:w1; B:r1", "1 because a value was written twice"),
         ] {
-            let report = Sessions::default().check(&text::parse(text).unwrap(), &Budget::default());
+            let report = Sessions::default().report(&text::parse(text).unwrap());
             assert_eq!((report.verdict, report.anomalies.len()), (Verdict::Unknown, 0), "{text}: {report:?}");
             assert!(report.summary.contains(reason), "{}", report.summary);
         }
@@ -629,7 +625,7 @@ mod tests {
     #[test]
     fn the_real_time_order_of_writes_finds_more_violations() {
         let history = text::parse("A:w1[0,1]; A:w2[2,3]; B:r2[4,5]; B:r1[6,7]").unwrap();
-        let verdict = |real_time| Sessions { real_time }.check(&history, &Budget::default()).verdict;
+        let verdict = |real_time| Sessions { real_time }.report(&history).verdict;
         assert_eq!(verdict(false), Verdict::Valid, "the order of the writes is open");
         assert_eq!(verdict(true), Verdict::Invalid);
     }

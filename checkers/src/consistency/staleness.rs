@@ -175,12 +175,7 @@ impl Checker for Staleness {
         let summary = format!("{} of {reads} reads were stale", stale.len());
         let report = match worst {
             Some(worst) => {
-                let explainer = OpExplainer {
-                    history,
-                    key: worst.key,
-                    beginning: "nil".to_owned(),
-                    names_objects: false,
-                };
+                let explainer = OpExplainer::new(history, worst.key, "nil".to_owned());
                 let anomaly = explainer.listing("too stale", &[worst.first, worst.read], |_, list| {
                     format!(
                         "The returned value had been replaced {:.3} s before, by at least {} newer writes. The first of \
@@ -232,7 +227,7 @@ mod tests {
     use history::text;
 
     fn check(script: &str, writes: Option<u64>) -> Report {
-        Staleness { writes, time: None }.check(&text::parse(script).unwrap(), &Budget::default())
+        Staleness { writes, time: None }.report(&text::parse(script).unwrap())
     }
 
     #[test]

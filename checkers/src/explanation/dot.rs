@@ -34,7 +34,7 @@ mod tests {
     #[test]
     fn a_cycle_is_a_graph_with_the_evidence_on_its_edges() {
         let history = text::parse("A:[rx ay1][0,3]; B:[ry ax1][1,2]; C:[rx1 ry1][4,5]").unwrap();
-        let report = ListAppend::default().check(&history, &Budget::default());
+        let report = ListAppend::default().report(&history);
         let dot = report.anomalies[0].dot().unwrap();
         assert!(dot.starts_with("digraph {"), "{dot}");
         assert_eq!(dot.matches("T1, p0 on n1").count(), 1, "{dot}");

@@ -77,6 +77,9 @@ pub fn blame_old_data(story: &mut String) {
     story.replace_range(start..start + length, "the nodes may have begun with the data of an earlier run");
 }
 
+/// Why a checker that only counts or measures calls has no verdict.
+pub(crate) const NO_CALLS: &str = "the history contains no calls; record one with operations of clients";
+
 #[cfg(test)]
 mod tests {
     use super::*;

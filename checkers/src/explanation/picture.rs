@@ -193,7 +193,7 @@ pub(crate) fn folded(text: &str, letters: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Budget, Checker, FinalSet, Linearizable, ListAppend};
+    use crate::{Checker, FinalSet, Linearizable, ListAppend};
     use history::text;
 
     #[test]
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_stale_read_is_drawn_with_all_its_operations() {
         let history = text::parse("A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]; D:wx3[6,?]; E:wy1[7,8]").unwrap();
-        let report = Linearizable::default().check(&history, &Budget::default());
+        let report = Linearizable::default().report(&history);
         let svg = report.anomalies[0].svg(&history);
         assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"), "{svg}");
         assert!(svg.contains("stale read on k0"), "{svg}");
@@ -231,7 +231,7 @@ mod tests {
         }
         script.push_str("C:r{7}[20000,20001]");
         let history = text::parse(&script).unwrap();
-        let report = FinalSet.check(&history, &Budget::default());
+        let report = FinalSet.report(&history);
         let svg = report.anomalies[0].svg(&history);
         assert!(
             svg.matches("<rect").count() <= 1 + crate::explanation::timeline::MAX_OPS && svg.len() < 40_000,
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn a_cycle_of_transactions_is_drawn_with_its_evidence() {
         let history = text::parse("A:[ax1 ay1][0,2]; B:[rx1 ry][1,3]").unwrap();
-        let report = ListAppend::default().check(&history, &Budget::default());
+        let report = ListAppend::default().report(&history);
         let svg = report.anomalies[0].svg(&history);
         for part in ["G-single", ">T1<", ">T2<", ">wr<", ">rw<", "append k0 1", "of which 1 is T1's"] {
             assert!(svg.contains(part), "{part}: {svg}");

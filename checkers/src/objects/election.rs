@@ -5,6 +5,7 @@
 //! has reported a term must not report an older one later, because terms are durable. Takes O(n log n).
 
 use crate::explanation::hints;
+use crate::objects::sweep::with_greatest_before;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, NodeId, Outcome, Reply};
 use std::collections::BTreeMap;
@@ -66,35 +67,21 @@ impl Checker for Election {
         for (node, responses) in &responses {
             anomalies.extend(regressions(*node, responses));
         }
-        let unknown_reason =
-            if leaders.is_empty() { Some(hints::too_little("no node reported a leader")) } else { None };
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("clients saw {} terms, and one leader in each", leaders.len()),
-        )
-        .measure("terms with a leader", leaders.len())
+        let unknown_reason = leaders.is_empty().then(|| hints::too_little("no node reported a leader"));
+        let summary = format!("clients saw {} terms, and one leader in each", leaders.len());
+        Report::conclude(self.name(), anomalies, unknown_reason, summary)
+            .measure("terms with a leader", leaders.len())
     }
 }
 
 /// Finds the responses of a node with an older term than one that it had reported before the call.
 fn regressions(node: NodeId, responses: &[Response]) -> Vec<Anomaly> {
-    // Sweep over the calls by invocation. `highest` has the highest term of the calls that completed before.
-    let mut ended: Vec<&Response> = responses.iter().collect();
-    ended.sort_unstable_by_key(|response| response.completed);
-    let mut ended = ended.into_iter().peekable();
-    let mut highest: Option<&Response> = None;
+    // Of several responses with the highest term, the last one is cited.
+    let pairs =
+        with_greatest_before(responses, |one| [one.invoked, one.completed], |one| (one.term, one.completed));
     let mut found = Vec::new();
-    for &Response { invoked, completed, term } in responses {
-        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < invoked) {
-            if highest.is_none_or(|highest| highest.term <= earlier.term) {
-                highest = Some(earlier);
-            }
-        }
-        if let Some(highest) = highest
-            && highest.term > term
-        {
+    for (&Response { invoked, completed, term }, highest) in pairs {
+        if highest.term > term {
             let explanation =
                 format!("{node} reported term {}, and later the older term {term}.", highest.term);
             let events = [highest.completed, invoked, completed];
@@ -126,7 +113,7 @@ mod tests {
             ("A leader nil", Verdict::Unknown),
             ("A leader ?", Verdict::Unknown),
         ] {
-            let report = Election.check(&script(text), &Budget::default());
+            let report = Election.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
         }
     }

@@ -13,7 +13,7 @@
 //! one another. Takes O(n log n), and for counters time in the number of sums of unknown increments, which is
 //! limited.
 
-use crate::explanation::hints;
+use crate::explanation::{hints, phrase};
 use crate::objects::counter::sums::Sums;
 use crate::objects::set::additions::{additions, impossible, set_reads};
 use crate::objects::set::set_full::{SetFull, Tally};
@@ -73,7 +73,7 @@ impl Phases {
 }
 
 /// A value that final reads returned. Of these reads, `first` completed first, and `last` was invoked last.
-struct Shown<'h> {
+struct FinalCount<'h> {
     count: i128,
     first: Op<'h>,
     last: Op<'h>,
@@ -97,12 +97,12 @@ impl EventualCounter {
             unknown.add(*by);
         }
 
-        let mut shown: BTreeMap<i128, Shown<'_>> = BTreeMap::new();
+        let mut counts: BTreeMap<i128, FinalCount<'_>> = BTreeMap::new();
         let reads = phases.reads(ops);
         for op in &reads {
             let Outcome::Ok(Reply::Count(count)) = *op.outcome else { continue };
             let count = i128::from(count);
-            let of = shown.entry(count).or_insert(Shown { count, first: *op, last: *op });
+            let of = counts.entry(count).or_insert(FinalCount { count, first: *op, last: *op });
             if op.completed < of.first.completed {
                 of.first = *op;
             }
@@ -111,7 +111,7 @@ impl EventualCounter {
             }
         }
 
-        for of in shown.values().filter(|of| !unknown.has(of.count - certain)) {
+        for of in counts.values().filter(|of| !unknown.has(of.count - certain)) {
             let explanation = format!(
                 "The final value of {key} was read as {}, but the acknowledged increments add up to {certain}{}.",
                 of.count,
@@ -121,7 +121,7 @@ impl EventualCounter {
             anomalies.push(Anomaly::new("wrong count", key, explanation, events));
         }
         if anomalies.iter().all(|anomaly| anomaly.key != Some(key))
-            && let Some(anomaly) = differing(key, &shown, &unknown)
+            && let Some(anomaly) = differing(key, &counts, &unknown)
         {
             anomalies.push(anomaly);
         }
@@ -130,8 +130,8 @@ impl EventualCounter {
 }
 
 /// Finds two final reads with a difference that no unknown increment explains.
-fn differing(key: Key, shown: &BTreeMap<i128, Shown<'_>>, unknown: &Sums) -> Option<Anomaly> {
-    let pairs = shown.values().flat_map(|one| shown.values().map(move |other| (one, other)));
+fn differing(key: Key, counts: &BTreeMap<i128, FinalCount<'_>>, unknown: &Sums) -> Option<Anomaly> {
+    let pairs = counts.values().flat_map(|one| counts.values().map(move |other| (one, other)));
     let (one, other) = pairs
         .filter(|(one, other)| one.first.completed < Some(other.last.invoked))
         .find(|(one, other)| !unknown.has(other.count - one.count))?;
@@ -151,6 +151,12 @@ fn final_summary(reads: usize, unread: usize) -> String {
     } else {
         format!("{summary}; not checked: {unread} objects without a final read")
     }
+}
+
+/// Returns the report on a history with this many final `reads`.
+fn conclude(checker: &str, anomalies: Vec<Anomaly>, reads: usize, summary: String) -> Report {
+    let unknown_reason = (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
+    Report::conclude(checker, anomalies, unknown_reason, summary).measure("final reads", reads)
 }
 
 impl Checker for EventualCounter {
@@ -175,18 +181,13 @@ impl Checker for EventualCounter {
             }
         }
 
-        let unknown_reason = if reads == 0 {
-            Some(hints::ends_early("no read succeeded after the last change"))
-        } else {
-            None
-        };
         let mut summary = final_summary(reads, unread);
         if inexact > 0 {
             summary += &format!(
                 "; {inexact} counters have so many possible sums that only their bounds were checked"
             );
         }
-        Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
+        conclude(self.name(), anomalies, reads, summary)
     }
 }
 
@@ -202,9 +203,7 @@ impl Checker for EventualSet {
         let mut unread = 0;
         let phases = Phases::of(history);
         for (key, ops) in history.by_key() {
-            if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
-                let unknown_reason =
-                    format!("{key} has removals, which are not supported here: use the model exact-set");
+            if let Some(unknown_reason) = phrase::removals(key, &ops) {
                 return Report::unknown(self.name(), unknown_reason);
             }
             anomalies.extend(impossible(key, &additions(&ops), &set_reads(&ops)));
@@ -218,13 +217,7 @@ impl Checker for EventualSet {
             ops.sort_unstable_by_key(|op| op.invoked);
             SetFull { linearizable: true }.missing(key, &ops, history, &mut anomalies, &mut tally);
         }
-        let unknown_reason = if reads == 0 {
-            Some(hints::ends_early("no read succeeded after the last change"))
-        } else {
-            None
-        };
-        let summary = final_summary(reads, unread);
-        Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
+        conclude(self.name(), anomalies, reads, final_summary(reads, unread))
     }
 }
 
@@ -232,7 +225,7 @@ impl Checker for EventualSet {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
     use history::Time;
 
     /// Parses a history. Each `|` begins a final phase or ends it.
@@ -250,9 +243,8 @@ mod tests {
     }
 
     fn checked(checker: &dyn Checker, text: &str) -> (Verdict, String) {
-        let report = checker.check(&history(text), &Budget::default());
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        (report.verdict, names.join(","))
+        let report = checker.report(&history(text));
+        (report.verdict, anomaly_names(&report))
     }
 
     #[test]

@@ -55,11 +55,6 @@ impl<O: Object> Object for Many<O> {
 
     fn meaning_with_ids(&self, op: &Op<'_>, ids: &IdInfo) -> Interpretation<Self::Action> {
         let Some(key) = self.0.key(op.call) else { return Interpretation::Unsupported };
-        match self.0.meaning_with_ids(op, ids) {
-            Interpretation::Action(action) => Interpretation::Action((key, action)),
-            Interpretation::Nothing => Interpretation::Nothing,
-            Interpretation::Impossible(violation) => Interpretation::Impossible(violation),
-            Interpretation::Unsupported => Interpretation::Unsupported,
-        }
+        self.0.meaning_with_ids(op, ids).map(|action| (key, action))
     }
 }

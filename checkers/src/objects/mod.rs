@@ -25,6 +25,7 @@ pub mod queue;
 pub mod register;
 pub mod set;
 pub mod stages;
+mod sweep;
 #[cfg(test)]
 mod tests;
 pub mod text;

@@ -36,6 +36,18 @@ pub enum Interpretation<A> {
     Unsupported,
 }
 
+impl<A> Interpretation<A> {
+    /// Converts the action, if there is one.
+    pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> Interpretation<B> {
+        match self {
+            Interpretation::Nothing => Interpretation::Nothing,
+            Interpretation::Action(action) => Interpretation::Action(convert(action)),
+            Interpretation::Impossible(violation) => Interpretation::Impossible(violation),
+            Interpretation::Unsupported => Interpretation::Unsupported,
+        }
+    }
+}
+
 /// The result of a fast algorithm that decides without a search whether operations are linearizable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FastPath {
@@ -46,6 +58,17 @@ pub enum FastPath {
     Invalid(&'static str, Violation),
     /// The algorithm cannot decide whether the operations are linearizable, so a search is needed.
     Undecided,
+}
+
+impl FastPath {
+    /// Returns the `result` of the algorithm with this name. `None` means that it could not decide.
+    pub(crate) fn of(algorithm: &'static str, result: Option<Result<(), impl Into<Violation>>>) -> FastPath {
+        match result {
+            None => FastPath::Undecided,
+            Some(Ok(())) => FastPath::Valid(algorithm),
+            Some(Err(violation)) => FastPath::Invalid(algorithm, violation.into()),
+        }
+    }
 }
 
 /// A [`Model`] that can interpret the calls of a history. Every type that implements both can be checked:

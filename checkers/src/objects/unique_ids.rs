@@ -4,6 +4,7 @@
 //! each client, or in real time: a call that begins after another ended gets a larger id. Takes O(n log n).
 
 use crate::explanation::hints;
+use crate::objects::sweep::with_greatest_before;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Op, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeMap;
@@ -114,21 +115,10 @@ impl Checker for UniqueIds {
 
 /// Finds the calls that returned a smaller id than a call that had ended before they began.
 fn descents(key: Key, calls: &[Issued]) -> Vec<Anomaly> {
-    // Sweep over the calls by invocation. `largest` has the largest id of the calls that completed before.
-    let mut by_completion: Vec<&Issued> = calls.iter().collect();
-    by_completion.sort_unstable_by_key(|call| call.completed);
-    let mut ended = by_completion.into_iter().peekable();
-    let mut largest: Option<&Issued> = None;
     let mut found = Vec::new();
-    for call in calls {
-        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < call.invoked) {
-            if largest.is_none_or(|largest| largest.id < earlier.id) {
-                largest = Some(earlier);
-            }
-        }
-        if let Some(largest) = largest
-            && largest.id > call.id
-        {
+    for (call, largest) in with_greatest_before(calls, |call| [call.invoked, call.completed], |call| call.id)
+    {
+        if largest.id > call.id {
             let explanation =
                 format!("{key} returned {}, and then the smaller {} to a later call.", largest.id, call.id);
             found.push(Anomaly::new("descending id", key, explanation, [largest.completed, call.completed]));
@@ -159,7 +149,7 @@ mod tests {
             ("A id 2 (; B id 1 (; A ); B )", RealTime, Verdict::Valid),
             ("A id fail", Any, Verdict::Unknown),
         ] {
-            let report = UniqueIds { ascent }.check(&script(text), &Budget::default());
+            let report = UniqueIds { ascent }.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}");
         }
     }

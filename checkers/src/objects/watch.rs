@@ -56,16 +56,11 @@ impl Checker for Watch {
                 anomalies.extend(order_violations(key, op, log, &known));
             }
         }
-        let unknown_reason =
-            if changes == 0 { Some(hints::too_little("no watcher received a change")) } else { None };
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("{logs} watchers received {changes} changes in order"),
-        )
-        .measure("watchers", logs)
-        .measure("changes seen", changes)
+        let unknown_reason = (changes == 0).then(|| hints::too_little("no watcher received a change"));
+        let summary = format!("{logs} watchers received {changes} changes in order");
+        Report::conclude(self.name(), anomalies, unknown_reason, summary)
+            .measure("watchers", logs)
+            .measure("changes seen", changes)
     }
 }
 
@@ -147,7 +142,7 @@ fn order_violations(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
 
     #[test]
     fn watchers_receive_every_change_once_and_in_order() {
@@ -163,9 +158,8 @@ mod tests {
             ("A watch 0 [1:99]", Verdict::Invalid, "unwritten value"),
             ("A watch 0 []", Verdict::Unknown, ""),
         ] {
-            let report = Watch.check(&script(&format!("{writes}{text}")), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-            assert_eq!((report.verdict, names.join(",").as_str()), (verdict, name), "{text}");
+            let report = Watch.report(&script(&format!("{writes}{text}")));
+            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
         }
     }
 }

@@ -4,6 +4,7 @@
 //! is its recovery time: from when the fault was confirmed to be in force until the first success of a call
 //! that was made *after* that. A call that was already under way proves nothing.
 
+use crate::explanation::hints;
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
 use history::{CallName, Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
@@ -239,10 +240,7 @@ impl Checker for Availability {
             );
         };
         if history.ops().len() == 0 {
-            return Report::unknown(
-                self.name(),
-                "the history contains no calls; record one with operations of clients",
-            );
+            return Report::unknown(self.name(), hints::NO_CALLS);
         }
         let gap = run.longest_outage();
         let gap_text = format!(
@@ -268,7 +266,8 @@ impl Checker for Availability {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Evidence, FaultKind, Key, NodeId, ProcessId, Reply, UnknownReason};
+    use crate::testing::installed;
+    use history::{Call, FaultKind, Key, NodeId, ProcessId, Reply, UnknownReason};
 
     fn read(history: &mut History, process: u32, at: u64) {
         let call = Call::Read { key: Key(0) };
@@ -287,12 +286,12 @@ mod tests {
     }
 
     fn injected(history: &mut History, at: u64, fault: Fault) {
-        let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
+        let result = Box::new(installed());
         history.push(Time::from_millis(at), Event::Injected { fault: Box::new(fault), result }).unwrap();
     }
 
     fn measured(history: &History) -> BTreeMap<String, String> {
-        Availability.check(history, &Budget::default()).measures.into_iter().collect()
+        Availability.report(history).measures.into_iter().collect()
     }
 
     /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that
@@ -363,7 +362,7 @@ mod tests {
 
     #[test]
     fn availability_is_never_invalid_and_unknown_without_calls() {
-        let verdict = |history: &History| Availability.check(history, &Budget::default()).verdict;
+        let verdict = |history: &History| Availability.report(history).verdict;
         assert_eq!(verdict(&outage()), Verdict::Valid);
         assert_eq!(verdict(&History::new()), Verdict::Unknown);
         let mut history = History::new();

@@ -338,11 +338,7 @@ impl Element<'_> {
         if !found {
             // If all removals ended before some acknowledged addition, then also before the last one.
             let last = adds.rfind(|add| succeeded_before(add, read.invoked))?;
-            return if removes.all(|remove| succeeded_before(remove, last.invoked)) {
-                Some(LOST)
-            } else {
-                None
-            };
+            return removes.all(|remove| succeeded_before(remove, last.invoked)).then_some(LOST);
         }
 
         let is_removed = removes.any(|remove| {
@@ -370,13 +366,12 @@ impl Element<'_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
     use history::Phase;
 
     fn checked(text: &str, grace: Duration) -> (Verdict, String) {
-        let report = Converged { grace }.check(&script(text), &Budget::default());
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        (report.verdict, names.join(","))
+        let report = Converged { grace }.report(&script(text));
+        (report.verdict, anomaly_names(&report))
     }
 
     #[test]
@@ -443,7 +438,7 @@ mod tests {
                 "In the end k0 contains 3, 4, 5, 6, 7, 8, 9, 10 and 989 more only on n1, and nothing only on n2.",
             ),
         ] {
-            let report = Converged { grace: Duration::ZERO }.check(&script(&text), &Budget::default());
+            let report = Converged { grace: Duration::ZERO }.report(&script(&text));
             assert_eq!(report.anomalies[0].story, explanation);
         }
     }
@@ -458,7 +453,7 @@ mod tests {
             for entry in script("A#1 add 1 ok; A#1 elements [1]; B#2 elements []").entries() {
                 history.push(entry.time, entry.event.clone()).unwrap();
             }
-            Converged { grace: Duration::ZERO }.check(&history, &Budget::default()).verdict
+            Converged { grace: Duration::ZERO }.report(&history).verdict
         };
 
         assert_eq!(verdict(&[Phase::Main]), Verdict::Unknown);

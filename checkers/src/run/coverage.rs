@@ -384,7 +384,8 @@ impl Checker for Coverage {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Evidence, Key, Outcome, ProcessId, Reply, Time, UnknownReason};
+    use crate::testing::installed;
+    use history::{Call, Key, Outcome, ProcessId, Reply, Time, UnknownReason};
 
     /// Builds the history of a run step by step.
     #[derive(Clone)]
@@ -433,7 +434,7 @@ mod tests {
 
         fn checked(&self, planned: &[FaultKind]) -> (Verdict, String) {
             let coverage = Coverage { planned: planned.to_vec(), calls: vec![CallKind::Read] };
-            let report = coverage.check(&self.history, &Budget::default());
+            let report = coverage.report(&self.history);
             (report.verdict, report.summary)
         }
 
@@ -442,10 +443,6 @@ mod tests {
             assert_eq!(verdict, Verdict::Unknown);
             assert!(summary.contains(why), "{summary}");
         }
-    }
-
-    fn installed() -> Injection {
-        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     fn main() -> Run {
@@ -486,7 +483,7 @@ mod tests {
     fn every_kind_of_call_must_succeed() {
         let run = main().reads(20).good_end();
         let coverage = Coverage { planned: vec![], calls: vec![CallKind::Read, CallKind::Cas] };
-        let report = coverage.check(&run.history, &Budget::default());
+        let report = coverage.report(&run.history);
         assert_eq!(
             (report.verdict, report.summary.as_str()),
             (Verdict::Unknown, "no cas operation succeeded (raise --time-limit or --rate)")

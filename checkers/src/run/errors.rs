@@ -5,6 +5,7 @@
 //! `unhandled-exceptions`, this never returns *invalid*. Numbers in a message are replaced, so that errors
 //! that differ only in an address or an identifier are counted together.
 
+use crate::explanation::hints;
 use crate::{Budget, Checker, Report};
 use history::{CallName, EventNumber, FailReason, History, Op, Outcome, UnknownReason};
 use std::collections::BTreeMap;
@@ -51,10 +52,7 @@ impl Checker for Errors {
         }
 
         let report = match (calls, all) {
-            (0, _) => Report::unknown(
-                self.name(),
-                "the history contains no calls; record one with operations of clients",
-            ),
+            (0, _) => Report::unknown(self.name(), hints::NO_CALLS),
             (_, 0) => Report::valid(self.name(), format!("{calls} calls, no unrecognised errors")),
             (_, all) => {
                 let summary =
@@ -131,7 +129,7 @@ mod tests {
                 .push(Time(1_000_000_000 + u64::from(process.0)), Event::Complete { process, outcome })
                 .unwrap();
         }
-        let report = Errors.check(&history, &Budget::default());
+        let report = Errors.report(&history);
         assert_eq!(report.verdict, Verdict::Valid);
         assert_eq!(report.summary, "3 of 5 calls returned an error that the client does not recognise");
         let measures: Vec<String> =
@@ -144,6 +142,6 @@ mod tests {
                 "add fail: quota = 1 ×, first at event 6"
             ]
         );
-        assert_eq!(Errors.check(&History::new(), &Budget::default()).verdict, Verdict::Unknown);
+        assert_eq!(Errors.report(&History::new()).verdict, Verdict::Unknown);
     }
 }

@@ -51,14 +51,14 @@ mod tests {
     fn a_violation_is_reported_with_its_source() {
         let mut history = History::new();
         history.push(Time(1), Event::Phase(Phase::Main)).unwrap();
-        assert_eq!(Invariants.check(&history, &Budget::default()).verdict, Verdict::Valid);
+        assert_eq!(Invariants.report(&history).verdict, Verdict::Valid);
         let violation = InvariantViolation {
             property: "election safety".to_owned(),
             source: "Raft §5.2".to_owned(),
             story: "n1 and n2 both lead term 3".to_owned(),
         };
         history.push(Time::from_secs(2), Event::Violated(Box::new(violation))).unwrap();
-        let report = Invariants.check(&history, &Budget::default());
+        let report = Invariants.report(&history);
         assert_eq!((report.verdict, report.anomalies.len()), (Verdict::Invalid, 1));
         let anomaly = &report.anomalies[0];
         assert_eq!(anomaly.story, "2.000s: n1 and n2 both lead term 3. This violates Raft §5.2.");

@@ -125,7 +125,7 @@ mod tests {
         let check = |logs: &[Option<&str>]| {
             let logs = logs.iter().enumerate().map(|(n, log)| (NodeId(n as u16 + 1), log.map(str::to_owned)));
             let checker = LogPattern::new(r"(?i)\bPANICKED\b|data race", logs.collect()).unwrap();
-            checker.check(&History::new(), &Budget::default())
+            checker.report(&History::new())
         };
         assert_eq!(check(&[Some("fine"), Some("")]).verdict, Verdict::Valid);
         assert_eq!(check(&[Some("fine"), None]).verdict, Verdict::Unknown);
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(forbidden_line(explanation), Some("  thread panicked at x"));
         assert_eq!(report.anomalies[0].story, explanation);
         let gap = LogPattern::new("panic", vec![(NodeId(1), Some("fine".to_owned())), (NodeId(1), None)]);
-        let report = gap.unwrap().check(&History::new(), &Budget::default());
+        let report = gap.unwrap().report(&History::new());
         assert!(report.verdict == Verdict::Unknown && report.summary.contains("was shortened"), "{report:?}");
         let error = LogPattern::new("(", Vec::new()).unwrap_err();
         assert!(error.contains("is not a regular expression"), "{error}");
@@ -146,9 +146,7 @@ mod tests {
     #[test]
     fn colours_hide_no_forbidden_line() {
         let log = vec![(NodeId(1), Some("\x1b[31mERROR\x1b[0m \x1b[2mwal\x1b[0m: torn\n".to_owned()))];
-        let check = |pattern| {
-            LogPattern::new(pattern, log.clone()).unwrap().check(&History::new(), &Budget::default())
-        };
+        let check = |pattern| LogPattern::new(pattern, log.clone()).unwrap().report(&History::new());
         assert!(check("^ERROR wal:").anomalies[0].story.ends_with("ERROR wal: torn"));
         assert!(check("ERROR disk").anomalies.is_empty());
     }

@@ -38,7 +38,8 @@ impl Checker for OwnFaultCoverage {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Event, Evidence, Fault, Injection, NodeId, Time};
+    use crate::testing::installed;
+    use history::{Event, Fault, Injection, NodeId, Time};
 
     #[test]
     fn each_fault_must_be_installed_and_a_skipped_one_does_not_end_an_equal_one() {
@@ -55,7 +56,7 @@ mod tests {
             history.push(Time(at), event).unwrap();
         }
         assert_eq!(verdict(&history, "restore"), Verdict::Unknown);
-        history.push(Time(3), result(Injection::Installed(Evidence::from(String::new())))).unwrap();
+        history.push(Time(3), result(installed())).unwrap();
         assert_eq!(
             [verdict(&history, "restore"), verdict(&history, "compact")],
             [Verdict::Valid, Verdict::Unknown]

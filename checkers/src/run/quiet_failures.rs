@@ -41,13 +41,12 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
         }
     }
 
-    if quiet >= MIN_OPERATIONS && 2 * unanswered > quiet {
-        Some(format!(
-            "{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"
-        ))
-    } else {
-        None
+    if quiet < MIN_OPERATIONS || 2 * unanswered <= quiet {
+        return None;
     }
+    Some(format!(
+        "{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"
+    ))
 }
 
 /// A time in which a fault may keep the system from answering.
@@ -96,7 +95,8 @@ pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{Call, Evidence, Fault, FileCorruption, Injection, Key, NodeId, ProcessId, Reply};
+    use crate::testing::installed;
+    use history::{Call, Fault, FileCorruption, Key, NodeId, ProcessId, Reply};
 
     /// Thirty operations, one per second, of which `unanswered` time out. A node has this fault, if any, from
     /// second 0 to 20.
@@ -107,7 +107,7 @@ mod tests {
         let kind = fault.as_ref().map(Fault::kind);
         let inject = |push: &mut dyn FnMut(u64, Event), millis, fault: Fault| {
             push(millis, Event::Inject(Box::new(fault.clone())));
-            let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
+            let result = Box::new(installed());
             push(millis, Event::Injected { fault: Box::new(fault), result });
         };
         if let Some(fault) = fault {
@@ -140,7 +140,7 @@ mod tests {
         let reason = |start: &Fault, ready_ms| {
             let mut events = vec![(0, Event::Phase(Phase::Main))];
             for (fault, requested, reported) in [(&kill, 1, 2), (start, 3, ready_ms), (&repair, 4, 5)] {
-                let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
+                let result = Box::new(installed());
                 events.push((requested, Event::Inject(Box::new(fault.clone()))));
                 events.push((reported, Event::Injected { fault: Box::new(fault.clone()), result }));
             }

@@ -3,6 +3,7 @@
 //! A kind of call that never succeeded was not tested, whatever the other checkers return. Jepsen's `stats`
 //! returns invalid then, although its description says unknown; this one returns unknown.
 
+use crate::explanation::hints;
 use crate::{Budget, Checker, Report};
 use history::{CallName, History, Outcome};
 use std::collections::BTreeMap;
@@ -38,10 +39,7 @@ impl Checker for Stats {
         let never: Vec<String> = never.collect();
         let calls: usize = counts.values().map(|count| count.ok + count.fail + count.unknown).sum();
         let mut report = if calls == 0 {
-            Report::unknown(
-                self.name(),
-                "the history contains no calls; record one with operations of clients",
-            )
+            Report::unknown(self.name(), hints::NO_CALLS)
         } else if never.is_empty() {
             Report::valid(self.name(), format!("{calls} calls, at least one success of every kind"))
         } else {
@@ -68,7 +66,7 @@ mod tests {
             ("A add 1 ok; A add 2 fail; A add 3 ?", Verdict::Valid, "3 calls"),
             ("A add 1 fail; A elements [1]; B deq ?", Verdict::Unknown, "no call succeeded of: add, dequeue"),
         ] {
-            let report = Stats.check(&script(text), &Budget::default());
+            let report = Stats.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
             assert!(report.summary.contains(summary), "{text}: {}", report.summary);
         }

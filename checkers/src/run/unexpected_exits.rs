@@ -159,6 +159,7 @@ pub fn message_of_exit(explanation: &str) -> &str {
 mod tests {
     use super::*;
     use crate::Verdict;
+    use crate::testing::installed;
     use causes::NOTICE_DELAY;
     use history::{Fault, Time};
     use std::time::Duration;
@@ -170,7 +171,7 @@ mod tests {
             history.push(Time(1), Event::Phase(phase)).unwrap();
         }
         history.push(Time(2), Event::Died { node: NodeId(3), how: how.to_owned() }).unwrap();
-        UnexpectedExits.check(&history, &Budget::default()).verdict
+        UnexpectedExits.report(&history).verdict
     }
 
     #[test]
@@ -202,7 +203,7 @@ mod tests {
             history.push(Time(1), Event::Inject(Box::new(Fault::Sicken { nodes, illness }))).unwrap();
             let how = "exit status: 74; last log line: cannot sync it".to_owned();
             history.push(Time(2), Event::Died { node: NodeId(victim), how }).unwrap();
-            UnexpectedExits.check(&history, &Budget::default()).verdict
+            UnexpectedExits.report(&history).verdict
         };
         assert_eq!(checked(DiskFault::SyncErrors, 3), Verdict::Valid);
         assert_eq!(checked(DiskFault::SyncErrors, 2), Verdict::Invalid);
@@ -215,7 +216,7 @@ mod tests {
 
     #[test]
     fn damaged_data_explains_its_rejection_and_a_memory_limit_only_a_sigkill_until_its_repair() {
-        use history::{Evidence, Fault, FileCorruption, Injection, Pressure};
+        use history::{Fault, FileCorruption, Pressure};
         let nodes = || vec![NodeId(3)];
         let damage = Fault::Damage { nodes: nodes(), damage: FileCorruption::FlipBit { file: None } };
         let memory = Fault::Press { nodes: nodes(), pressure: Pressure::Memory { spare_kib: 1 } };
@@ -227,11 +228,11 @@ mod tests {
             if repaired {
                 let fault = Box::new(Fault::Repair { kind: fault.kind() });
                 history.push(Time(2), Event::Inject(fault.clone())).unwrap();
-                let result = Box::new(Injection::Installed(Evidence::from("done".to_owned())));
+                let result = Box::new(installed());
                 history.push(Time(3), Event::Injected { fault, result }).unwrap();
             }
             history.push(Time(4) + after, Event::Died { node: NodeId(3), how: how.to_owned() }).unwrap();
-            UnexpectedExits.check(&history, &Budget::default()).verdict
+            UnexpectedExits.report(&history).verdict
         };
         let checked = |fault: &Fault, repaired, how: &str| checked_after(fault, repaired, how, NOTICE_DELAY);
         let refuses = "exit status: 65; last log line: damaged at byte 9";
@@ -265,7 +266,7 @@ mod tests {
             let how = "exit status: 65; last log line: damaged at byte 9".to_owned();
             history.push(Time(time), Event::Died { node: NodeId(3), how }).unwrap();
         }
-        let report = UnexpectedExits.check(&history, &Budget::default());
+        let report = UnexpectedExits.report(&history);
         assert_eq!(report.verdict, Verdict::Valid);
         let exited =
             "n3 exited after its data was damaged: exit status: 65; last log line: damaged at byte 9";
@@ -276,6 +277,6 @@ mod tests {
     fn after_the_run_nodes_may_end() {
         assert_eq!(checked("signal 6", Some(Phase::Done)), Verdict::Valid);
         assert_eq!(checked("signal 6", Some(Phase::Final)), Verdict::Invalid);
-        assert_eq!(UnexpectedExits.check(&History::new(), &Budget::default()).verdict, Verdict::Valid);
+        assert_eq!(UnexpectedExits.report(&History::new()).verdict, Verdict::Valid);
     }
 }

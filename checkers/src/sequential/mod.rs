@@ -14,8 +14,8 @@
 mod transactions;
 
 use crate::consistency::linearizable::{
-    ConfigurationSet, IMPOSSIBLE_STEP, NumberedModel, OpExplainer, Prepared, SharedBudget, StateCache,
-    StopReason,
+    ConfigurationSet, IMPOSSIBLE_STEP, Interned, NumberedModel, OpExplainer, Prepared, SharedBudget,
+    StateCache, StopReason,
 };
 use crate::explanation::{hints, phrase};
 use crate::objects::{many::Many, register::Register};
@@ -148,10 +148,7 @@ impl<O: Object + Clone> Sequential<O> {
     ) -> Option<Report> {
         let half = budget.at_most(budget.left() / 2, budget.bytes);
         let report = transactions::check(history, &self.model.beginning(), &half)?;
-        if report.verdict == Verdict::Unknown {
-            return None;
-        }
-        Some(self.report_on_operations(report, prepared))
+        (report.verdict != Verdict::Unknown).then(|| self.report_on_operations(report, prepared))
     }
 
     /// Converts a report on the history as transactions to one on its operations.
@@ -211,14 +208,12 @@ impl<O: Object + Clone> Checker for Sequential<O> {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        let many = Many(self.model.clone());
         let prepared = match Prepared::of(&self.model, history) {
             Ok(prepared) => prepared,
-            Err(unsupported) => return Report::unknown(self.name(), unsupported.0),
+            Err(unsupported) => return Report::unknown(self.name(), unsupported),
         };
         if let Some((key, violation)) = prepared.impossible.first() {
-            let explainer =
-                OpExplainer { history, key: *key, beginning: many.0.beginning(), names_objects: false };
+            let explainer = OpExplainer::new(history, *key, self.model.beginning());
             let anomaly = explainer.hinted(explainer.violation(violation));
             return Report::invalid(self.name(), anomaly.name.clone(), vec![anomaly]);
         }
@@ -349,22 +344,18 @@ struct Search<'a> {
 }
 
 fn search<M: Model>(objects: &M, threads: &Threads<M::Action>, shared: &SharedBudget) -> SearchResult {
-    let mut actions = Vec::new();
-    let mut known = FxHashMap::default();
+    let mut actions = Interned::new();
     let mut items: Threads<u32> = Vec::with_capacity(threads.len());
     for thread in threads {
         let mut numbered = Vec::with_capacity(thread.len());
         for item in thread {
-            let action = *known.entry(item.action.clone()).or_insert_with(|| {
-                actions.push(item.action.clone());
-                actions.len() as u32 - 1
-            });
+            let (action, _) = actions.number(item.action.clone());
             numbered.push(Item { action, invoked: item.invoked, returned: item.returned });
         }
         items.push(numbered);
     }
 
-    let (result, order) = search_numbered(&NumberedModel::new(objects, actions), &items, shared);
+    let (result, order) = search_numbered(&NumberedModel::new(objects, actions.values), &items, shared);
     if matches!(result, SearchResult::Order) {
         assert!(explains(objects, threads, &order), "the order that was found does not explain the history");
     }

@@ -81,7 +81,7 @@ fn history_of(processes: &[Vec<OracleOp>], queues: bool, rng: &mut Rng) -> Histo
 }
 
 fn is_valid<O: Object + Clone>(object: O, history: &History) -> bool {
-    let report = Sequential::new(object).check(history, &Budget::default());
+    let report = Sequential::new(object).report(history);
     // A history without a certain effect is unknown, but no violation.
     let vacuous = report.summary.starts_with("vacuous");
     assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);
@@ -126,8 +126,8 @@ fn verdicts_on_random_histories_agree_with_brute_force() {
         assert_eq!(found, expected, "{}", shown(&history));
         *(if expected { &mut yes } else { &mut no }) += 1;
         let linearizable = match queues {
-            true => crate::Linearizable::new(Queue::FIFO).check(&history, &Budget::default()),
-            false => crate::Linearizable::default().check(&history, &Budget::default()),
+            true => crate::Linearizable::new(Queue::FIFO).report(&history),
+            false => crate::Linearizable::default().report(&history),
         };
         only += u64::from(expected && linearizable.verdict == Verdict::Invalid);
         assert!(
@@ -177,7 +177,7 @@ fn two_registers_are_checked_together() {
     let zero = Register { initial: Some(Value(0)) };
     assert!(is_valid(zero, &text::parse("A:wx1[0,1]; A:ry0[2,5]; B:wy1[3,4]; B:rx1[6,7]").unwrap()));
     let dekker = text::parse("A:wx1[0,3]; B:wy1[1,2]; A:ry0[4,5]; B:rx0[6,7]").unwrap();
-    let report = Sequential::new(zero).check(&dekker, &Budget::default());
+    let report = Sequential::new(zero).report(&dekker);
     assert_eq!((report.verdict, report.anomalies.len()), (Verdict::Invalid, 1));
     assert_eq!(report.anomalies[0].key, None);
     assert!(report.anomalies[0].story.contains("all objects together"), "{}", report.anomalies[0].story);
@@ -187,7 +187,7 @@ fn two_registers_are_checked_together() {
 fn an_explanation_about_several_objects_names_that_of_each_operation() {
     let zero = Register { initial: Some(Value(0)) };
     let dekker = text::parse("A:wk0 1[0,3]; B:wk1 1[1,2]; A:rk1 0[4,5]; B:rk0 0[6,7]").unwrap();
-    let report = Sequential::new(zero).check(&dekker, &Budget::default());
+    let report = Sequential::new(zero).report(&dekker);
     let story = &report.anomalies[0].story;
     for operation in ["write of 1 to k0", "write of 1 to k1", "read of 0 from k1", "read of 0 from k0"] {
         assert!(story.contains(operation), "{story}");

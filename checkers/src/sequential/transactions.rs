@@ -218,7 +218,7 @@ mod tests {
         for _ in 0..cases(3_000) {
             let script = random(&mut rng);
             let history = text::parse(&script).expect(&script);
-            let searched = Sequential::default().check(&history, &Budget::default()).verdict;
+            let searched = Sequential::default().report(&history).verdict;
             let Some(checked) = check(&history, "nil", &Budget::default()) else { continue };
             if checked.verdict == Verdict::Unknown || searched == Verdict::Unknown {
                 continue;

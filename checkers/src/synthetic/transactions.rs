@@ -246,7 +246,7 @@ impl DatabaseSimulation<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Budget, Checker, Isolation, ListAppend, RwRegister, Verdict};
+    use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
 
     fn checked(database: Database, objects: Objects, planted: bool, promise: Isolation) -> Verdict {
         let history = simulate(Shape { txns: 1_500, objects, database, planted }, 3);
@@ -254,7 +254,7 @@ mod tests {
             Objects::Lists => Box::new(ListAppend::new(promise)),
             Objects::Registers => Box::new(RwRegister::new(promise)),
         };
-        checker.check(&history, &Budget::default()).verdict
+        checker.report(&history).verdict
     }
 
     #[test]

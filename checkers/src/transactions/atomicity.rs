@@ -49,8 +49,8 @@ pub struct Atomicity {
     /// the repair of all faults. A node that is still undecided after it violates the property AC5: every
     /// participant decides.
     pub grace: Duration,
-    /// Whether a transaction may abort without a reason, against AC4. That suits a network that delays messages
-    /// beyond the timeouts without any fault.
+    /// Whether a transaction may abort without a reason, against AC4. That suits a network that delays
+    /// messages beyond the timeouts without any fault.
     pub may_abort: bool,
 }
 

@@ -79,6 +79,11 @@ fn describe_read(op: &Op<'_>, key: Key) -> String {
 }
 
 impl<'h> OpExplainer<'h> {
+    /// Returns an explainer for violations on the object `key` alone, whose initial value is `beginning`.
+    pub fn new(history: &'h History, key: Key, beginning: String) -> OpExplainer<'h> {
+        OpExplainer { history, key, beginning, names_objects: false }
+    }
+
     /// Returns the operation that an event belongs to, its invocation or its return.
     fn op(&self, event: u32) -> Op<'h> {
         let entries = self.history.entries();
@@ -89,17 +94,7 @@ impl<'h> OpExplainer<'h> {
             }
             _ => Some(at),
         };
-        let invoked = invoked.expect("every completion has an invocation");
-        let Event::Invoke { process, node, call } = &entries[invoked].event else {
-            unreachable!("violations refer to events of operations");
-        };
-        let after = entries[invoked + 1..].iter().position(|entry| is_of_process(&entry.event, *process));
-        let completed = after.map(|after| invoked + 1 + after);
-        let outcome = match completed.map(|at| &entries[at].event) {
-            Some(Event::Complete { outcome, .. }) => outcome,
-            _ => &Outcome::Unknown(history::UnknownReason::Unfinished),
-        };
-        Op { process: *process, node: *node, call, outcome, invoked, completed }
+        invoked.and_then(|at| self.history.invoked_by(at)).expect("violations refer to events of operations")
     }
 
     /// Describes an operation with its node.
@@ -160,7 +155,10 @@ impl<'h> OpExplainer<'h> {
     /// Explains a violation of a register with unique values.
     fn register_violation(&self, violation: &RegisterViolation) -> Anomaly {
         match *violation {
-            RegisterViolation::Unwritten { seen_by } => self.unwritten(&self.op(seen_by)),
+            RegisterViolation::Unwritten { seen_by } => {
+                let reader = self.op(seen_by);
+                self.phantom(&reader, saw(&reader).flatten())
+            }
             RegisterViolation::ReplacedTwice { one, other } => {
                 self.replaced_twice(&self.op(one), &self.op(other))
             }
@@ -207,11 +205,7 @@ impl<'h> OpExplainer<'h> {
         }
         let value = saw(&read).flatten()?;
         let is_first = first_write.is_none_or(|completed| read.invoked < completed);
-        if is_first && !self.writes().any(|write| may_explain(&write, &read, value)) {
-            Some(value)
-        } else {
-            None
-        }
+        (is_first && !self.writes().any(|write| may_explain(&write, &read, value))).then_some(value)
     }
 
     /// Creates an anomaly with this name about the operations to which `events` belong, given as event
@@ -273,10 +267,6 @@ impl<'h> OpExplainer<'h> {
                 self.beginning,
             )
         })
-    }
-
-    fn unwritten(&self, reader: &Op<'h>) -> Anomaly {
-        self.phantom(reader, saw(reader).flatten())
     }
 
     /// An operation returned a value that was never written, or only by operations that certainly failed.
@@ -482,8 +472,7 @@ impl<'h> OpExplainer<'h> {
     /// Returns the name of the anomaly in which the last operation of `zone` saw a value that had been
     /// replaced.
     fn stale_name(&self, zone: Zone) -> &'static str {
-        let last = self.op(zone.last);
-        if written_value(&last).is_some() && !last.outcome.is_fail() { "lost update" } else { "stale read" }
+        if wrote(&self.op(zone.last)).is_some() { "lost update" } else { "stale read" }
     }
 
     /// Describes the values of a block, as far as they are known from its first and last operation.

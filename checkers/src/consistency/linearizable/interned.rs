@@ -4,7 +4,7 @@ use rustc_hash::FxHasher;
 use std::hash::{Hash, Hasher};
 
 /// A set of values that gives each a number.
-pub(super) struct Interned<T> {
+pub(crate) struct Interned<T> {
     /// The values. The index of each is its number.
     pub values: Vec<T>,
     /// An open-addressing hash table. Each entry is the number of a value plus one, or zero.

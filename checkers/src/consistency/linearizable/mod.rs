@@ -42,6 +42,7 @@ mod verify_order;
 
 pub(crate) use configuration_set::ConfigurationSet;
 pub(crate) use explain::OpExplainer;
+pub(crate) use interned::Interned;
 pub(crate) use linearize::{Linearized, NoOrder, linearize, linearize_reducing};
 pub(crate) use prepare::Prepared;
 pub(crate) use shared_budget::{SharedBudget, StopReason};
@@ -125,8 +126,13 @@ impl<A> Checked<A> {
         Some(Checked { key, by, finding })
     }
 
+    /// Returns the key and the evidence, if the object is not linearizable.
+    fn violation(&self) -> Option<(Key, &Evidence<A>)> {
+        if let Finding::Invalid(evidence) = &self.finding { Some((self.key, evidence)) } else { None }
+    }
+
     fn is_invalid(&self) -> bool {
-        matches!(self.finding, Finding::Invalid(_))
+        self.violation().is_some()
     }
 
     /// Tells the searches on other objects to stop soon, if this object has a violation.
@@ -283,19 +289,12 @@ impl<O: Object> Linearizable<O> {
     fn explain(
         &self,
         history: &History,
-        checked: &Checked<O::Action>,
+        key: Key,
+        evidence: &Evidence<O::Action>,
         budget: &Budget,
     ) -> Result<Anomaly, String> {
-        let Finding::Invalid(invalid) = &checked.finding else {
-            return Err("there is no violation".to_owned());
-        };
-        let explainer = OpExplainer {
-            history,
-            key: checked.key,
-            beginning: self.model.beginning(),
-            names_objects: false,
-        };
-        let anomaly = match invalid {
+        let explainer = OpExplainer::new(history, key, self.model.beginning());
+        let anomaly = match evidence {
             Evidence::Violation(violation) => explainer.violation(violation),
             Evidence::NoOrder { items, stuck } => {
                 // Reduce the items to a few that still have no order. A fast algorithm may find a violation
@@ -307,7 +306,6 @@ impl<O: Object> Linearizable<O> {
                 };
                 let steps = if quick.is_some() { recheck::FEW } else { recheck::MANY };
                 if recheck::rules_out(&self.model, &core, steps, budget.bytes) == Some(false) {
-                    let key = checked.key;
                     return Err(format!(
                         "the checker contradicts itself about {key}: please report this bug"
                     ));
@@ -343,16 +341,16 @@ impl<O: Object> Checker for Linearizable<O> {
         }
         let mut prepared = match Prepared::of(&self.model, history) {
             Ok(prepared) => prepared,
-            Err(unsupported) => return Report::unknown(self.name(), unsupported.0),
+            Err(unsupported) => return Report::unknown(self.name(), unsupported),
         };
 
         let largest = prepared.largest();
         let mut checked = self.check_all_objects(&mut prepared, &shared);
         self.excuse_one_client(history, &mut checked, budget);
-        let invalid: Vec<&Checked<_>> = checked.iter().filter(|one| one.is_invalid()).collect();
+        let invalid: Vec<_> = checked.iter().filter_map(Checked::violation).collect();
         let mut anomalies = Vec::new();
-        for one in worth_explaining(&invalid) {
-            match self.explain(history, one, budget) {
+        for (key, evidence) in worth_explaining(&invalid) {
+            match self.explain(history, key, evidence, budget) {
                 Ok(anomaly) => anomalies.push(anomaly),
                 Err(contradiction) => return Report::unknown(self.name(), contradiction),
             }
@@ -363,7 +361,7 @@ impl<O: Object> Checker for Linearizable<O> {
         let unknown = summary_of_unknown(&checked);
         let report = match (anomalies.first(), unknown) {
             (Some(first), unknown) => {
-                let mut bad: Vec<Key> = invalid.iter().map(|one| one.key).collect();
+                let mut bad: Vec<Key> = invalid.iter().map(|(key, _)| *key).collect();
                 bad.dedup();
                 let more = unknown.map_or_else(String::new, |unknown| format!("; {unknown}"));
                 let summary = format!("{}, on {} of {keys} keys{more}", first.name, bad.len());
@@ -398,21 +396,21 @@ pub(crate) fn search_finds_order<O: Object>(object: &O, items: Vec<Item<O::Actio
 }
 
 /// Returns the first violation, and the further violations that are cheap to explain.
-fn worth_explaining<'c, A>(invalid: &[&'c Checked<A>]) -> Vec<&'c Checked<A>> {
+fn worth_explaining<'c, A>(invalid: &[(Key, &'c Evidence<A>)]) -> Vec<(Key, &'c Evidence<A>)> {
     let Some((first, others)) = invalid.split_first() else { return Vec::new() };
     let mut chosen = vec![*first];
     let mut left = MAX_REDUCED;
-    for one in others {
+    for &(key, evidence) in others {
         if chosen.len() == MAX_EXPLAINED {
             break;
         }
-        let cost = match &one.finding {
-            Finding::Invalid(Evidence::NoOrder { items, .. }) => items.len(),
-            _ => 0,
+        let cost = match evidence {
+            Evidence::NoOrder { items, .. } => items.len(),
+            Evidence::Violation(_) => 0,
         };
         if cost <= left {
             left -= cost;
-            chosen.push(*one);
+            chosen.push((key, evidence));
         }
     }
     chosen

@@ -31,10 +31,6 @@ pub(crate) struct Prepared<A> {
     pub certain: usize,
 }
 
-/// The message about a call or a result that this kind of object does not support.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct UnsupportedCall(pub String);
-
 /// Histories with at least this many operations are converted by several threads.
 const MIN_PARALLEL_OPS: usize = 1 << 14;
 
@@ -47,44 +43,95 @@ const MAX_TABLE_KEYS: usize = 1 << 20;
 impl<A> Prepared<A> {
     /// Groups the operations of `history` by the object that they act on. `object` defines their meaning.
     /// Fails if it does not support a call or its result, or if the history is too long.
-    pub fn of<O: Object<Action = A>>(object: &O, history: &History) -> Result<Prepared<A>, UnsupportedCall>
+    pub fn of<O: Object<Action = A>>(object: &O, history: &History) -> Result<Prepared<A>, String>
     where
         A: Send,
     {
         if history.len() >= NEVER as usize / 2 {
-            return Err(UnsupportedCall(format!(
+            return Err(format!(
                 "the history has {} events, which is more than can be checked",
                 history.len()
-            )));
+            ));
         }
         let count = history.ops().len();
         let threads =
             if count < MIN_PARALLEL_OPS { 1 } else { threads::available_threads().min(MAX_THREADS) };
         let whole = find_whole(object, history);
         let size = count.div_ceil(threads);
-        let mut prepared = Prepared {
-            objects: Vec::new(),
-            items: Vec::new(),
-            impossible: Vec::new(),
-            keys: 0,
-            ops: count,
-            unknown: 0,
-            certain: 0,
-        };
+        let mut prepared = Prepared::empty();
         let mut places = Places::up_to(count);
-        for piece in threads::each(threads, |number| Piece::of(object, history, &whole, number * size, size))
-        {
+        let pieces =
+            threads::each(threads, |number| Prepared::piece(object, history, &whole, number * size, size));
+        for piece in pieces {
             prepared.add(piece?, &mut places);
         }
         // An object that is checked in parts has several entries, but its key counts once.
         let mut in_parts = FxHashSet::default();
         let keys = prepared.objects.iter().filter(|(key, part)| part.is_none() || in_parts.insert(*key));
         prepared.keys = keys.count();
+        prepared.ops = count;
         Ok(prepared)
     }
 
+    fn empty() -> Prepared<A> {
+        Prepared {
+            objects: Vec::new(),
+            items: Vec::new(),
+            impossible: Vec::new(),
+            keys: 0,
+            ops: 0,
+            unknown: 0,
+            certain: 0,
+        }
+    }
+
+    /// Converts up to `size` operations, from the one with the index `begin`. The keys in `whole` are not
+    /// split into parts. The fields `keys` and `ops` of the result are left at 0.
+    fn piece<O: Object<Action = A>>(
+        object: &O,
+        history: &History,
+        whole: &FxHashSet<Key>,
+        begin: usize,
+        size: usize,
+    ) -> Result<Prepared<A>, String> {
+        let mut places = Places::up_to(size);
+        let mut piece = Prepared::empty();
+        for op in (begin..begin + size).map_while(|number| history.nth_op(number)) {
+            let key = object.key(op.call).ok_or_else(|| unsupported(&op))?;
+            let mut part = object.part(op.call);
+            if part.is_some() && whole.contains(&key) {
+                part = None;
+            }
+            let place = places.of((key, part), piece.objects.len()).unwrap_or_else(|| {
+                piece.objects.push((key, part));
+                piece.items.push(Items::new());
+                piece.items.len() - 1
+            });
+            let unknown = op.outcome.is_unknown();
+            if unknown {
+                piece.unknown += 1;
+            }
+            match object.meaning_with_ids(&op, history.id_info()) {
+                Interpretation::Nothing => {}
+                Interpretation::Unsupported => return Err(unsupported(&op)),
+                Interpretation::Impossible(violation) => piece.impossible.push((key, violation)),
+                Interpretation::Action(action) => {
+                    let returned = match op.completed {
+                        Some(at) if !unknown => at as u32,
+                        _ => NEVER,
+                    };
+                    if returned != NEVER {
+                        piece.certain += 1;
+                    }
+                    piece.items[place].push(Item { action, invoked: op.invoked as u32, returned });
+                }
+            }
+        }
+        Ok(piece)
+    }
+
     /// Appends the next piece of the history.
-    fn add(&mut self, piece: Piece<A>, places: &mut Places) {
+    fn add(&mut self, piece: Prepared<A>, places: &mut Places) {
         for (object, items) in piece.objects.into_iter().zip(piece.items) {
             match places.of(object, self.objects.len()) {
                 Some(place) => self.items[place].append(items),
@@ -209,64 +256,6 @@ impl Places {
     }
 }
 
-/// The operations that one of several threads converted, which are consecutive in the history.
-struct Piece<A> {
-    /// The objects of these operations, in the order of first use.
-    objects: Vec<(Key, Option<Value>)>,
-    items: Vec<Items<A>>,
-    impossible: Vec<(Key, Violation)>,
-    unknown: usize,
-    certain: usize,
-}
-
-impl<A> Piece<A> {
-    /// Converts up to `size` operations, from the one with the index `begin`. The keys in `whole` are not
-    /// split into parts.
-    fn of<O: Object<Action = A>>(
-        object: &O,
-        history: &History,
-        whole: &FxHashSet<Key>,
-        begin: usize,
-        size: usize,
-    ) -> Result<Piece<A>, UnsupportedCall> {
-        let mut places = Places::up_to(size);
-        let mut piece =
-            Piece { objects: Vec::new(), items: Vec::new(), impossible: Vec::new(), unknown: 0, certain: 0 };
-        for op in (begin..begin + size).map_while(|number| history.nth_op(number)) {
-            let key = object.key(op.call).ok_or_else(|| unsupported(&op))?;
-            let mut part = object.part(op.call);
-            if part.is_some() && whole.contains(&key) {
-                part = None;
-            }
-            let place = places.of((key, part), piece.objects.len()).unwrap_or_else(|| {
-                piece.objects.push((key, part));
-                piece.items.push(Items::new());
-                piece.items.len() - 1
-            });
-            let unknown = op.outcome.is_unknown();
-            if unknown {
-                piece.unknown += 1;
-            }
-            match object.meaning_with_ids(&op, history.id_info()) {
-                Interpretation::Nothing => {}
-                Interpretation::Unsupported => return Err(unsupported(&op)),
-                Interpretation::Impossible(violation) => piece.impossible.push((key, violation)),
-                Interpretation::Action(action) => {
-                    let returned = match op.completed {
-                        Some(at) if !unknown => at as u32,
-                        _ => NEVER,
-                    };
-                    if returned != NEVER {
-                        piece.certain += 1;
-                    }
-                    piece.items[place].push(Item { action, invoked: op.invoked as u32, returned });
-                }
-            }
-        }
-        Ok(piece)
-    }
-}
-
 /// Returns the keys with calls on the whole object, if the object has parts at all.
 fn find_whole<O: Object>(object: &O, history: &History) -> FxHashSet<Key> {
     if !object.in_parts() {
@@ -276,13 +265,13 @@ fn find_whole<O: Object>(object: &O, history: &History) -> FxHashSet<Key> {
     whole.filter_map(|op| object.key(op.call)).collect()
 }
 
-fn unsupported(op: &Op<'_>) -> UnsupportedCall {
-    UnsupportedCall(format!(
+fn unsupported(op: &Op<'_>) -> String {
+    format!(
         "event {}: this kind of object does not support \"{}\" with the outcome \"{}\"; choose another with --model",
         EventNumber(op.invoked),
         op.call,
         op.outcome
-    ))
+    )
 }
 
 #[cfg(test)]

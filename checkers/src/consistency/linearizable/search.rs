@@ -550,11 +550,7 @@ impl<'a> Search<'a> {
     /// Returns the next operation of a class of unknown ones, if one is left.
     fn next(&self, class: usize) -> Option<u32> {
         let items = &self.input.classes[class];
-        if self.left(class) > 0 {
-            Some(items[(self.used[class] as usize).min(items.len() - 1)])
-        } else {
-            None
-        }
+        (self.left(class) > 0).then(|| items[(self.used[class] as usize).min(items.len() - 1)])
     }
 
     /// Lists the operations that could take effect in this configuration, the most promising first.
@@ -662,13 +658,7 @@ mod tests {
         fn step(&self, state: &u32, action: &Count) -> Option<u32> {
             match action {
                 Count::Add => Some(state + 1),
-                Count::Read(visited) => {
-                    if visited == state {
-                        Some(*state)
-                    } else {
-                        None
-                    }
-                }
+                Count::Read(visited) => (visited == state).then_some(*state),
             }
         }
 

@@ -11,6 +11,7 @@
 
 use super::sums::Sums;
 use crate::explanation::hints;
+use crate::objects::sweep::with_greatest_before;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Op, Outcome, Reply};
 use std::collections::BTreeMap;
@@ -52,6 +53,10 @@ impl Seen {
         };
         let Outcome::Ok(Reply::Count(count)) = op.outcome else { return None };
         Some(Seen { invoked: op.invoked, completed: op.completed?, count: i128::from(*count), added })
+    }
+
+    fn events(&self) -> [usize; 2] {
+        [self.invoked, self.completed]
     }
 
     /// Says what happened to the counter: `was read as 5`.
@@ -208,12 +213,7 @@ fn check(history: &History, with_increments: bool) -> Report {
                     format!("can only be between {low} and {high}")
                 };
                 let explanation = format!("{key} {}, but {possible}.{hint}", result.phrase());
-                anomalies.push(Anomaly::new(
-                    "out of bounds",
-                    key,
-                    explanation,
-                    [result.invoked, result.completed],
-                ));
+                anomalies.push(Anomaly::new("out of bounds", key, explanation, result.events()));
             }
         }
         anomalies.extend(search.impossible(key, &ops, &increments, inside));
@@ -224,8 +224,7 @@ fn check(history: &History, with_increments: bool) -> Report {
         overlapping(key, seen, &mut anomalies);
     }
 
-    let unknown_reason =
-        if reads == 0 { Some(hints::too_little("no read of a counter succeeded")) } else { None };
+    let unknown_reason = (reads == 0).then(|| hints::too_little("no read of a counter succeeded"));
     let mut summary = format!("{reads} reads are within their bounds");
     if search.undecided > 0 {
         summary += &format!(
@@ -292,12 +291,7 @@ impl SumSearch {
                          concurrent and unknown ones makes up the difference.",
                         result.phrase()
                     );
-                    found.push(Anomaly::new(
-                        "impossible count",
-                        key,
-                        explanation,
-                        [result.invoked, result.completed],
-                    ));
+                    found.push(Anomaly::new("impossible count", key, explanation, result.events()));
                 }
             }
         }
@@ -342,19 +336,8 @@ impl SumSearch {
 /// Finds operations that found a lower value in the counter than an operation that had completed before they
 /// were invoked. `seen` must be sorted by invocation.
 fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
-    let mut ended: Vec<&Seen> = seen.iter().collect();
-    ended.sort_unstable_by_key(|result| result.completed);
-    let mut ended = ended.into_iter().peekable();
-    let mut largest: Option<&Seen> = None;
-    for result in seen {
-        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < result.invoked) {
-            if largest.is_none_or(|largest| largest.count < earlier.count) {
-                largest = Some(earlier);
-            }
-        }
-        if let Some(first) = largest
-            && first.count > result.count - result.added
-        {
+    for (result, first) in with_greatest_before(seen, Seen::events, |result| result.count) {
+        if first.count > result.count - result.added {
             let later = match result.added {
                 0 => format!("was read as {} by a read that began later", result.count),
                 _ => format!("{} by a call that began later", result.phrase()),
@@ -389,7 +372,7 @@ fn overlapping(key: Key, mut seen: Vec<Seen>, anomalies: &mut Vec<Anomaly>) {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
 
     #[test]
     fn a_read_is_within_its_bounds_and_never_goes_back() {
@@ -416,9 +399,8 @@ mod tests {
             ("A inc 1 ok", Verdict::Unknown, ""),
             ("", Verdict::Unknown, ""),
         ] {
-            let report = CounterBounds.check(&script(text), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-            assert_eq!((report.verdict, names.join(",").as_str()), (verdict, name), "{text}");
+            let report = CounterBounds.report(&script(text));
+            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
         }
     }
 
@@ -439,7 +421,7 @@ mod tests {
                 };
                 history.push(entry.time, event).unwrap();
             }
-            let report = CounterBounds.check(&history, &Budget::default());
+            let report = CounterBounds.report(&history);
             assert_eq!(report.verdict, Verdict::Invalid);
             assert_eq!(report.anomalies[0].story.contains(":info (unknown)"), has_hint, "{count} {reason}");
         }
@@ -466,7 +448,7 @@ mod tests {
     fn sums_may_exceed_64_bits_for_a_while() {
         for (count, verdict) in [(3, Verdict::Invalid), (i64::MAX, Verdict::Valid)] {
             let text = format!("A inc {0} ok; A inc {0} ok; A inc -{0} ok; B count {count}", i64::MAX);
-            assert_eq!(CounterBounds.check(&script(&text), &Budget::default()).verdict, verdict, "{text}");
+            assert_eq!(CounterBounds.report(&script(&text)).verdict, verdict, "{text}");
         }
     }
 }

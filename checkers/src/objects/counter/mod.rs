@@ -92,11 +92,7 @@ impl Object for Counter {
     }
 
     fn decide(&self, items: &[Item<Action>], budget: &Budget) -> FastPath {
-        match growing::check(self.initial, items, budget) {
-            Some(Ok(())) => FastPath::Valid("sums of a counter"),
-            Some(Err(violation)) => FastPath::Invalid("sums of a counter", violation),
-            None => FastPath::Undecided,
-        }
+        FastPath::of("sums of a counter", growing::check(self.initial, items, budget))
     }
 
     fn relax(&self, action: &Action) -> Option<Action> {

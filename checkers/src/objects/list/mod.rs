@@ -60,11 +60,7 @@ impl Object for List {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        match appended::check(items) {
-            None => FastPath::Undecided,
-            Some(Ok(())) => FastPath::Valid("versions of a list"),
-            Some(Err(violation)) => FastPath::Invalid("versions of a list", violation),
-        }
+        FastPath::of("versions of a list", appended::check(items))
     }
 
     fn prune(&self, items: Vec<Item<Action>>) -> Vec<Item<Action>> {

@@ -190,12 +190,9 @@ impl<L: OwnedLock> Object for SharedLock<'_, L> {
                 let action = Action::Acquire { by: client.id, token: None, leased: lease_ms.is_some() };
                 Interpretation::Action(ClientAction { action, client })
             }
-            _ => match self.lock.meaning_with_ids(op, self.clients.ids) {
-                Interpretation::Action(action) => Interpretation::Action(ClientAction { action, client }),
-                Interpretation::Nothing => Interpretation::Nothing,
-                Interpretation::Impossible(violation) => Interpretation::Impossible(violation),
-                Interpretation::Unsupported => Interpretation::Unsupported,
-            },
+            _ => {
+                self.lock.meaning_with_ids(op, self.clients.ids).map(|action| ClientAction { action, client })
+            }
         }
     }
 }
@@ -203,10 +200,9 @@ impl<L: OwnedLock> Object for SharedLock<'_, L> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Guess;
     use crate::objects::lock::{Lock, reentrant::ReentrantLock};
-    use crate::testing::shown;
     use crate::testing::{cases::cases, script::script};
+    use crate::testing::{guessed, shown};
     use crate::{Checker, Verdict};
     use history::{ClientProcesses, FailReason, Reply, Rng, Time, UnknownReason};
 
@@ -258,17 +254,14 @@ mod tests {
     #[test]
     fn a_client_may_continue_after_a_call_on_another_kind_of_object() {
         let history = script("A#0 acquire ok; A@1#0 write 5 ?; C#0 acquire ok; C@1#0 write 6 ok");
-        let mut guess = Guess::default();
-        for entry in history.entries().iter() {
-            guess.observe(&entry.event);
-        }
+        let guess = guessed(&history);
         for (again, expected) in [(true, Verdict::Unknown), (false, Verdict::Invalid)] {
             let checker: Box<dyn Checker> = if again {
                 Box::new(Linearizable::new(ReentrantLock))
             } else {
                 Box::new(Linearizable::new(Lock))
             };
-            let report = guess.only("lock", checker).check(&history, &Budget::default());
+            let report = guess.only("lock", checker).report(&history);
             assert_eq!(report.verdict, expected, "{report}");
         }
     }
@@ -284,13 +277,10 @@ mod tests {
         ] {
             let mut history = script("A#0 acquire ok; A@1#0 write 5 ?; C#0 acquire ok");
             history.set_id_info(IdInfo { clients, ..IdInfo::default() });
-            let mut guess = Guess::default();
-            for entry in history.entries().iter() {
-                guess.observe(&entry.event);
-            }
+            let guess = guessed(&history);
             // The checker gets a copy of the history without the write.
             let checker = guess.only("lock", Box::new(Linearizable::new(ReentrantLock)));
-            let report = checker.check(&history, &Budget::default());
+            let report = checker.report(&history);
             assert_eq!(report.verdict, expected, "{:?}: {report}", history.id_info());
         }
     }

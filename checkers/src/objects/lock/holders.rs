@@ -86,12 +86,7 @@ pub(crate) fn check(items: &[Item<Action>], reentrant: bool) -> Result<(), Viola
             // A release without a hold is impossible; if its outcome is unknown, it need not have taken
             // effect.
             (Action::Release { .. }, None) if item.returned == NEVER => {}
-            (Action::Release { .. }, None) => {
-                return Err(Violation::new("released by another")
-                    .op(item.invoked)
-                    .with_text(" succeeded, but its process did not hold the lock. ")
-                    .with_text("If any process may release it, use --model mutex."));
-            }
+            (Action::Release { .. }, None) => return Err(not_held(item.invoked)),
         }
     }
     // Consecutive holds must not overlap, and their fencing tokens must ascend.
@@ -213,12 +208,7 @@ fn in_order(items: &[Item<Action>]) -> Result<Vec<Acquisition>, Violation> {
                 match held {
                     Some(held) => held.release = Some(*item),
                     None if item.returned == NEVER => {}
-                    None => {
-                        return Err(Violation::new("released by another")
-                            .op(item.invoked)
-                            .with_text(" succeeded, but its process did not hold the lock. ")
-                            .with_text("If any process may release it, use --model mutex."));
-                    }
+                    None => return Err(not_held(item.invoked)),
                 }
             }
         }
@@ -233,6 +223,13 @@ fn in_order(items: &[Item<Action>]) -> Result<Vec<Acquisition>, Violation> {
             ))),
         None => Ok(acquisitions),
     }
+}
+
+fn not_held(release: u32) -> Violation {
+    Violation::new("released by another")
+        .op(release)
+        .with_text(" succeeded, but its process did not hold the lock. ")
+        .with_text("If any process may release it, use --model mutex.")
 }
 
 fn never_released(one: &Acquisition, next: &Acquisition) -> Violation {

@@ -269,8 +269,9 @@ fn overlaps(key: Key, calls: &LockCalls) -> Vec<Overlap> {
 mod tests {
     use super::*;
     use crate::Verdict;
+    use crate::testing::installed;
     use crate::testing::{cases::cases, script::script};
-    use history::{Event, Evidence, FailReason, FaultKind, Injection, NodeId, Reply, Rng};
+    use history::{Event, FailReason, FaultKind, Injection, NodeId, Reply, Rng};
 
     const KEY: Key = Key(3);
 
@@ -293,7 +294,7 @@ mod tests {
     }
 
     fn fault(fault: Fault) -> [Event; 2] {
-        let result = Box::new(Injection::Installed(Evidence::from("seen".to_owned())));
+        let result = Box::new(installed());
         [Event::Inject(Box::new(fault.clone())), Event::Injected { fault: Box::new(fault), result }]
     }
 
@@ -308,7 +309,7 @@ mod tests {
     }
 
     fn verdict(history: &History) -> Verdict {
-        Leases.check(history, &Budget::default()).verdict
+        Leases.report(history).verdict
     }
 
     #[test]
@@ -352,7 +353,7 @@ mod tests {
             for event in [request(1, lease), acquired(1), request(2, lease), acquired(2)] {
                 history.push(Time::ZERO, event).unwrap();
             }
-            assert_eq!(Leases.check(&history, &Budget::default()).verdict, verdict, "{lease:?}");
+            assert_eq!(Leases.report(&history).verdict, verdict, "{lease:?}");
         }
     }
 
@@ -395,7 +396,7 @@ mod tests {
         for process in (0..1_000).map(|turn| turn % 2) {
             events.extend([(0, request(process, None)), (0, acquired(process))]);
         }
-        let report = Leases.check(&history(events), &Budget::default());
+        let report = Leases.report(&history(events));
         assert_eq!(report.anomalies.len(), 999, "one for each acquisition but the first");
     }
 
@@ -444,7 +445,7 @@ mod tests {
             let repair = to.into_iter().flat_map(|to| repair().map(|event| (to, event)));
             let mut all: Vec<(u64, Event)> = holds.into_iter().chain(skewed).chain(repair).collect();
             all.sort_by_key(|(at, _)| *at);
-            Leases.check(&history(all), &Budget::default())
+            Leases.report(&history(all))
         };
         for (from, to, expected) in [
             (20, None, Verdict::Valid),

@@ -69,13 +69,8 @@ impl Model for Lock {
                 let token = (*token).max(state.token);
                 if free && larger { Some(LockState { by: Some(*by), leased: *leased, token }) } else { None }
             }
-            Action::Release { by } => {
-                if state.by == Some(*by) {
-                    Some(LockState { by: None, leased: false, ..*state })
-                } else {
-                    None
-                }
-            }
+            Action::Release { by } if state.by != Some(*by) => None,
+            Action::Release { .. } => Some(LockState { by: None, leased: false, ..*state }),
         }
     }
 
@@ -146,14 +141,10 @@ impl Object for Lock {
             return FastPath::Undecided;
         }
 
-        let (by, result) = if has_leases {
-            ("tokens of a lock", holders::by_tokens(items))
+        if has_leases {
+            FastPath::of("tokens of a lock", Some(holders::by_tokens(items)))
         } else {
-            ("holders of a lock", holders::check(items, false))
-        };
-        match result {
-            Ok(()) => FastPath::Valid(by),
-            Err(violation) => FastPath::Invalid(by, violation),
+            FastPath::of("holders of a lock", Some(holders::check(items, false)))
         }
     }
 

@@ -87,11 +87,11 @@ mod tests {
     use super::*;
     use crate::testing::cases::cases;
     use crate::testing::shown;
-    use crate::{Budget, Checker, Linearizable, Verdict};
+    use crate::{Checker, Linearizable, Verdict};
     use history::{Event, History, Key, NodeId, ProcessId, Rng, Time, UnknownReason, text};
 
     fn verdict(history: &History) -> Verdict {
-        Linearizable::new(Mutex).check(history, &Budget::default()).verdict
+        Linearizable::new(Mutex).report(history).verdict
     }
 
     #[test]

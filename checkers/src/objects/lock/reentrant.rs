@@ -110,11 +110,7 @@ impl Object for ReentrantLock {
             return FastPath::Undecided;
         }
 
-        let by = "holders of a reentrant lock";
-        match holders::check(items, true) {
-            Ok(()) => FastPath::Valid(by),
-            Err(violation) => FastPath::Invalid(by, violation),
-        }
+        FastPath::of("holders of a reentrant lock", Some(holders::check(items, true)))
     }
 
     fn certain_violations(&self, history: &History, budget: &Budget) -> Option<BTreeSet<Key>> {
@@ -171,11 +167,7 @@ impl Object for FencingTokens {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        let by = "tokens of a lock";
-        match holders::by_tokens(items) {
-            Ok(()) => FastPath::Valid(by),
-            Err(violation) => FastPath::Invalid(by, violation),
-        }
+        FastPath::of("tokens of a lock", Some(holders::by_tokens(items)))
     }
 
     fn beginning(&self) -> String {
@@ -188,12 +180,11 @@ mod tests {
     use super::*;
     use crate::consistency::linearizable::{prepare::Prepared, search_finds_order};
     use crate::testing::shown;
-    use crate::{Budget, Checker, Linearizable, Verdict};
+    use crate::{Checker, Linearizable, Verdict};
     use history::{Call, Event, FailReason, History, Key, NodeId, Outcome, Reply, Rng, Time, text};
 
     fn checked(script: &str) -> (Verdict, String) {
-        let report =
-            Linearizable::new(ReentrantLock).check(&text::parse(script).unwrap(), &Budget::default());
+        let report = Linearizable::new(ReentrantLock).report(&text::parse(script).unwrap());
         let explanation =
             report.anomalies.first().map(|anomaly| format!("{}: {}", anomaly.name, anomaly.story));
         (report.verdict, explanation.unwrap_or_default())
@@ -241,8 +232,7 @@ mod tests {
             ("A:acq@12[0,3]; B:acq@11[1,2]", Valid),
             ("A:acq; B:acq", Unknown),
         ] {
-            let report =
-                Linearizable::new(FencingTokens).check(&text::parse(script).unwrap(), &Budget::default());
+            let report = Linearizable::new(FencingTokens).report(&text::parse(script).unwrap());
             assert_eq!(report.verdict, verdict, "{script}: {}", report.summary);
             assert!(report.anomalies.iter().all(|anomaly| anomaly.story.contains("token")), "{report:?}");
         }

@@ -10,25 +10,14 @@
 //! another also overtakes all values certainly enqueued before that one. So every value missing at the time
 //! of emptiness is also missing at a later overtaking.
 
-use super::drains::{LogicalTime, NOT_YET, QueueOps, Span};
+use super::drains::{LogicalTime, NOT_YET, Span};
 use super::intervals::{Interval, Intervals, empties};
 use crate::Violation;
 
-/// Decides whether the history of a FIFO queue is linearizable. Returns `None` if a value was enqueued twice,
-/// or if no violation was found and `queue_ops` is not exact.
-pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
-    let intervals = match Intervals::of(queue_ops)? {
-        Ok(intervals) => intervals,
-        Err(violation) => return Some(Err(violation)),
-    };
-    if let Err(violation) = in_order(&intervals) {
-        return Some(Err(violation));
-    }
-    let result = empties(&intervals.match_missing());
-    if result.is_ok() && !queue_ops.exact {
-        return None;
-    }
-    Some(result)
+/// Decides whether the history of a FIFO queue is linearizable.
+pub(crate) fn check(intervals: Intervals) -> Result<(), Violation> {
+    in_order(&intervals)?;
+    empties(&intervals.match_missing())
 }
 
 /// Checks that no value overtakes another.

@@ -44,11 +44,12 @@ impl Interval {
     /// Returns the begin and the end of the time in which the value was certainly in the queue: from the
     /// return of the enqueue to the invocation of the dequeue. Returns `None` if there is no such time.
     pub fn certainly_inside(&self) -> Option<(LogicalTime, LogicalTime)> {
-        if self.put.to < self.earliest_dequeue() {
-            Some((self.put.to, self.earliest_dequeue()))
-        } else {
-            None
-        }
+        (self.put.to < self.earliest_dequeue()).then_some((self.put.to, self.earliest_dequeue()))
+    }
+
+    /// Returns the invocation and the return of the enqueue, and those of the dequeue.
+    pub fn instants(&self) -> [LogicalTime; 4] {
+        [self.put.from, self.put.to, self.earliest_dequeue(), self.latest_dequeue()]
     }
 }
 

@@ -9,8 +9,9 @@ mod stack;
 pub(crate) mod total;
 pub(crate) mod unordered;
 
-use crate::{FastPath, Interpretation, Item, Model, Object};
+use crate::{FastPath, Interpretation, Item, Model, Object, Violation};
 use history::{Call, IdInfo, Op, Outcome, Reply, Value};
+use intervals::Intervals;
 
 /// The order in which a queue returns its values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -61,6 +62,25 @@ impl Queue {
             Order::First => Some(state.remove(0)),
             Order::Last | Order::Largest => state.pop(),
         }
+    }
+
+    /// Decides linearizability without a search. Returns `None` if a value was enqueued twice, or if the
+    /// operations are beyond what the algorithm for this order decides.
+    fn check_unique_values(&self, items: &[Item<Action>]) -> Option<Result<(), Violation>> {
+        let queue_ops = drains::split_drains(items, self.order);
+        let intervals = match Intervals::of(&queue_ops)? {
+            Ok(intervals) => intervals,
+            Err(violation) => return Some(Err(violation)),
+        };
+        let result = match self.order {
+            Order::First => fifo::check(intervals),
+            // Only the algorithm for FIFO queues handles dequeues of unknown outcome.
+            _ if !intervals.crashed.is_empty() => return None,
+            Order::Last => stack::check(&intervals),
+            Order::Largest => priority::check(&intervals),
+        };
+        // Operations that are not exact allow more orders than the history, so only a violation is certain.
+        (result.is_err() || queue_ops.exact).then_some(result)
     }
 }
 
@@ -151,17 +171,12 @@ impl Object for Queue {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        let queue_ops = drains::split_drains(items, self.order);
-        let (by, result) = match self.order {
-            Order::First => ("order of a queue", fifo::check(&queue_ops)),
-            Order::Last => ("order of a stack", stack::check(&queue_ops)),
-            Order::Largest => ("order of priorities", priority::check(&queue_ops)),
+        let algorithm = match self.order {
+            Order::First => "order of a queue",
+            Order::Last => "order of a stack",
+            Order::Largest => "order of priorities",
         };
-        match result {
-            None => FastPath::Undecided,
-            Some(Ok(())) => FastPath::Valid(by),
-            Some(Err(violation)) => FastPath::Invalid(by, violation),
-        }
+        FastPath::of(algorithm, self.check_unique_values(items))
     }
 
     fn relax(&self, action: &Action) -> Option<Action> {

@@ -7,25 +7,14 @@
 //! in which a value is *certainly* inside blocks them. Compare Lee and Mathur, *Efficient Linearizability
 //! Monitoring* (OOPSLA 2025).
 
-use super::drains::{LogicalTime, QueueOps};
+use super::drains::LogicalTime;
 use super::intervals::{Interval, Intervals, empties};
 use crate::Violation;
 
-/// Decides whether the history of a priority queue is linearizable. Returns `None` if a value was enqueued
-/// twice, if a dequeue has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
-pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
-    let intervals = match Intervals::of(queue_ops)? {
-        Ok(intervals) => intervals,
-        Err(violation) => return Some(Err(violation)),
-    };
-    if !intervals.crashed.is_empty() {
-        return None;
-    }
-    let result = in_order(&intervals).and_then(|()| empties(&intervals));
-    if result.is_ok() && !queue_ops.exact {
-        return None;
-    }
-    Some(result)
+/// Decides whether the history of a priority queue is linearizable. No dequeue may have an unknown outcome.
+pub(crate) fn check(intervals: &Intervals) -> Result<(), Violation> {
+    in_order(intervals)?;
+    empties(intervals)
 }
 
 /// The gaps between consecutive instants. A gap is *blocked* if a larger value is certainly inside during it,
@@ -38,11 +27,7 @@ struct Gaps {
 
 impl Gaps {
     fn of(intervals: &[Interval]) -> Gaps {
-        let mut instants: Vec<LogicalTime> = (intervals.iter())
-            .flat_map(|interval| {
-                [interval.put.from, interval.put.to, interval.earliest_dequeue(), interval.latest_dequeue()]
-            })
-            .collect();
+        let mut instants: Vec<LogicalTime> = intervals.iter().flat_map(Interval::instants).collect();
         instants.sort_unstable();
         instants.dedup();
         let next = (0..=instants.len() as u32).collect();

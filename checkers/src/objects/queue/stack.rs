@@ -10,7 +10,7 @@
 //! *Efficient Linearizability Monitoring for Concurrent Data Structures* (PLDI 2025), and Lee and Mathur
 //! (OOPSLA 2025).
 
-use super::drains::{LogicalTime, NOT_YET, QueueOps};
+use super::drains::{LogicalTime, NOT_YET};
 use super::intervals::{Interval, Intervals, empties};
 use super::segment_tree::{HUGE, SegmentTree};
 use crate::Violation;
@@ -18,23 +18,12 @@ use crate::Violation;
 /// The largest number of values that an explanation names.
 const MAX_NAMED: usize = 8;
 
-/// Decides whether the history of a stack is linearizable. Returns `None` if a value was pushed twice, if a
-/// pop has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
-pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
-    let intervals = match Intervals::of(queue_ops)? {
-        Ok(intervals) => intervals,
-        Err(violation) => return Some(Err(violation)),
-    };
-    if !intervals.crashed.is_empty() {
-        return None;
-    }
+/// Decides whether the history of a stack is linearizable. No pop may have an unknown outcome.
+pub(crate) fn check(intervals: &Intervals) -> Result<(), Violation> {
     let certain: Vec<&Interval> =
         intervals.all.iter().filter(|interval| interval.certainly_inside().is_some()).collect();
-    let result = Stack::of(&certain).check(&certain).and_then(|()| empties(&intervals));
-    if result.is_ok() && !queue_ops.exact {
-        return None;
-    }
-    Some(result)
+    Stack::of(&certain).check(&certain)?;
+    empties(intervals)
 }
 
 /// The invocation (`from`) and return (`to`) of the push (`put`) and the pop (`taken`) of a value. Each is a
@@ -80,20 +69,14 @@ struct Stack {
 
 impl Stack {
     fn of(intervals: &[&Interval]) -> Stack {
-        let mut instants: Vec<LogicalTime> = (intervals.iter())
-            .flat_map(|interval| {
-                [interval.put.from, interval.put.to, interval.earliest_dequeue(), interval.latest_dequeue()]
-            })
-            .filter(|instant| *instant != NOT_YET)
-            .collect();
+        let instants = intervals.iter().flat_map(|interval| interval.instants());
+        let mut instants: Vec<LogicalTime> = instants.filter(|instant| *instant != NOT_YET).collect();
         instants.sort_unstable();
 
         let mut ends = Vec::with_capacity(intervals.len());
         for (index, interval) in intervals.iter().enumerate() {
-            let limits =
-                [interval.put.from, interval.put.to, interval.earliest_dequeue(), interval.latest_dequeue()];
             let [put_from, put_to, taken_from, taken_to] =
-                limits.map(|instant| instants.partition_point(|other| *other < instant));
+                interval.instants().map(|instant| instants.partition_point(|other| *other < instant));
             ends.push(Ends { put_from, put_to, taken_from, taken_to, interval: index });
         }
         ends.sort_unstable_by_key(|ends| ends.put_to);

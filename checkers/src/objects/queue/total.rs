@@ -108,7 +108,7 @@ impl TotalQueue {
         anomalies: &mut Vec<Anomaly>,
         counts: &mut Counts,
     ) -> Option<String> {
-        let QueueCalls { values, drained, unknown_dequeues } = follow(ops);
+        let QueueCalls { values, drained, unknown_dequeues, has_unknown_drain } = follow(ops);
         let mut missing = Vec::new();
         for (value, copies) in &values {
             let possible = copies.acked + copies.unknown;
@@ -146,7 +146,7 @@ impl TotalQueue {
             let why = format!("{key} was not drained at the end, so {total} values may still be in it");
             return Some(hints::ends_early(why));
         };
-        if unknown_dequeues.drains > 0 {
+        if has_unknown_drain {
             counts.unaccounted += total;
             let why = format!("a drain of {key} of unknown outcome may have taken {total} values");
             return Some(why + "; dequeue them one at a time");
@@ -155,10 +155,11 @@ impl TotalQueue {
         // What was enqueued later may still be in the queue.
         missing.retain(|missing| missing.copies.last < began);
         let lost: usize = missing.iter().map(|missing| missing.count).sum();
-        let unknown = unknown_dequeues.single_dequeues;
-        counts.unaccounted += total - lost + lost.min(unknown);
-        if lost > unknown {
-            anomalies.extend(missing.iter().map(|missing| lost_value(key, missing, [began, ended], unknown)));
+        counts.unaccounted += total - lost + lost.min(unknown_dequeues);
+        if lost > unknown_dequeues {
+            anomalies.extend(
+                missing.iter().map(|missing| lost_value(key, missing, [began, ended], unknown_dequeues)),
+            );
         }
         None
     }
@@ -182,26 +183,22 @@ fn lost_value(key: Key, missing: &Missing<'_>, drained: [usize; 2], unknown: usi
     Anomaly::new("lost value", key, explanation, copies.put.into_iter().chain([copies.last]).chain(drained))
 }
 
-/// The number of calls of unknown outcome that may have dequeued values.
-#[derive(Default)]
-struct UnknownDequeues {
-    single_dequeues: usize,
-    drains: usize,
-}
-
 /// What the calls on one queue show.
 struct QueueCalls<'h> {
     values: BTreeMap<Value, Copies<'h>>,
     /// The invocation and the completion of the last call that found the queue empty.
     drained: Option<[usize; 2]>,
-    unknown_dequeues: UnknownDequeues,
+    /// The number of dequeues of unknown outcome.
+    unknown_dequeues: usize,
+    has_unknown_drain: bool,
 }
 
 /// Counts the enqueues and dequeues of each value.
 fn follow<'h>(ops: &[Op<'h>]) -> QueueCalls<'h> {
     let mut values: BTreeMap<Value, Copies<'h>> = BTreeMap::new();
     let mut drained = None;
-    let mut unknown_dequeues = UnknownDequeues::default();
+    let mut unknown_dequeues = 0;
+    let mut has_unknown_drain = false;
     for op in ops {
         let events = [op.invoked, op.completed.unwrap_or(op.invoked)];
         match (op.call, op.outcome) {
@@ -231,27 +228,24 @@ fn follow<'h>(ops: &[Op<'h>]) -> QueueCalls<'h> {
                     values.entry(*value).or_default().out.push(op.invoked);
                 }
             }
-            (Call::Dequeue { .. }, Outcome::Unknown(_)) => unknown_dequeues.single_dequeues += 1,
-            (Call::Drain { .. }, Outcome::Unknown(_)) => unknown_dequeues.drains += 1,
+            (Call::Dequeue { .. }, Outcome::Unknown(_)) => unknown_dequeues += 1,
+            (Call::Drain { .. }, Outcome::Unknown(_)) => has_unknown_drain = true,
             _ => {}
         }
     }
-    QueueCalls { values, drained, unknown_dequeues }
+    QueueCalls { values, drained, unknown_dequeues, has_unknown_drain }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
 
     #[test]
     fn a_loss_has_the_events_of_its_enqueue_and_of_the_empty_queue() {
         let history = script("A enq 1 ok; A enq 2 ok; B deq 2; B deq nil");
-        assert_eq!(
-            TotalQueue::default().check(&history, &Budget::default()).anomalies[0].events,
-            [0, 1, 6, 7]
-        );
+        assert_eq!(TotalQueue::default().report(&history).anomalies[0].events, [0, 1, 6, 7]);
     }
 
     #[test]
@@ -275,13 +269,11 @@ mod tests {
             ("A enq 1 ok; B drain [1]; A enq 2 ok", true, Verdict::Valid, ""),
             ("A enq 1 ok", true, Verdict::Unknown, ""),
         ] {
-            let report = TotalQueue { exactly_once: once }.check(&script(text), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
+            let report = TotalQueue { exactly_once: once }.report(&script(text));
             assert_eq!(
-                (report.verdict, names.join(",").as_str()),
+                (report.verdict, anomaly_names(&report).as_str()),
                 (verdict, name),
-                "{text}: {}",
-                report.summary
+                "{text}: {report}"
             );
         }
     }
@@ -297,7 +289,7 @@ mod tests {
             ("A enq 1 ok; A enq 2 ok; A enq 3 ok; C deq ?; B drain [1]", "1"),
             ("A enq 1 ok; A enq 2 ok; B deq 1", "1"),
         ] {
-            let report = TotalQueue::default().check(&script(text), &Budget::default());
+            let report = TotalQueue::default().report(&script(text));
             let measure = report.measures.iter().find(|(name, _)| name == "values unaccounted for");
             assert_eq!(measure.map(|(_, count)| count.as_str()), Some(unaccounted), "{text}");
             let told = report.summary.contains(&format!(", {unaccounted} missing but not provably lost"));

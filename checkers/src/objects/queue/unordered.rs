@@ -257,16 +257,11 @@ impl Checker for UnorderedQueue {
             anomalies.extend(queue.surplus(key));
             anomalies.extend(queue.not_empty(key));
         }
-        let unknown_reason =
-            if out + empty == 0 { Some(hints::too_little("no dequeue succeeded")) } else { None };
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("{out} values dequeued, each at most as often as it was enqueued"),
-        )
-        .measure("dequeued values", out)
-        .measure("dequeues from an empty queue", empty)
+        let unknown_reason = (out + empty == 0).then(|| hints::too_little("no dequeue succeeded"));
+        let summary = format!("{out} values dequeued, each at most as often as it was enqueued");
+        Report::conclude(self.name(), anomalies, unknown_reason, summary)
+            .measure("dequeued values", out)
+            .measure("dequeues from an empty queue", empty)
     }
 }
 
@@ -274,7 +269,7 @@ impl Checker for UnorderedQueue {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
     use history::Rng;
 
     #[test]
@@ -299,9 +294,8 @@ mod tests {
             ("B drain [1] (; A enq 2 ok; C deq 2; A enq 1 ok; B )", Valid, ""),
             ("A enq 1 ok", Unknown, ""),
         ] {
-            let report = UnorderedQueue.check(&script(text), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-            assert_eq!((report.verdict, names.join(",").as_str()), (verdict, name), "{text}");
+            let report = UnorderedQueue.report(&script(text));
+            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
         }
     }
 
@@ -314,7 +308,7 @@ mod tests {
                 "was not empty at any time during the call",
             ),
         ] {
-            let report = UnorderedQueue.check(&script(text), &Budget::default());
+            let report = UnorderedQueue.report(&script(text));
             assert_eq!(report.anomalies[0].story, format!("k0 was found empty, but {reason}."), "{text}");
         }
     }
@@ -386,7 +380,7 @@ mod tests {
             let history = script(&lines.join("; "));
             let ops: Vec<Op<'_>> = history.ops().filter(|op| !op.outcome.is_fail()).collect();
             let expected = explained(&ops, &mut Vec::new(), &[]);
-            let valid = UnorderedQueue.check(&history, &Budget::default()).verdict != Verdict::Invalid;
+            let valid = UnorderedQueue.report(&history).verdict != Verdict::Invalid;
             let takes = |op: &Op<'_>| matches!(op.call, Call::Dequeue { .. }) && op.outcome.is_unknown();
             let unknown = history.ops().any(|op| takes(&op));
             // With dequeues of unknown outcome the checker may miss a violation, but never reports a false

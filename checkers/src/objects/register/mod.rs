@@ -13,6 +13,7 @@ pub(crate) mod written_once;
 pub(crate) use unique::RegisterViolation;
 pub(crate) use value_map::ValueMap;
 
+use crate::explanation::phrase;
 use crate::objects::prune::prune_register;
 use crate::{FastPath, Interpretation, Item, Model, Object, Violation};
 use history::{Call, FailReason, Op, Outcome, Reply, Value};
@@ -124,12 +125,7 @@ impl Object for Register {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        let by = "unique values";
-        match unique::check(self.initial, items) {
-            None => FastPath::Undecided,
-            Some(Ok(())) => FastPath::Valid(by),
-            Some(Err(violation)) => FastPath::Invalid(by, violation.into()),
-        }
+        FastPath::of("unique values", unique::check(self.initial, items))
     }
 
     fn refute(&self, items: &[Item<Action>]) -> Option<(&'static str, Violation)> {
@@ -151,7 +147,7 @@ impl Object for Register {
     }
 
     fn beginning(&self) -> String {
-        self.initial.map_or_else(|| "nil".to_owned(), |value| value.to_string())
+        phrase::value(self.initial)
     }
 }
 
@@ -166,7 +162,7 @@ fn cas(invoked: u32, expected: Option<Value>, new: Value, outcome: &Outcome) -> 
             Interpretation::Action(Action::Cas { expected, new })
         }
         Outcome::Fail(FailReason::Mismatch { found }) if *found == expected => {
-            let found = expected.map_or_else(|| "nil".to_owned(), |value| value.to_string());
+            let found = phrase::value(expected);
             Interpretation::Impossible(Violation::new("refused without cause").op(invoked).with_text(format!(
                 " was refused because the register held {found}. But {found} is the expected value, so it should have \
                  succeeded."

@@ -70,7 +70,8 @@ fn running_time(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Event, Evidence, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value};
+    use crate::testing::installed;
+    use history::{Call, Event, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value};
 
     /// Returns the history in which an element is added, these steps follow, and a last read lacks it. The
     /// steps are a second of running (`t`), a read that returns it (`r`), and five seconds of a kill (`k`), a
@@ -84,7 +85,7 @@ mod tests {
             [Event::Invoke { process, node, call }, Event::Complete { process, outcome: Outcome::Ok(reply) }]
         };
         let fault = |it: Fault| {
-            let result = Box::new(Injection::Installed(Evidence::from(String::new())));
+            let result = Box::new(installed());
             [Event::Inject(it.clone().into()), Event::Injected { fault: it.into(), result }]
         };
         let mut history = History::new();
@@ -133,7 +134,7 @@ mod tests {
         for number in 0..5_usize.pow(5) {
             let steps: Vec<_> =
                 (0..5).map(|place| ['t', 'r', 'k', 'c', 'p'][number / 5_usize.pow(place) % 5]).collect();
-            let report = BoundedLoss(Duration::from_secs(1)).check(&losing(&steps), &Budget::default());
+            let report = BoundedLoss(Duration::from_secs(1)).report(&losing(&steps));
             assert_eq!(report.verdict == Verdict::Valid, can_end_without(&steps, 0, true), "{steps:?}");
         }
     }
@@ -159,11 +160,10 @@ mod tests {
             for (time, event) in events {
                 history.push(Time::from_millis(time), event).unwrap();
             }
-            BoundedLoss(Duration::from_secs(1)).check(&history, &Budget::default()).verdict
+            BoundedLoss(Duration::from_secs(1)).report(&history).verdict
         };
 
-        let is_valid = [990, 998, 1_050, 2_100, 2_101]
-            .map(|at| verdict(at, Injection::Installed(Evidence::from(String::new()))) == Verdict::Valid);
+        let is_valid = [990, 998, 1_050, 2_100, 2_101].map(|at| verdict(at, installed()) == Verdict::Valid);
         assert_eq!(is_valid, [false, true, true, true, false]);
         assert_eq!(verdict(1_500, Injection::Skipped(String::new())), Verdict::Invalid);
     }

@@ -10,7 +10,7 @@
 //! read of every node counts too, if it began when the nodes had had time to recover. Histories without a
 //! final phase have no such time.
 
-use crate::explanation::hints;
+use crate::explanation::{hints, phrase};
 use crate::faults::settled;
 use crate::objects::set::additions::{SetRead, additions, impossible, is_impossible, set_reads};
 use crate::{Anomaly, Budget, Checker, Converged, Report};
@@ -68,10 +68,8 @@ impl FinalSet {
         let settled_from = history.entries().partition_point(|entry| entry.time < settled_at);
         let keys = history.by_key();
         for (key, ops) in &keys {
-            if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
-                unknown_reasons.push(format!(
-                    "{key} has removals, which are not supported here: use the model exact-set"
-                ));
+            if let Some(unknown_reason) = phrase::removals(*key, ops) {
+                unknown_reasons.push(unknown_reason);
             } else if let Err(unknown_reason) =
                 check(*key, ops, settled_from, may_be_lost, &mut anomalies, &mut counts)
             {
@@ -174,7 +172,7 @@ mod tests {
     use history::{Event, Phase};
 
     fn checked(text: &str) -> (Verdict, Vec<String>) {
-        let report = FinalSet.check(&script(text), &Budget::default());
+        let report = FinalSet.report(&script(text));
         (report.verdict, report.anomalies.iter().map(|anomaly| anomaly.name.clone()).collect())
     }
 
@@ -224,7 +222,7 @@ mod tests {
                 history.push(Time((1 + seconds) * 1_000_000_000), entry.event.clone()).unwrap();
             }
         }
-        FinalSet.check(&history, &Budget::default())
+        FinalSet.report(&history)
     }
 
     #[test]

@@ -114,11 +114,7 @@ impl Object for Set {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        match grow_only::check(items) {
-            None => FastPath::Undecided,
-            Some(Ok(())) => FastPath::Valid("sizes of a set"),
-            Some(Err(violation)) => FastPath::Invalid("sizes of a set", violation),
-        }
+        FastPath::of("sizes of a set", grow_only::check(items))
     }
 
     fn relax(&self, action: &Action) -> Option<Action> {

@@ -11,7 +11,7 @@
 //! returns before its addition began, or for which there is no addition or only one that certainly failed.
 //! Takes time in the total size of all reads, of which only a bit for each element is kept.
 
-use crate::explanation::hints;
+use crate::explanation::{hints, phrase};
 use crate::objects::set::additions::{Addition, SetRead, additions, impossible, is_impossible, set_reads};
 use crate::objects::set::compact_reads::{CompactRead, CompactReads};
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
@@ -176,9 +176,7 @@ impl SetFull {
         let unread = CompactReads::default();
         let keys = history.by_key();
         for (key, ops) in &keys {
-            if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
-                let unknown_reason =
-                    format!("{key} has removals, which are not supported here: use the model exact-set");
+            if let Some(unknown_reason) = phrase::removals(*key, ops) {
                 return Report::unknown(self.name(), unknown_reason);
             }
             let additions = additions(ops);
@@ -189,11 +187,8 @@ impl SetFull {
             }
         }
 
-        let unknown_reason = if tally.stable == 0 {
-            Some(hints::too_little("no element became visible and stayed"))
-        } else {
-            None
-        };
+        let unknown_reason =
+            (tally.stable == 0).then(|| hints::too_little("no element became visible and stayed"));
         let summary = format!("{} elements became visible and stayed, none was lost", tally.stable);
         tally.latencies.sort_unstable();
         let mut quantiles = Vec::new();
@@ -290,10 +285,10 @@ impl SetFull {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{observed, script::script};
 
     fn checked(text: &str, linearizable: bool) -> (Verdict, Vec<String>) {
-        let report = SetFull { linearizable }.check(&script(text), &Budget::default());
+        let report = SetFull { linearizable }.report(&script(text));
         (report.verdict, report.anomalies.iter().map(|anomaly| anomaly.name.clone()).collect())
     }
 
@@ -329,7 +324,7 @@ mod tests {
         let text = "A add 1 ok; B elements []; B elements [1]";
         assert_eq!(checked(text, false), (Verdict::Valid, vec![]));
         assert_eq!(checked(text, true), (Verdict::Invalid, vec!["stale element".to_owned()]));
-        let report = SetFull::default().check(&script(text), &Budget::default());
+        let report = SetFull::default().report(&script(text));
         let latency = report.measures.iter().find(|(name, _)| name.starts_with("time to stability")).unwrap();
         // Known at event 1, missed until event 3, an event each millisecond.
         assert_eq!(latency.1, "3 3 3 3 3");
@@ -340,11 +335,7 @@ mod tests {
         let violation = |text: &str, linearizable: bool| {
             let check = SetFull { linearizable };
             let history = script(text);
-            let mut online = crate::online(&check);
-            for (index, entry) in history.entries().iter().enumerate() {
-                online.observe(index, entry);
-            }
-            online.violation(&Budget::default())
+            observed(&check, &history).violation(&Budget::default())
         };
         let lost = "A add 1 ok; B elements []; C add 2 ok (";
         assert_eq!(violation(lost, true).as_deref(), Some("set-full: lost element on k0"));
@@ -421,13 +412,9 @@ mod tests {
             added.dedup();
             let count =
                 |what: &str| added.iter().filter(|value| defined(&ops, **value) == what).count().to_string();
-            let report = SetFull::default().check(&history, &Budget::default());
+            let report = SetFull::default().report(&history);
             let checker = SetFull::default();
-            let mut online = crate::online(&checker);
-            for (index, entry) in history.entries().iter().enumerate() {
-                online.observe(index, entry);
-            }
-            assert_eq!(online.finish(&Budget::default()), report, "{text}");
+            assert_eq!(observed(&checker, &history).finish(&Budget::default()), report, "{text}");
             let count_of =
                 |all: &[Anomaly]| all.iter().filter(|anomaly| is_impossible(&anomaly.name)).count();
             let of_whole_reads = impossible(Key(0), &additions(&ops), &set_reads(&ops));

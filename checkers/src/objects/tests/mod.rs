@@ -45,7 +45,7 @@ fn verdicts(kind: Kind, history: &History) -> AlgorithmVerdicts {
 /// Returns whether the history is sequentially consistent.
 fn is_sequential(kind: Kind, history: &History) -> bool {
     fn valid<O: Object + Clone>(object: O, history: &History) -> bool {
-        let report = Sequential::new(object).check(history, &Budget::default());
+        let report = Sequential::new(object).report(history);
         assert_ne!(report.verdict, Verdict::Unknown, "{}", report.summary);
         report.verdict == Verdict::Valid
     }
@@ -89,7 +89,7 @@ fn checked<O: Object>(object: O, history: &History) -> AlgorithmVerdicts {
             _ => None,
         };
     }
-    let report = Linearizable::new(object).check(history, &Budget::default());
+    let report = Linearizable::new(object).report(history);
     // A history without a certain effect is unknown, but no violation.
     let vacuous = report.summary.starts_with("vacuous");
     assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);

@@ -3,7 +3,7 @@
 use super::oracle::{explains, explains_sequentially, oracle_ops};
 use super::{is_sequential, verdicts};
 use crate::synthetic::objects::Kind;
-use crate::{Budget, Checker, Linearizable, Verdict};
+use crate::{Checker, Linearizable, Verdict};
 use history::{Value, text};
 
 #[test]
@@ -54,7 +54,7 @@ fn every_named_history_has_the_verdict_of_the_table() {
 fn two_registers_are_checked_separately() {
     let verdict = |script| {
         let model = crate::objects::register::Register { initial: Some(Value(0)) };
-        Linearizable::new(model).check(&text::parse(script).unwrap(), &Budget::default()).verdict
+        Linearizable::new(model).report(&text::parse(script).unwrap()).verdict
     };
     assert_eq!(verdict("A:wx1[0,1]; A:ry0[2,5]; B:wy1[3,4]; B:rx1[6,7]"), Verdict::Valid);
     assert_eq!(verdict("A:wx1[0,3]; B:wy1[1,2]; A:ry0[4,5]; B:rx0[6,7]"), Verdict::Invalid);

@@ -88,11 +88,7 @@ impl Object for Text {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        match pieces::check(items).or_else(|| repeated::check(items)) {
-            None => FastPath::Undecided,
-            Some(Ok(())) => FastPath::Valid("pieces of a text"),
-            Some(Err(violation)) => FastPath::Invalid("pieces of a text", violation),
-        }
+        FastPath::of("pieces of a text", pieces::check(items).or_else(|| repeated::check(items)))
     }
 
     fn prune(&self, items: Vec<Item<Action>>) -> Vec<Item<Action>> {

@@ -345,7 +345,8 @@ fn may_start(fault: &Fault, node: NodeId) -> bool {
 mod tests {
     use super::*;
     use crate::Verdict::{self, Invalid, Unknown, Valid};
-    use crate::{Budget, Checker, UnexpectedExits};
+    use crate::testing::installed;
+    use crate::{Checker, UnexpectedExits};
     use history::{DiskFault, Evidence, FileCorruption, Injection, Phase};
 
     const ABORT: &str = "signal: 6 (SIGABRT); last log line: assertion failed";
@@ -388,17 +389,13 @@ mod tests {
         }
 
         fn verdict(&self) -> Verdict {
-            UnexpectedExits.check(&self.0, &Budget::default()).verdict
+            UnexpectedExits.report(&self.0).verdict
         }
 
         /// Returns the verdict if the node exits after so many seconds.
         fn after(&self, seconds: u64, how: &str) -> Verdict {
             self.clone().wait(seconds).exit(how).verdict()
         }
-    }
-
-    fn installed() -> Injection {
-        Injection::Installed(Evidence::from("seen".to_owned()))
     }
 
     fn n1() -> Vec<NodeId> {
@@ -559,7 +556,7 @@ mod tests {
                 ": it was about to write to log,",
             ),
         ] {
-            let report = UnexpectedExits.check(&run.exit(ABORT).0, &Budget::default());
+            let report = UnexpectedExits.report(&run.exit(ABORT).0);
             let anomaly = &report.anomalies[0];
             assert_eq!(anomaly.name != "unexpected exit", is_own_kind, "{anomaly:?}");
             assert!(anomaly.story.contains(words), "{anomaly:?}");

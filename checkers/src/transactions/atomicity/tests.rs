@@ -1,6 +1,6 @@
 use super::*;
 use crate::Verdict;
-use crate::testing::script::script;
+use crate::testing::{anomaly_names, script::script};
 use history::{DiskFault, Fault, Injection, Phase};
 
 /// Parses `1:began(2,3) 2:yes 1:heard2 2:commit` into records of transaction 7.
@@ -71,7 +71,7 @@ fn the_rules_of_atomic_commitment() {
             grace: Duration::from_secs(5),
             may_abort: false,
         };
-        let report = checker.check(&with_final(client), &Budget::default());
+        let report = checker.report(&with_final(client));
         let mut names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         names.sort_unstable();
         // The cases D4 to D12 leave votes undecided on purpose, which is not what they test.
@@ -90,13 +90,13 @@ fn a_coordinator_that_is_down_blocks_and_violates_nothing() {
     // D5: in doubt while the coordinator is down, then decided.
     let log = records("1:began(2) 2:yes 1:heard2 1:commit 2:commit");
     let checker = Atomicity { records: log, ..Atomicity::default() };
-    let report = checker.check(&with_final("A txn w1=7 ?"), &Budget::default());
+    let report = checker.report(&with_final("A txn w1=7 ?"));
     assert_eq!(report.verdict, Verdict::Valid);
     assert_eq!(report.measures.last().unwrap().1, "30 30 30");
     // Without a final phase it is unknown whether there was time enough.
     let log = records("1:began(2,3) 2:yes 3:yes 1:commit 3:commit");
     let checker = Atomicity { records: log, ..Atomicity::default() };
-    assert_eq!(checker.check(&script("A txn w1=7 ?"), &Budget::default()).verdict, Verdict::Unknown);
+    assert_eq!(checker.report(&script("A txn w1=7 ?")).verdict, Verdict::Unknown);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn an_abort_under_a_fault_is_no_violation() {
     }
     let log = records("1:began(2) 2:yes 1:abort 2:abort");
     let checker = Atomicity { records: log, ..Atomicity::default() };
-    assert_eq!(checker.check(&history, &Budget::default()).anomalies, []);
+    assert_eq!(checker.report(&history).anomalies, []);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn an_abort_soon_after_a_repair_is_no_violation_and_a_later_one_is() {
         }
         let checker =
             Atomicity { records: records("1:began(2) 2:yes 1:abort 2:abort"), ..Atomicity::default() };
-        let report = checker.check(&history, &Budget::default());
+        let report = checker.report(&history);
         report.anomalies.into_iter().map(|anomaly| anomaly.name).collect::<Vec<_>>()
     };
     // A sync that had begun takes the disk's delay, and then the nodes need time as after any fault.
@@ -176,9 +176,8 @@ fn ledgers_in_the_history_count_as_far_as_they_were_read() {
         (open, &[1, 2, 3], &[], Verdict::Invalid, "AC5"),
     ] {
         let history = with_ledgers("A txn w1=7", &records(log), nodes, more);
-        let report = Atomicity::default().check(&history, &Budget::default());
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        assert_eq!((report.verdict, names.join(",").as_str()), (verdict, name), "{log}: {report:?}");
+        let report = Atomicity::default().report(&history);
+        assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{log}: {report:?}");
     }
 }
 
@@ -186,14 +185,14 @@ fn ledgers_in_the_history_count_as_far_as_they_were_read() {
 fn an_acknowledged_transaction_that_no_ledger_contains_is_lost() {
     let log = "1:began(1) 1:yes 1:commit";
     let history = with_ledgers("A txn w1=7; A txn w1=8", &records(log), &[1, 2, 3], &[]);
-    let report = Atomicity::default().check(&history, &Budget::default());
+    let report = Atomicity::default().report(&history);
     let nodes: BTreeSet<NodeId> = history.ops().map(|op| op.node).collect();
     assert!(nodes.iter().all(|node| node.0 <= 3), "{nodes:?}");
     assert_eq!(report.anomalies.len(), 1, "{report:?}");
     assert!(report.anomalies[0].story.contains("Transaction 8"), "{report:?}");
     // Another node may store k2, and its ledger was not read.
     let history = with_ledgers("A txn w1=7; A txn w2=8", &records(log), &[1, 2, 3], &[]);
-    let report = Atomicity::default().check(&history, &Budget::default());
+    let report = Atomicity::default().report(&history);
     assert_eq!(report.anomalies, [], "{report:?}");
 }
 
@@ -209,7 +208,7 @@ fn attempts_at_one_transaction_are_distinguished() {
         ([committed(2), committed(3)].concat(), "duplicate effect"),
     ] {
         let history = with_ledgers("A txn w1=7", &log, &[1, 2, 3], &[]);
-        let report = Atomicity::default().check(&history, &Budget::default());
+        let report = Atomicity::default().report(&history);
         let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         assert_eq!(names.join(","), name, "{report:?}");
     }
@@ -225,7 +224,7 @@ fn records_that_do_not_fit_the_clients_or_name_no_participants_allow_no_verdict(
         ("A txn w1=7 w2=7", "1:yes 1:commit 2:yes 2:commit", Verdict::Unknown, "a record `began`"),
     ] {
         let history = with_ledgers(clients, &records(log), &[1, 2, 3], &[]);
-        let report = Atomicity::default().check(&history, &Budget::default());
+        let report = Atomicity::default().report(&history);
         assert!(report.verdict == verdict && report.summary.contains(summary), "{log}: {report:?}");
     }
 }

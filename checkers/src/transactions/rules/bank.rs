@@ -120,15 +120,11 @@ impl Bank {
         anomalies.sort_by_key(severity);
 
         let transfers = history.ops().filter(|op| is_transfer(op) && op.outcome.is_ok()).count();
-        Report::conclude(
-            self.name(),
-            anomalies,
-            None,
-            format!("{} reads, each with a total of {total}", reads.len()),
-        )
-        .measure("reads", reads.len())
-        .measure("transfers", transfers)
-        .measure("total", total)
+        let summary = format!("{} reads, each with a total of {total}", reads.len());
+        Report::conclude(self.name(), anomalies, None, summary)
+            .measure("reads", reads.len())
+            .measure("transfers", transfers)
+            .measure("total", total)
     }
 }
 
@@ -287,7 +283,7 @@ mod tests {
 
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
 
     #[test]
     fn money_is_neither_created_nor_lost() {
@@ -316,13 +312,11 @@ mod tests {
             ("A balances [1:5 2:5]; B balances [1:5 2:0 2:5]", false, Verdict::Invalid, "unexpected account"),
             ("A transfer 1 2 3 ok", false, Verdict::Unknown, ""),
         ] {
-            let report = Bank { overdraft, ..Bank::default() }.check(&script(text), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
+            let report = Bank { overdraft, ..Bank::default() }.report(&script(text));
             assert_eq!(
-                (report.verdict, names.join(",").as_str()),
+                (report.verdict, anomaly_names(&report).as_str()),
                 (verdict, name),
-                "{text}: {}",
-                report.summary
+                "{text}: {report}"
             );
         }
     }
@@ -341,10 +335,7 @@ mod tests {
     #[test]
     fn a_wrong_total_is_reported_first() {
         let text = "A balances [1:50 2:-10]; B balances [1:45 2:-10]";
-        for report in [
-            Bank::default().check(&script(text), &Budget::default()),
-            BankTotal.check(&script(text), &Budget::default()),
-        ] {
+        for report in [Bank::default().report(&script(text)), BankTotal.report(&script(text))] {
             assert_eq!(report.verdict, Verdict::Invalid);
             assert_eq!(report.anomalies[0].story, "The balances add up to 35 instead of 40.");
             assert_eq!(report.anomalies[0].events, [2, 3]);
@@ -362,7 +353,7 @@ mod tests {
                 "add up to 35 instead of 40",
             ),
         ] {
-            let report = Bank::default().check(&script(text), &Budget::default());
+            let report = Bank::default().report(&script(text));
             assert!(report.anomalies.iter().all(|anomaly| anomaly.story.contains(wrong)), "{report:?}");
             assert_eq!(report.verdict, Verdict::Invalid);
         }
@@ -407,7 +398,7 @@ mod tests {
             ("A balances [1:5 2:5]; B balances [1:5 2:0 2:5]", Verdict::Invalid),
             ("A transfer 1 2 3 ok", Verdict::Unknown),
         ] {
-            assert_eq!(BankTotal.check(&script(text), &Budget::default()).verdict, verdict, "{text}");
+            assert_eq!(BankTotal.report(&script(text)).verdict, verdict, "{text}");
         }
     }
 
@@ -415,20 +406,17 @@ mod tests {
     fn a_wrong_total_is_explained_by_a_half_visible_transfer() {
         let text =
             "A balances [1:5 2:5]; A transfer 1 2 3 ok (; B balances [1:2 2:5]; A ); A transfer 2 1 3 ok";
-        let report = Bank::default().check(&script(text), &Budget::default());
+        let report = Bank::default().report(&script(text));
         assert_eq!(
             report.anomalies[0].story,
             "The balances add up to 7 instead of 10, as if only half of a transfer was visible: 3 from k1 to k2 (event 2)."
         );
         let many = "B balances [1:2 2:5]; ".repeat(25);
         let text = format!("A balances [1:5 2:5]; A transfer 1 2 3 ok (; {many}A )");
-        let report = Bank { total: Some(10), ..Bank::default() }.check(&script(&text), &Budget::default());
+        let report = Bank { total: Some(10), ..Bank::default() }.report(&script(&text));
         let explained = report.anomalies.iter().filter(|anomaly| anomaly.story.contains("as if only half"));
         assert_eq!((report.anomalies.len(), explained.count()), (25, 20), "a search for each is quadratic");
         let stated = Bank { total: Some(12), ..Bank::default() };
-        assert_eq!(
-            stated.check(&script("A balances [1:5 2:5]"), &Budget::default()).verdict,
-            Verdict::Invalid
-        );
+        assert_eq!(stated.report(&script("A balances [1:5 2:5]")).verdict, Verdict::Invalid);
     }
 }

@@ -68,14 +68,10 @@ impl Checker for ConditionalInsert {
             }
             removed => removed,
         };
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("exactly one insert was acknowledged for each of {contested} contested keys"),
-        )
-        .measure("keys", keys)
-        .measure("contested keys", contested)
+        let summary = format!("exactly one insert was acknowledged for each of {contested} contested keys");
+        Report::conclude(self.name(), anomalies, unknown_reason, summary)
+            .measure("keys", keys)
+            .measure("contested keys", contested)
     }
 }
 
@@ -100,7 +96,7 @@ mod tests {
             ("A@1 insert 1 ok; B@2 insert 2 ok", Verdict::Unknown),
             ("A insert 1 fail; B insert 2 fail", Verdict::Unknown),
         ] {
-            let report = ConditionalInsert.check(&script(text), &Budget::default());
+            let report = ConditionalInsert.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}");
         }
     }

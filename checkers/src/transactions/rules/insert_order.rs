@@ -102,13 +102,8 @@ impl Checker for InsertOrder {
         if reads == 0 && unknown_reason.is_none() {
             unknown_reason = Some(hints::too_little("no read succeeded"));
         }
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("{reads} reads returned no element without the earlier ones"),
-        )
-        .measure("reads", reads)
+        let summary = format!("{reads} reads returned no element without the earlier ones");
+        Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("reads", reads)
     }
 }
 
@@ -301,7 +296,7 @@ mod tests {
             ("A txn w1=1; A txn w1=2; C txn r1=nil r2=1", Verdict::Unknown, Verdict::Unknown),
         ] {
             for (earlier, verdict) in [(RealTime, real_time), (Session, session)] {
-                let report = InsertOrder { earlier }.check(&script(text), &Budget::default());
+                let report = InsertOrder { earlier }.report(&script(text));
                 assert_eq!(report.verdict, verdict, "{text}, {earlier:?}: {}", report.summary);
             }
         }
@@ -315,7 +310,7 @@ mod tests {
                 ("A txn w1=1 w1=2; B txn r1=2 r2=nil", "k1 is written twice by the transaction of event 0:"),
                 ("A txn w1=1; A txn w1=2; B txn r1=2 r2=nil", "k1 is written twice, by events 0 and 2:"),
             ] {
-                let report = checker.check(&script(text), &Budget::default());
+                let report = checker.report(&script(text));
                 assert!(report.summary.starts_with(why), "{}: {}", checker.name(), report.summary);
             }
         }

@@ -81,7 +81,7 @@ impl Checker for LongFork {
             anomalies.extend(readings.windows(2).filter_map(|pair| fork(&pair[0], &pair[1])));
         }
         let unknown_reason =
-            if reads == 0 { Some(hints::too_little("no read of several registers succeeded")) } else { None };
+            (reads == 0).then(|| hints::too_little("no read of several registers succeeded"));
         let summary = format!("{reads} reads of {} groups saw the writes in one order", groups.len());
         Report::conclude(self.name(), anomalies, unknown_reason, summary)
             .measure("groups", groups.len())
@@ -154,7 +154,7 @@ mod tests {
             ("A txn w1=1; C txn r1=1", Verdict::Unknown),
             ("C txn r1=1 r2=nil; D txn r3=nil r4=2", Verdict::Valid),
         ] {
-            let report = LongFork.check(&script(text), &Budget::default());
+            let report = LongFork.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
         }
     }
@@ -166,7 +166,7 @@ mod tests {
             // Empty lists were read as nil.
             script("A txn r0=nil r1=nil; A txn a0=1; B txn a1=2"),
         ] {
-            let report = LongFork.check(&history, &Budget::default());
+            let report = LongFork.report(&history);
             assert_eq!((report.verdict, report.anomalies.len()), (Verdict::Unknown, 0), "{}", report.summary);
         }
     }
@@ -183,7 +183,7 @@ mod tests {
             let text = reads.iter().map(word).collect::<Vec<_>>().join("; ");
             let comparable = reads.iter().all(|a| reads.iter().all(|b| a & b == *a || a & b == *b));
             let expected = if comparable { Verdict::Valid } else { Verdict::Invalid };
-            assert_eq!(LongFork.check(&script(&text), &Budget::default()).verdict, expected, "{text}");
+            assert_eq!(LongFork.report(&script(&text)).verdict, expected, "{text}");
         }
     }
 }

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::testing::cases::cases;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
     use history::{Event, NodeId, ProcessId, Reply, Rng, Time, UnknownReason};
 
     #[test]
@@ -224,9 +224,8 @@ mod tests {
             ("A add 1 ok; A remove 1 ok; B watch 0 []", Verdict::Unknown, ""),
             ("A add 1 ok", Verdict::Unknown, ""),
         ] {
-            let report = Monotonic.check(&script(text), &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-            assert_eq!((report.verdict, names.join(",").as_str()), (verdict, name), "{text}");
+            let report = Monotonic.report(&script(text));
+            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
         }
     }
 
@@ -284,7 +283,7 @@ mod tests {
         let mut invalid = 0;
         for seed in 0..cases(6_000) {
             let (history, rows) = random(&mut Rng::new(seed));
-            let report = Monotonic.check(&history, &Budget::default());
+            let report = Monotonic.report(&history);
             let expected = if has_order(&rows) { Verdict::Valid } else { Verdict::Invalid };
             assert_eq!(report.verdict, expected, "seed {seed}: {rows:#?}: {report}");
             invalid += u64::from(expected == Verdict::Invalid);

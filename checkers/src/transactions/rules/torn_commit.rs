@@ -130,11 +130,8 @@ impl Checker for TornCommit {
             let events = found.map(|found| found.read().invoked).chain([op.invoked]);
             anomalies.push(Anomaly::new(name, None, explanation, events));
         }
-        let unknown_reason = if complete == 0 {
-            Some(hints::ends_early("no final read contains a write of a transaction"))
-        } else {
-            None
-        };
+        let unknown_reason =
+            (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
         Report::conclude(self.name(), anomalies, unknown_reason, summary(complete, partly_read))
             .measure("keys with a final read", final_values.len())
             .measure("transactions visible at the end", complete)
@@ -239,7 +236,7 @@ impl FinalValue {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::script::script;
+    use crate::testing::{anomaly_names, script::script};
 
     #[test]
     fn the_summary_calls_no_transaction_whole_that_was_only_partly_read() {
@@ -280,13 +277,11 @@ mod tests {
                 time += 1;
                 history.push(history::Time(time), entry.event.clone()).unwrap();
             }
-            let report = TornCommit.check(&history, &Budget::default());
-            let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
+            let report = TornCommit.report(&history);
             assert_eq!(
-                (report.verdict, names.join(",").as_str()),
+                (report.verdict, anomaly_names(&report).as_str()),
                 (verdict, name),
-                "{text}: {}",
-                report.summary
+                "{text}: {report}"
             );
         }
     }

@@ -2,7 +2,7 @@
 
 use super::oracle::{Respect, causally, prefixes, serializable, snapshot};
 use super::txn::{End, OracleMop, Txn, history};
-use crate::{Budget, Checker, Isolation, ListAppend, RwRegister, Verdict};
+use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
 use rayon::prelude::*;
 
 /// Two transactions in one session and a concurrent one; or three concurrent ones.
@@ -136,7 +136,7 @@ fn check(shape: Shape, txns: &[Txn], lists: bool) -> [u64; 4] {
             true => Box::new(ListAppend::new(expect)),
             false => Box::new(RwRegister::new(expect)),
         };
-        let report = checker.check(&history, &Budget::default());
+        let report = checker.report(&history);
         (report.verdict, report.summary)
     };
     // Concurrent transactions have no order; the two in a session are ordered by time as well.

@@ -1,7 +1,6 @@
 //! The explanations of anomalies of transactions, word for word: `testscripts/explanations.txt`. After an
 //! intended change, `just renew` writes the new texts; read them before you commit.
 
-use crate::Budget;
 use history::{History, Time, text};
 use std::fmt::Write;
 
@@ -26,7 +25,7 @@ fn explanations(model: &str, expect: &str, text: &str) -> String {
         "list-append" => Box::new(crate::ListAppend::new(expect)),
         _ => Box::new(crate::RwRegister::new(expect)),
     };
-    let report = checker.check(&slow, &Budget::default());
+    let report = checker.report(&slow);
     let mut page = String::new();
     for anomaly in &report.anomalies {
         let _ = writeln!(page, "{}\n{}", anomaly.name, anomaly.story.replace(". ", ".\n"));

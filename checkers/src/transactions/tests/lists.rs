@@ -5,7 +5,7 @@ use super::random::histories;
 use super::txn::history;
 use super::{cases, tally};
 use crate::testing::script::script;
-use crate::{Budget, Checker, Isolation, ListAppend, Verdict};
+use crate::{Checker, Isolation, ListAppend, Verdict};
 use history::text;
 
 #[test]
@@ -22,7 +22,7 @@ fn random_histories_of_lists_agree_with_the_oracles() {
                 true => serializable(&txns, respect),
                 false => snapshot(&txns, respect),
             };
-            let report = ListAppend::new(model).check(&history, &Budget::default());
+            let report = ListAppend::new(model).report(&history);
             let verdict = report.verdict;
             let context = || format!("case {case}, {model}, {expected}: {} {txns:#?}", report.summary);
             let vacuous = report.summary.starts_with("vacuous");
@@ -46,7 +46,7 @@ fn every_read_of_a_transaction_is_checked_for_read_committed() {
         ("A:[ax1 rx1,2][0,2]; B:[ax2][1,3]", "G1c"),
     ] {
         let checker = ListAppend::new(Isolation::ReadCommitted);
-        let report = checker.check(&text::parse(text).unwrap(), &Budget::default());
+        let report = checker.report(&text::parse(text).unwrap());
         let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         assert_eq!(names.join(", "), expected, "{text}: {}", report.summary);
         assert!(report.anomalies.iter().all(|anomaly| !anomaly.story.contains("the data show it")), "{text}");
@@ -56,7 +56,7 @@ fn every_read_of_a_transaction_is_checked_for_read_committed() {
 #[test]
 fn appends_that_were_never_read_are_counted_one_by_one() {
     for (text, count) in [("A:[ax1 ax2 ay1]; B:[rx]; C:[ax3]!", "3"), ("A:[ax1 ax2]; B:[rx1,2]", "0")] {
-        let report = ListAppend::default().check(&text::parse(text).unwrap(), &Budget::default());
+        let report = ListAppend::default().report(&text::parse(text).unwrap());
         let measure = report.measures.iter().find(|(name, _)| name == "committed appends never read");
         assert_eq!(measure.map(|(_, value)| value.as_str()), Some(count), "{text}");
     }
@@ -64,7 +64,7 @@ fn appends_that_were_never_read_are_counted_one_by_one() {
 
 #[test]
 fn results_that_no_list_can_have_are_refused() {
-    let report = ListAppend::default().check(&script("A txn r1=5"), &Budget::default());
+    let report = ListAppend::default().report(&script("A txn r1=5"));
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.summary.contains("5 is not a result of reading a list"), "{}", report.summary);
 }

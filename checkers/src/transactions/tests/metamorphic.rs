@@ -3,7 +3,7 @@
 use super::cases;
 use super::random::histories;
 use super::txn::{End, OracleMop, Txn, history};
-use crate::{Budget, Checker, Isolation, ListAppend, RwRegister, Verdict};
+use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
 use history::{Call, Event, History, Mop, MopResult, Outcome, Reply, Rng};
 
 fn checker(expect: Isolation, lists: bool) -> Box<dyn Checker> {
@@ -18,7 +18,7 @@ fn checker(expect: Isolation, lists: bool) -> Box<dyn Checker> {
 fn summaries(txns: &[Txn], lists: bool, names: bool) -> Vec<Option<String>> {
     let history = history(txns);
     let summary_of = |expect: Isolation| {
-        let report = checker(expect, lists).check(&history, &Budget::default());
+        let report = checker(expect, lists).report(&history);
         let summary = if names { report.summary } else { String::new() };
         if report.verdict == Verdict::Invalid { Some(summary) } else { None }
     };
@@ -117,8 +117,7 @@ fn a_read_of_unknown_result_is_equivalent_to_none() {
                 _ => {}
             });
             for expect in Isolation::ALL {
-                let verdict =
-                    |history: &History| checker(expect, lists).check(history, &Budget::default()).verdict;
+                let verdict = |history: &History| checker(expect, lists).report(history).verdict;
                 assert_eq!(verdict(&unknown), verdict(&without), "case {case}, {expect}: {history:#?}");
             }
         }

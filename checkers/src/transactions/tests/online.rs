@@ -31,7 +31,7 @@ fn agree(lists: bool, count: u64) -> (usize, usize) {
         let checker: Box<dyn Checker> =
             if lists { Box::new(ListAppend::new(expect)) } else { Box::new(RwRegister::new(expect)) };
         let at = reported_at(&*checker, &history);
-        let report = checker.check(&history, &Budget::default());
+        let report = checker.report(&history);
         invalid += usize::from(report.verdict == Verdict::Invalid);
         if let Some(at) = at {
             reported += 1;

@@ -11,7 +11,7 @@ use crate::{Budget, Checker, Isolation, RwRegister, Verdict};
 use history::{History, text};
 
 fn verdict_of(history: &History, expect: Isolation) -> (Verdict, String) {
-    let report = RwRegister::new(expect).check(history, &Budget::default());
+    let report = RwRegister::new(expect).report(history);
     for anomaly in &report.anomalies {
         assert!(!anomaly.events.is_empty() && anomaly.events.is_sorted(), "{anomaly:?}");
     }
@@ -43,7 +43,7 @@ fn reads_after_own_writes_are_checked_for_read_committed() {
         ("A:[wx1 rx2]", "garbage-read"),
     ] {
         let checker = RwRegister::new(Isolation::ReadCommitted);
-        let report = checker.check(&text::parse(text).unwrap(), &Budget::default());
+        let report = checker.report(&text::parse(text).unwrap());
         let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         assert_eq!(names.join(", "), expected, "{text}: {}", report.summary);
     }

@@ -1,12 +1,12 @@
 //! One fault of a database is reported as one anomaly, without others that only follow from it.
 
-use crate::{Budget, Checker, Isolation, ListAppend, RwRegister};
+use crate::{Checker, Isolation, ListAppend, RwRegister};
 use history::text;
 
 /// Returns the names of all anomalies, in the order of the report.
 fn names(checker: &dyn Checker, text: &str) -> String {
     let history = text::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
-    let report = checker.check(&history, &Budget::default());
+    let report = checker.report(&history);
     report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 

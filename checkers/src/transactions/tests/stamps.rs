@@ -4,7 +4,7 @@ use super::oracle::{RESPECTS, serializable, snapshot};
 use super::random::histories;
 use super::txn::history;
 use super::{cases, tally};
-use crate::{Budget, Checker, Isolation, ListAppend, Report, RwRegister, Verdict};
+use crate::{Checker, Isolation, ListAppend, Report, RwRegister, Verdict};
 use history::{Event, History, ProcessId, Rng, Stamp, text};
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn checked(text: &str, stamps: &[(Option<u64>, u64)], expect: Isolation) -> (Ver
     let history = stamped(&text::parse(text).expect(text), stamps);
     let checker: Box<dyn Checker> =
         if lists { Box::new(ListAppend::new(expect)) } else { Box::new(RwRegister::new(expect)) };
-    let report = checker.check(&history, &Budget::default());
+    let report = checker.report(&history);
     (report.verdict, timestamps_measure(&report).unwrap_or_default().to_owned())
 }
 
@@ -150,8 +150,8 @@ fn timestamps_change_no_verdict_except_from_unknown_to_valid() {
         for (model, respect) in serial.into_iter().chain(snapshots).zip(RESPECTS.into_iter().cycle()) {
             let checker: Box<dyn Checker> =
                 if lists { Box::new(ListAppend::new(model)) } else { Box::new(RwRegister::new(model)) };
-            let without = checker.check(&plain, &Budget::default());
-            let with = checker.check(&with_stamps, &Budget::default());
+            let without = checker.report(&plain);
+            let with = checker.report(&with_stamps);
             let context = || format!("case {case}, {model}: {:?} {txns:#?}", timestamps_measure(&with));
             let proof = timestamps_measure(&with) == Some(PROOF);
             let helped = proof && without.verdict == Verdict::Unknown && with.verdict == Verdict::Valid;

@@ -2,7 +2,7 @@
 
 use super::oracle::{Respect, serializable, snapshot};
 use super::txn::txns;
-use crate::{Budget, Checker, Isolation, ListAppend, Verdict};
+use crate::{Checker, Isolation, ListAppend, Verdict};
 use history::{History, text};
 
 fn lines(table: &'static str) -> impl Iterator<Item = Vec<&'static str>> {
@@ -12,7 +12,7 @@ fn lines(table: &'static str) -> impl Iterator<Item = Vec<&'static str>> {
 
 /// Returns the verdict on a model: `ok`, `no`, or why it is unknown.
 fn verdict_of(history: &History, expect: Isolation) -> String {
-    let report = ListAppend::new(expect).check(history, &Budget::default());
+    let report = ListAppend::new(expect).report(history);
     match report.verdict {
         Verdict::Valid => "ok".to_owned(),
         Verdict::Invalid => "no".to_owned(),
@@ -22,7 +22,7 @@ fn verdict_of(history: &History, expect: Isolation) -> String {
 
 /// Returns every kind of anomaly found, whatever the expected model.
 fn anomalies(history: &History) -> String {
-    let report = ListAppend::default().check(history, &Budget::default());
+    let report = ListAppend::default().report(history);
     let mut names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
     for anomaly in &report.anomalies {
         assert!(!anomaly.events.is_empty() && anomaly.events.is_sorted(), "{anomaly:?}");

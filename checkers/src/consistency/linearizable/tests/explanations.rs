@@ -1,6 +1,6 @@
 //! Tests of the exact text of explanations.
 
-use crate::{Budget, Checker, Linearizable};
+use crate::{Checker, Linearizable};
 use history::{Event, FailReason, History, Outcome, Time, text};
 
 /// Returns the explanation of the only anomaly, with a tenth of a second between events.
@@ -9,7 +9,7 @@ fn explanation(script: &str) -> String {
     for (i, entry) in text::parse(script).unwrap().entries().iter().enumerate() {
         history.push(Time::from_millis(100 * i as u64), entry.event.clone()).unwrap();
     }
-    let report = Linearizable::default().check(&history, &Budget::default());
+    let report = Linearizable::default().report(&history);
     assert_eq!(report.anomalies.len(), 1, "{}", report.summary);
     format!("{}. {}", report.anomalies[0].name, report.anomalies[0].story)
 }
@@ -97,7 +97,7 @@ fn a_hint_is_added_if_the_history_may_be_recorded_or_read_with_wrong_settings() 
         };
         history.push(entry.time, event).unwrap();
     }
-    let report = Linearizable::default().check(&history, &Budget::default());
+    let report = Linearizable::default().report(&history);
     assert!(report.anomalies[0].story.contains("record an operation as :info (unknown)"), "{report:?}");
 }
 

@@ -59,7 +59,7 @@ fn check_all(initial: Option<Value>, items: &[Item<Action>], expected: bool) -> 
 
 /// Returns whether the whole checker finds the history valid.
 fn is_valid(history: &History) -> bool {
-    let report = Linearizable::default().check(history, &Budget::default());
+    let report = Linearizable::default().report(history);
     // A history without a certain effect is unknown, but no violation.
     let vacuous = report.summary.starts_with("vacuous");
     assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);

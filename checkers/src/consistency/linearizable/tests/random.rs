@@ -84,7 +84,7 @@ fn the_listed_operations_alone_rule_out_every_order() {
     for seed in 0..cases(40_000) {
         let shape = Shape { keys: 1, values: Some(3), ..small(&mut rng) };
         let history = changed(&simulate(shape, seed), &mut rng);
-        let report = Linearizable::default().check(&history, &Budget::default());
+        let report = Linearizable::default().report(&history);
         for anomaly in report.anomalies.iter().filter(|anomaly| anomaly.name == "not linearizable") {
             let alone = |op: Op<'_>| match (oracle_op(&op)?, anomaly.events.contains(&op.invoked)) {
                 (listed, true) => Some(listed),
@@ -113,7 +113,7 @@ fn no_value_is_replaced_by_one_that_was_never_written() {
     for seed in 0..cases(20_000) {
         let shape = Shape { keys: 1, values: Some(3), ..small(&mut rng) };
         let history = changed(&simulate(shape, seed), &mut rng);
-        for anomaly in Linearizable::default().check(&history, &Budget::default()).anomalies {
+        for anomaly in Linearizable::default().report(&history).anomalies {
             assert!(!anomaly.story.contains("nil had"), "{}: {}", shown(&history), anomaly.story);
             found += usize::from(anomaly.story.contains("had replaced it"));
         }

@@ -3,7 +3,7 @@
 use super::{check_all, shown};
 use crate::consistency::linearizable::prepare::Prepared;
 use crate::objects::register::Register;
-use crate::{Budget, Checker, Linearizable, Report, Verdict};
+use crate::{Checker, Linearizable, Report, Verdict};
 use history::{Value, text};
 
 /// One line of the table.
@@ -27,7 +27,7 @@ fn cases() -> Vec<Case<'static>> {
 }
 
 fn report(case: &Case<'_>) -> Report {
-    Linearizable::new(Register { initial: case.initial }).check(&case.history, &Budget::default())
+    Linearizable::new(Register { initial: case.initial }).report(&case.history)
 }
 
 #[test]

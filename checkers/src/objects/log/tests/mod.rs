@@ -149,7 +149,7 @@ fn rebalances_crashes_and_unknown_sends_are_allowed() {
         ("C txn s1=30 ?; B txn p1@0=10,1@1=20,1@2=30", Verdict::Valid, ""),
         ("D txn s1=30@3; B txn p1@0=10,1@1=20,1@2=30,1@3=30", Verdict::Invalid, "duplicate"),
     ] {
-        let report = Log.check(&script(&format!("{sent}{text}")), &Budget::default());
+        let report = Log.report(&script(&format!("{sent}{text}")));
         let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         let found = names.join(",");
         assert_eq!(report.verdict, verdict, "{text}: {found} {}", report.summary);
@@ -181,7 +181,7 @@ fn messages_keep_their_offset_and_are_read_in_order() {
         ("A txn s1=1@0 ?; B txn r1=nil", Verdict::Unknown, ""),
         ("B txn s1=7 ?; C txn p1@0=10,1@1=20,1@2=30,1@3=7", Verdict::Valid, ""),
     ] {
-        let report = Log.check(&script(&format!("{sent}{text}")), &Budget::default());
+        let report = Log.report(&script(&format!("{sent}{text}")));
         let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         let wanted = if verdict == Verdict::Invalid { name } else { "" };
         let found = names.join(",");
