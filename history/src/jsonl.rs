@@ -98,7 +98,7 @@ impl<W: Write> Writer<W> {
     /// Returns a hash of all added events and their times. It equals [`History::digest`] of the history that
     /// is read back.
     pub fn digest(&self) -> crate::Digest {
-        crate::model::history::digest_of(&self.hasher)
+        crate::Digest(self.hasher.digest128())
     }
 
     /// Passes the remaining events to the operating system and returns the sink.
@@ -165,7 +165,7 @@ pub enum ReadError {
         found: u32,
     },
     /// A line cannot be parsed.
-    #[error("{} is invalid: {why}", place(*line))]
+    #[error("{} is invalid: {why}", line_name(*line))]
     Garbled {
         /// The line number, from 1; 0 if the file has no lines.
         line: usize,
@@ -173,7 +173,7 @@ pub enum ReadError {
         why: String,
     },
     /// A line contradicts the lines before it.
-    #[error("{} has an impossible event: {}", place(*line), .source.why)]
+    #[error("{} has an impossible event: {}", line_name(*line), .source.why)]
     Malformed {
         /// The line number, from 1; 0 if the event belongs to no line.
         line: usize,
@@ -190,7 +190,7 @@ impl ReadError {
 }
 
 /// Returns the name of a line in messages.
-fn place(line: usize) -> String {
+fn line_name(line: usize) -> String {
     if line == 0 { "the file".to_owned() } else { format!("line {line}") }
 }
 
@@ -323,16 +323,16 @@ pub fn pick(
 ) -> Result<(), ReadError> {
     let mut bytes = Vec::new();
     let mut line = 0;
-    // The lines that were read and are not blank. The first of them is the header.
-    let mut filled_lines = 0;
+    // The first line that is not blank is the header, so the event with index 0 is on the second.
+    let mut non_blank_lines = 0;
     for index in indexes {
-        while filled_lines <= index.saturating_add(1) {
+        while non_blank_lines <= index.saturating_add(1) {
             if read_line(&mut source, line, &mut bytes)? == 0 {
                 return Ok(());
             }
             line += 1;
             if !is_blank(&bytes) {
-                filled_lines += 1;
+                non_blank_lines += 1;
             }
         }
         visit(*index, parse_json(&bytes).map_err(|why| ReadError::Garbled { line, why })?);

@@ -19,23 +19,34 @@ pub(super) fn read_as(
     Ok((history, scanned))
 }
 
+/// Reads a valid file without options.
+pub(super) fn read_valid(format: Format, file: &[u8]) -> (History, Scanned) {
+    read_as(format, file, &Options::default())
+        .unwrap_or_else(|error| panic!("{}: {error}", String::from_utf8_lossy(file)))
+}
+
+/// Returns the EDN that the writer makes of these events.
+pub(super) fn written_edn(events: impl IntoIterator<Item = Event>) -> String {
+    let mut edn = Edn::new(Vec::new());
+    for event in events {
+        edn.add(&TimedEvent { time: history::Time(1), event }).unwrap();
+    }
+    String::from_utf8(edn.finish().unwrap()).unwrap()
+}
+
 pub(super) fn shown(history: &History) -> String {
     history.ops().map(|op| text::show(&op)).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the error for a file that cannot be read.
-fn error_of(format: Format, file: &[u8]) -> String {
+pub(super) fn error_of(format: Format, file: &[u8]) -> String {
     read_as(format, file, &Options::default()).expect_err("the file is invalid").to_string()
 }
 
 /// Detects the format of a file, reads it and returns its history in the compact notation.
 fn parsed(file: &str) -> String {
     let format = Format::detect(file.as_bytes()).expect("its format is detected");
-    shown(
-        &read_as(format, file.as_bytes(), &Options::default())
-            .unwrap_or_else(|error| panic!("{file}: {error}"))
-            .0,
-    )
+    shown(&read_valid(format, file.as_bytes()).0)
 }
 
 #[test]
@@ -151,7 +162,7 @@ fn reads_of_texts_are_split_into_the_appended_strings() {
     let torn = start.clone() + &line("invoke", "get", "nil") + &line("ok", "get", "\"x 1 yx 0\"");
     assert_eq!(parsed(&torn), "p0:app k0 0[0,1]; p0:w k0 1[2,3]; p0:r k0 {1,2}[4,5]");
     let alike = start + &both("append", "\"x 0 y!\"");
-    let error = read_as(Format::Edn, alike.as_bytes(), &Options::default()).unwrap_err().to_string();
+    let error = error_of(Format::Edn, alike.as_bytes());
     assert!(error.contains("line 5") && error.contains("is a prefix of the other"), "{error}");
 }
 
@@ -159,7 +170,7 @@ fn reads_of_texts_are_split_into_the_appended_strings() {
 fn jepsen_logs() {
     let file = "INFO  jepsen.core - Running test\nINFO  jepsen.util - 0\t:invoke\t:cas\t[3 0]\n\
                 INFO  jepsen.util - :nemesis\t:info\t:start\tnil\nINFO  jepsen.util - 0\t:fail\t:cas\t[3 0]\nINFO \n";
-    let (history, scanned) = read_as(Format::Log, file.as_bytes(), &Options::default()).unwrap();
+    let (history, scanned) = read_valid(Format::Log, file.as_bytes());
     assert_eq!((shown(&history).as_str(), scanned.skipped), ("p0:cas k0 (3,0)[0,1]!", 1));
     assert_eq!(Format::detect(file.lines().nth(1).unwrap().as_bytes()), Some(Format::Log));
 }
@@ -173,12 +184,12 @@ fn sessions_without_time() {
     assert_eq!(parsed(awdit), "p0:[rk0=0][0,1]; p0:[wk1=1][2,3]; p1:[rk1=1 wk0=0][4,5]");
     let bytes = dbcop_sample();
     assert_eq!(Format::detect(&bytes), Some(Format::Dbcop));
-    let (history, scanned) = read_as(Format::Dbcop, &bytes, &Options::default()).unwrap();
+    let (history, scanned) = read_valid(Format::Dbcop, &bytes);
     assert_eq!(shown(&history), "p0:[rk3=nil wk4=9][0,1]; p1:[wk3=8][2,3]!");
     assert_eq!(scanned.torn, None);
     for cut in 48..bytes.len() {
         // The missing transactions may have written values that others read.
-        let error = read_as(Format::Dbcop, &bytes[..cut], &Options::default()).unwrap_err().to_string();
+        let error = error_of(Format::Dbcop, &bytes[..cut]);
         assert!(error.contains("in the middle of a session"), "{cut}: {error}");
     }
 }
@@ -285,7 +296,7 @@ fn invalid_records_are_rejected_with_their_line() {
         ),
         (w(1, "invoke", "9") + &w(2, "invoke", "\"8\""), 2, "is a string, but value 9"),
     ] {
-        let error = read_as(Format::Edn, file.as_bytes(), &Options::default()).unwrap_err().to_string();
+        let error = error_of(Format::Edn, file.as_bytes());
         assert!(error.contains(&format!("line {line}")) && error.contains(why), "{file:.200}: {error}");
     }
 }
@@ -308,11 +319,8 @@ fn torn_files_are_read_up_to_their_end() {
 
 #[test]
 fn packed_files_are_unpacked() {
-    use std::io::Write;
     let plain = "A:w1[0,1]";
-    let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packer.write_all(plain.as_bytes()).unwrap();
-    let gzip = packer.finish().unwrap();
+    let gzip = encodings::packed(plain.as_bytes());
     let zstd =
         ruzstd::encoding::compress_to_vec(plain.as_bytes(), ruzstd::encoding::CompressionLevel::Fastest);
     for packed in [gzip.clone(), zstd.clone(), plain.as_bytes().to_vec()] {
@@ -435,22 +443,14 @@ fn written_edn_is_read_back() {
         "p0:subscribe [k0,k1][0,1]; p0:[sk0=5@9 sk1=6 poll{k0@9:5,k0@10:7,k1@3:9}][2,3]; p1:[sk0=6 poll?][4,?]",
     ] {
         let history = text::parse(parsed).unwrap();
-        let mut edn = Edn::new(Vec::new());
-        for entry in history.entries().iter() {
-            edn.add(entry).unwrap();
-        }
-        let bytes = edn.finish().unwrap();
-        let (again, _) = read_as(Format::detect(&bytes).unwrap(), &bytes, &Options::default())
-            .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&bytes)));
-        assert_eq!(shown(&again), parsed, "{}", String::from_utf8_lossy(&bytes));
+        let edn = written_edn(history.entries().iter().map(|entry| entry.event.clone()));
+        assert_eq!(self::parsed(&edn), parsed, "{edn}");
     }
 }
 
 #[test]
 fn texts_with_any_characters_are_written_and_read_back() {
-    use history::{
-        Call, FailReason, Key, NodeId, Outcome, ProcessId, Time, TimedEvent, UnknownReason, Value,
-    };
+    use history::{Call, FailReason, Key, NodeId, Outcome, ProcessId, UnknownReason, Value};
     let node = NodeId(1);
     let process = ProcessId(0);
     let text = "\u{1b}[31mé 😀\u{200b}\u{7f}\0 \"a\\b\"\r\n\tend";
@@ -458,16 +458,14 @@ fn texts_with_any_characters_are_written_and_read_back() {
         Outcome::Fail(FailReason::Other(text.to_owned())),
         Outcome::Unknown(UnknownReason::Other(text.to_owned())),
     ];
-    let mut edn = Edn::new(Vec::new());
-    let mut add = |event| edn.add(&TimedEvent { time: Time(0), event }).unwrap();
-    add(Event::Died { node, how: text.to_owned() });
+    let mut events = vec![Event::Died { node, how: text.to_owned() }];
     for outcome in outcomes.clone() {
-        add(Event::Invoke { process, node, call: Call::Write { key: Key(0), value: Value(1) } });
-        add(Event::Complete { process, outcome });
+        events.push(Event::Invoke { process, node, call: Call::Write { key: Key(0), value: Value(1) } });
+        events.push(Event::Complete { process, outcome });
     }
-    let written = String::from_utf8(edn.finish().unwrap()).unwrap();
+    let written = written_edn(events);
     assert!(!written.contains("\\u{") && written.lines().count() == 5, "{written}");
-    let (again, _) = read_as(Format::Edn, written.as_bytes(), &Options::default()).unwrap();
+    let (again, _) = read_valid(Format::Edn, written.as_bytes());
     assert!(again.ops().map(|op| op.outcome).eq(&outcomes), "{written}");
 }
 
@@ -496,27 +494,19 @@ fn escaped_characters_are_those_that_they_stand_for() {
 #[test]
 fn a_ledger_is_written_and_read_back() {
     use history::ledger::{LogPage, Record, Step};
-    use history::{Call, NodeId, Outcome, ProcessId, Reply, Time, TimedEvent, UnknownReason, Value};
+    use history::{Call, NodeId, Outcome, ProcessId, Reply, Time, UnknownReason, Value};
     let node = NodeId(2);
     let step = Step::Began(vec![NodeId(1), node]);
     let records = vec![Record { node, txn: Value(7), attempt: 1, step, time: Some(Time(5)) }];
     let page = LogPage { node, records, more: true };
     let call = Call::Ledger { after: 3 };
-    let mut edn = Edn::new(Vec::new());
-    for (time, event) in [
+    let edn = written_edn([
         Event::Invoke { process: ProcessId(0), node, call: call.clone() },
         Event::Complete { process: ProcessId(0), outcome: Outcome::Ok(Reply::Ledger(page.clone())) },
         Event::Invoke { process: ProcessId(0), node, call: call.clone() },
         Event::Complete { process: ProcessId(0), outcome: Outcome::Unknown(UnknownReason::Timeout) },
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        edn.add(&TimedEvent { time: Time(time as u64), event }).unwrap();
-    }
-    let bytes = edn.finish().unwrap();
-    let (again, _) = read_as(Format::Edn, &bytes, &Options::default())
-        .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&bytes)));
+    ]);
+    let (again, _) = read_valid(Format::Edn, edn.as_bytes());
     let operations: Vec<(&Call, &Outcome)> = again.ops().map(|op| (op.call, op.outcome)).collect();
     let unknown = Outcome::Unknown(UnknownReason::Timeout);
     assert_eq!(operations, [(&call, &Outcome::Ok(Reply::Ledger(page))), (&call, &unknown)]);
@@ -530,7 +520,7 @@ fn timestamps_of_transactions_are_read_and_written() {
                 {:process 1, :type :ok, :f :txn, :value [[:r 1 2]], :start-ts nil, :commit-ts 10}\n\
                 {:process 0, :type :invoke, :f :txn, :value [[:r 1 nil]]}\n\
                 {:process 0, :type :fail, :f :txn, :value [[:r 1 nil]], :commit-ts 11}";
-    let (history, _) = read_as(Format::Edn, file.as_bytes(), &Options::default()).unwrap();
+    let (history, _) = read_valid(Format::Edn, file.as_bytes());
     let stamps = |history: &History| -> Vec<(usize, String)> {
         let events = history.entries().iter().map(|entry| &entry.event).enumerate();
         let stamps = events.filter(|(_, event)| matches!(event, Event::Stamped { .. }));
@@ -542,11 +532,11 @@ fn timestamps_of_transactions_are_read_and_written() {
     for entry in history.entries().iter() {
         edn.add(entry).unwrap();
     }
-    let (again, _) = read_as(Format::Edn, &edn.finish().unwrap()[..], &Options::default()).unwrap();
+    let (again, _) = read_valid(Format::Edn, &edn.finish().unwrap()[..]);
     assert_eq!((stamps(&again), shown(&again)), (parsed.to_vec(), shown(&history)));
     for other in ["-1", "1.5", ":soon"] {
         let file = file.replace(":commit-ts 9", &format!(":commit-ts {other}"));
-        let (history, _) = read_as(Format::Edn, file.as_bytes(), &Options::default()).unwrap();
+        let (history, _) = read_valid(Format::Edn, file.as_bytes());
         assert_eq!(stamps(&history), [(3, "p1 ← timestamp 10".to_owned())], "{other}");
     }
 }

@@ -45,14 +45,8 @@ impl<W: Write> Edn<W> {
                 let stamp = self.stamps.remove(process).map(stamped).unwrap_or_default();
                 let (kind, value) = match outcome {
                     Outcome::Ok(reply) => ("ok", result_value(&call, reply) + &stamp),
-                    Outcome::Fail(fail_reason) => (
-                        "fail",
-                        format!("{}, :error {}", unfinished_value(&call, outcome), quoted(fail_reason)),
-                    ),
-                    Outcome::Unknown(unknown_reason) => (
-                        "info",
-                        format!("{}, :error {}", unfinished_value(&call, outcome), quoted(unknown_reason)),
-                    ),
+                    Outcome::Fail(reason) => ("fail", unfinished_value(&call, outcome) + &error(reason)),
+                    Outcome::Unknown(reason) => ("info", unfinished_value(&call, outcome) + &error(reason)),
                 };
                 (process.0.to_string(), kind, function(&call), value)
             }
@@ -83,6 +77,11 @@ impl<W: Write> Edn<W> {
 fn stamped(stamp: Stamp) -> String {
     let start = stamp.start.map(|start| format!(", :start-ts {start}")).unwrap_or_default();
     format!("{start}, :commit-ts {}", stamp.commit)
+}
+
+/// Returns the field `:error` after a comma.
+fn error(reason: impl Display) -> String {
+    format!(", :error {}", quoted(reason))
 }
 
 /// Returns the `:f` of a call.
@@ -138,8 +137,7 @@ fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
     else {
         return argument(call);
     };
-    let parts: Vec<_> = mops.iter().enumerate().map(|(place, mop)| (mop, results.get(place))).collect();
-    let parts = joined(&parts, |(mop, result)| self::mop(mop, *result));
+    let parts = joined(mops.iter().enumerate(), |(index, mop)| self::mop(mop, results.get(index)));
     format!("[{parts}], :rebalance-log [{{:keys [{}]}}]", joined(rebalanced, |key| key.0))
 }
 
@@ -159,14 +157,13 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         Reply::Custom { value } => return of_json(&value.to_value()),
         Reply::Txn(results) => {
             let Call::Txn { mops } = call else { return argument(call) };
-            let parts: Vec<_> = mops.iter().zip(results).collect();
-            return format!("[{}]", joined(&parts, |(mop, result)| self::mop(mop, Some(result))));
+            let parts = joined(mops.iter().zip(results), |(mop, result)| self::mop(mop, Some(result)));
+            return format!("[{parts}]");
         }
         Reply::Balances(all) => {
-            return format!(
-                "{{{}}}",
-                joined(all, |(key, balance)| format!("{} {}", key.0, value_or_nil(balance.map(Value))))
-            );
+            let balances =
+                joined(all, |(key, balance)| format!("{} {}", key.0, value_or_nil(balance.map(Value))));
+            return format!("{{{balances}}}");
         }
         Reply::Leader(None) => return "nil".to_owned(),
         Reply::Leader(Some((node, term))) => return format!("[{} {term}]", quoted(node)),
@@ -211,11 +208,8 @@ fn mop(mop: &Mop, result: Option<&MopResult>) -> String {
             for (key, offset, value) in all {
                 logs.entry(key.0).or_default().push(format!("[{offset} {value}]"));
             }
-            let logs: Vec<_> = logs.into_iter().collect();
-            format!(
-                "[:poll {{{}}}]",
-                joined(&logs, |(key, messages)| format!("{key} [{}]", messages.join(" ")))
-            )
+            let logs = joined(logs, |(key, messages)| format!("{key} [{}]", messages.join(" ")));
+            format!("[:poll {{{logs}}}]")
         }
         (Mop::Poll, _) => "[:poll]".to_owned(),
     }
@@ -250,14 +244,14 @@ fn value_or_nil(value: Option<Value>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }
 
-fn joined<T, D: Display>(items: &[T], show: impl Fn(&T) -> D) -> String {
-    items.iter().map(|item| show(item).to_string()).collect::<Vec<_>>().join(" ")
+fn joined<T, D: Display>(items: impl IntoIterator<Item = T>, show: impl FnMut(T) -> D) -> String {
+    history::wording::joined(items.into_iter().map(show), " ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{NodeId, Time, UnknownReason};
+    use history::{NodeId, UnknownReason};
     use serde_json::json;
 
     #[test]
@@ -272,12 +266,7 @@ mod tests {
             Event::Complete { process, outcome: Outcome::Unknown(UnknownReason::Timeout) },
         ];
 
-        let mut edn = Edn::new(Vec::new());
-        for event in events {
-            edn.add(&TimedEvent { time: Time(1), event }).unwrap();
-        }
-        let written = String::from_utf8(edn.finish().unwrap()).unwrap();
-
+        let written = crate::tests::written_edn(events);
         let ends: Vec<&str> = written.lines().map(|line| line.split_once(":time 1, ").unwrap().1).collect();
         assert_eq!(ends[0], r#":f :buy, :value {"row 2" [nil 1.5], :seat "A\"7"}}"#);
         assert_eq!(ends[1], ":f :buy, :value {:sold true}}");

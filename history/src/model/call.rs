@@ -1,5 +1,6 @@
 //! The requests that a client can make.
 
+use crate::wording::joined;
 use crate::{CustomCall, Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -433,15 +434,9 @@ impl fmt::Display for Call {
             Call::Acquire { key, lease_ms: Some(lease) } => write!(f, "{kind} {key} for {lease} ms"),
             Call::Transfer { from, to, amount } => write!(f, "{kind} {amount} from {from} to {to}"),
             Call::Watch { key, after } => write!(f, "{kind} {key} after {after}"),
-            Call::Txn { mops } => {
-                f.write_str("txn [")?;
-                list(f, mops)?;
-                f.write_str("]")
-            }
-            Call::Assign { keys, shared } => {
-                f.write_str(if *shared { "subscribe " } else { "assign " })?;
-                list(f, keys)
-            }
+            Call::Txn { mops } => write!(f, "txn [{}]", joined(mops, ", ")),
+            Call::Assign { keys, shared: true } => write!(f, "subscribe {}", joined(keys, ", ")),
+            Call::Assign { keys, shared: false } => write!(f, "assign {}", joined(keys, ", ")),
             Call::Custom(custom) => custom.fmt(f),
             Call::Ledger { after } => write!(f, "{kind} after {after}"),
             Call::Balances | Call::Leader => write!(f, "{kind}"),
@@ -455,12 +450,4 @@ impl fmt::Display for Call {
             | Call::NextId { key } => write!(f, "{kind} {key}"),
         }
     }
-}
-
-fn list<T: fmt::Display>(f: &mut fmt::Formatter<'_>, items: &[T]) -> fmt::Result {
-    for (place, item) in items.iter().enumerate() {
-        let comma = if place == 0 { "" } else { ", " };
-        write!(f, "{comma}{item}")?;
-    }
-    Ok(())
 }

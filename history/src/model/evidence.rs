@@ -131,8 +131,7 @@ impl Injection {
         if reasons.is_empty() {
             return Injection::Skipped("the fault names no nodes".to_owned());
         }
-        let reasons: Vec<String> = reasons.iter().map(ToString::to_string).collect();
-        Injection::Skipped(reasons.join(", "))
+        Injection::Skipped(crate::wording::joined(reasons, ", "))
     }
 }
 

@@ -61,12 +61,7 @@ pub struct Malformed {
 
 /// A hash of a history: equal for two simulated runs of the same seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Digest(u128);
-
-/// Returns the hash of the serialized events that `hasher` has received.
-pub(crate) fn digest_of(hasher: &Xxh3) -> Digest {
-    Digest(hasher.digest128())
-}
+pub struct Digest(pub(crate) u128);
 
 /// The outcome of an operation that has no completion event.
 static UNFINISHED: Outcome = Outcome::Unknown(UnknownReason::Unfinished);
@@ -176,7 +171,7 @@ impl History {
             hasher.update(&line);
             hasher.update(b"\n");
         }
-        digest_of(&hasher)
+        Digest(hasher.digest128())
     }
 
     fn op(&self, indexes: OpIndexes) -> Op<'_> {

@@ -45,10 +45,6 @@ impl ClientProcesses {
     /// Returns the first process of the client to which a process belongs, which identifies the client;
     /// `None` if the client is unknown.
     pub fn client(&self, process: ProcessId) -> Option<ProcessId> {
-        match self.first.get(&process) {
-            Some(first) => Some(*first),
-            None if self.is_complete => Some(process),
-            None => None,
-        }
+        self.first.get(&process).copied().or(self.is_complete.then_some(process))
     }
 }

@@ -129,35 +129,11 @@ impl Parser<'_> {
             self.expect("]", "a transaction must end with ']'")?;
             return Ok(txn);
         }
-        let end = self.rest.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(self.rest.len());
-        // In `wx1` and `deqnil` no space ends the name: the longest one that matches is used.
-        const NAMES: [&str; 22] = [
-            "subscribe",
-            "balances",
-            "leader",
-            "assign",
-            "count",
-            "drain",
-            "guard",
-            "watch",
-            "move",
-            "cas",
-            "add",
-            "rem",
-            "has",
-            "app",
-            "inc",
-            "enq",
-            "deq",
-            "acq",
-            "rel",
-            "id",
-            "w",
-            "r",
-        ];
-        let name = NAMES.into_iter().find(|name| self.rest[..end].starts_with(name));
+        // In `wx1` and `deqnil` no space ends the name. So a name comes before those that it begins with.
+        const NAMES: &str = "subscribe balances leader assign count drain guard watch move \
+                             cas add rem has app inc enq deq acq rel id w r";
+        let name = NAMES.split(' ').find(|name| self.take(name));
         let name = name.ok_or("unknown call: use w, r, cas, add, … or [a transaction]")?;
-        self.take(name);
         match name {
             "w" | "add" | "rem" | "app" | "enq" | "guard" => self.change(name),
             "r" | "has" | "count" | "deq" | "drain" | "id" => self.read_call(name),
@@ -190,9 +166,7 @@ impl Parser<'_> {
                 self.expect("}", "the elements must end with '}'")?;
                 (Call::Elements { key }, Reply::List(values))
             }
-            "r" => {
-                (Call::Read { key }, Reply::Read(if self.take("?") { None } else { self.value_or_nil()? }))
-            }
+            "r" => (Call::Read { key }, self.value_read()?),
             "has" => {
                 let value = Value(self.number()?);
                 let yes = self.take(" yes");
@@ -202,10 +176,8 @@ impl Parser<'_> {
                 (Call::Contains { key, value }, Reply::Is(yes))
             }
             "count" => (Call::Count { key }, Reply::Count(if self.take("?") { 0 } else { self.number()? })),
-            "deq" => {
-                let none = self.take("?") || self.take("∅");
-                (Call::Dequeue { key }, Reply::Read(if none { None } else { self.value_or_nil()? }))
-            }
+            "deq" if self.take("∅") => (Call::Dequeue { key }, Reply::Read(None)),
+            "deq" => (Call::Dequeue { key }, self.value_read()?),
             "drain" if self.take("?") => (Call::Drain { key }, Reply::List(Vec::new())),
             "drain" => {
                 self.expect("[", "drain must be followed by '[values]' or ?")?;
@@ -213,10 +185,13 @@ impl Parser<'_> {
                 self.expect("]", "the values of drain must end with ']'")?;
                 (Call::Drain { key }, Reply::List(values))
             }
-            _ => {
-                (Call::NextId { key }, Reply::Read(if self.take("?") { None } else { self.value_or_nil()? }))
-            }
+            _ => (Call::NextId { key }, self.value_read()?),
         })
+    }
+
+    /// Parses a value, `nil` or `?` as the reply to a read.
+    fn value_read(&mut self) -> Parse<Reply> {
+        Ok(Reply::Read(if self.take("?") { None } else { self.value_or_nil()? }))
     }
 
     fn other(&mut self, name: &str) -> Parse<(Call, Reply)> {

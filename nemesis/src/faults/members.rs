@@ -3,7 +3,7 @@
 use crate::ResolveContext;
 use crate::description::{Effect, FaultType, Need, Series, Variant};
 use crate::intent::Intent;
-use history::{Fault, FaultKind, NodeId, Rng};
+use history::{Fault, FaultKind, Rng};
 use std::time::Duration;
 
 pub const MEMBERS: FaultType = FaultType {

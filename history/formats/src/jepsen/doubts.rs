@@ -155,7 +155,7 @@ impl Doubts {
         // Examine the fields of a nested map, down to paths of four names.
         let path = String::from_utf8_lossy(name);
         if let Node::Map { .. } = node
-            && counts
+            && in_call_or_success
             && path.matches('.').count() < 3
         {
             for (inner, value) in tape.pairs(value) {

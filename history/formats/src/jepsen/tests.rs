@@ -1,22 +1,20 @@
 //! Tests of single features of the record reader; `checkers/tests/jepsen_workloads.rs` covers whole
 //! workloads.
 
-use crate::tests::{read_as, shown};
+use crate::tests::{read_as, read_valid, shown};
 use crate::{Format, Options, Scanned};
 use history::{Event, History, ProcessId};
 
 fn edn(file: &str) -> (History, Scanned) {
-    read_as(Format::Edn, file.as_bytes(), &Options::default())
-        .unwrap_or_else(|error| panic!("{file}: {error}"))
+    read_valid(Format::Edn, file.as_bytes())
 }
 
 fn json(file: &str) -> (History, Scanned) {
-    read_as(Format::Json, file.as_bytes(), &Options::default())
-        .unwrap_or_else(|error| panic!("{file}: {error}"))
+    read_valid(Format::Json, file.as_bytes())
 }
 
 fn error_of(file: &str) -> String {
-    read_as(Format::Edn, file.as_bytes(), &Options::default()).unwrap_err().to_string()
+    crate::tests::error_of(Format::Edn, file.as_bytes())
 }
 
 #[test]
