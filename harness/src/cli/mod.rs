@@ -136,7 +136,7 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
     let run = RunDirectory { path: directory.clone() };
     let owner = Process::of(controller);
     let watched_run = WatchedRun { controller, directory, engine: docker_command };
-    let watched = live::warden::watch_and_repair(&watched_run, repair_faults_of);
+    let watched = live::warden::watch(&watched_run, repair_faults_of);
 
     // A controller that was killed could not mask the secrets in its run directory, so the warden does.
     let was_killed = owner.is_none_or(|owner| owner.is_gone());

@@ -358,7 +358,7 @@ fn prepare(config: &NodeConfig) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sleeper::{Bench, Sleeper};
+    use crate::tests::{Bench, Sleeper};
     use cluster::Ports;
     use history::Value;
     use std::net::{IpAddr, Ipv4Addr};

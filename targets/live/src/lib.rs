@@ -43,7 +43,7 @@ mod platforms;
 mod process;
 pub(crate) mod run_id;
 #[cfg(test)]
-mod sleeper;
+mod tests;
 pub mod warden;
 mod worker;
 mod zones;

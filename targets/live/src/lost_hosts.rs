@@ -113,7 +113,7 @@ mod tests {
     use super::*;
     use crate::network::Network;
     use crate::platform::{ChildProcess, Endpoint, Hosts, Placement};
-    use crate::sleeper::{Bench, Sleeper};
+    use crate::tests::{Bench, Sleeper};
     use std::io;
     use std::net::SocketAddr;
     use std::process::Command;

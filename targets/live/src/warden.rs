@@ -47,23 +47,13 @@ pub struct WatchedRun {
     pub engine: Option<String>,
 }
 
-/// Runs a warden: waits until the controller ends, and removes what it leaves behind.
+/// Runs a warden: waits until the controller ends, and removes what it leaves behind. It also calls `repair`
+/// with the controller, to repair the faults of its system definition. `repair` returns the errors of the
+/// repair commands.
 ///
 /// # Errors
 /// If something cannot be removed. The error names it, and the same text is written into the run's directory.
-pub fn watch(watch: &WatchedRun) -> Result<(), String> {
-    watch_and_repair(watch, |_| Vec::new())
-}
-
-/// Like [`watch`], but also calls `repair` with the controller, to repair the faults of its system
-/// definition. `repair` returns the errors of the repair commands.
-///
-/// # Errors
-/// The same as for [`watch`].
-pub fn watch_and_repair(
-    watch: &WatchedRun,
-    repair: impl FnOnce(Process) -> Vec<String> + Send,
-) -> Result<(), String> {
+pub fn watch(watch: &WatchedRun, repair: impl FnOnce(Process) -> Vec<String> + Send) -> Result<(), String> {
     let Some(owner) = await_controller(watch.controller)? else { return Ok(()) };
     let done = clean_up(watch, owner, repair);
     if let Err(left) = &done {
@@ -96,13 +86,9 @@ fn clean_up(
         let cleared = clear(watch, owner);
 
         let mut errors = Vec::new();
-        if let Ok(Err(why)) = ending.join() {
-            errors.push(why);
-        }
+        errors.extend(ending.join().ok().and_then(Result::err));
         errors.extend(repairing.join().unwrap_or_default());
-        if let Err(left) = cleared {
-            errors.push(left);
-        }
+        errors.extend(cleared.err());
         errors
     });
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
@@ -169,6 +155,6 @@ mod tests {
     #[test]
     fn a_controller_that_does_not_exist_is_refused() {
         let unknown = WatchedRun { controller: u32::MAX, directory: PathBuf::new(), engine: None };
-        assert_eq!(watch(&unknown), Err("the controller process does not exist".to_owned()));
+        assert_eq!(watch(&unknown, |_| Vec::new()), Err("the controller process does not exist".to_owned()));
     }
 }

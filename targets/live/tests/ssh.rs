@@ -585,7 +585,6 @@ fn killed_controller(machines: &Path) {
     let evidence = installed(bench.inject(cut(vec![link(1, 2)])));
     assert!(evidence.starts_with("1 of 1 links blocked"), "{evidence}");
     bench.stop();
-    fs::remove_file(machines.join("faults-installed")).unwrap();
 }
 
 fn silent_controller(machines: &Path) {
@@ -602,7 +601,6 @@ fn silent_controller(machines: &Path) {
     assert!(silent.elapsed() > Duration::from_secs(3), "a short interruption has no effect");
     controller.kill().unwrap();
     controller.wait().unwrap();
-    fs::remove_file(machines.join("faults-installed")).unwrap();
 }
 
 fn killed_agents(machines: &Path) {
@@ -619,7 +617,6 @@ fn killed_agents(machines: &Path) {
     println!("every host was repaired {:.2} s after its agent was killed", killed.elapsed().as_secs_f64());
     controller.kill().unwrap();
     controller.wait().unwrap();
-    fs::remove_file(machines.join("faults-installed")).unwrap();
 }
 
 fn shared(machines: &Path) {

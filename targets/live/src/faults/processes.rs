@@ -361,7 +361,7 @@ pub fn signal_nodes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sleeper::{Bench, Sleeper};
+    use crate::tests::{Bench, Sleeper};
     use tokio::time::timeout;
 
     #[test]

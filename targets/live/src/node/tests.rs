@@ -1,7 +1,7 @@
 //! Tests nodes with processes that do nothing.
 
 use super::*;
-use crate::sleeper::{Bench, Sleeper};
+use crate::tests::{Bench, Sleeper};
 
 /// Returns the cluster that the node joins, in which it is alone.
 fn alone() -> JoinedCluster {

@@ -16,6 +16,7 @@ use crate::platforms::docker::{
 };
 use agent::protocol::{Answer, Request};
 use cluster::{Addresses, HarnessError, NodeCommand, NodeConfig, Ports};
+use history::wording::joined;
 use history::{NodeId, Rng};
 use linux::cgroup::{CgroupError, Limit};
 use linux::process::{self, Process};
@@ -205,8 +206,11 @@ impl ExternalContainers {
 }
 
 fn join_addresses(attachments: &[Attachment]) -> String {
-    let addresses: Vec<String> = attachments.iter().map(|at| at.address.to_string()).collect();
-    if addresses.is_empty() { "none".to_owned() } else { addresses.join(", ") }
+    if attachments.is_empty() {
+        "none".to_owned()
+    } else {
+        joined(attachments.iter().map(|at| at.address), ", ")
+    }
 }
 
 /// Opens the undo log by `open`, and inspects these containers, one for each node in this order. The log
@@ -312,8 +316,7 @@ fn find_node_address(
 /// Returns the error message for a container in which no node listens on `ports`.
 fn missing_node(listeners: &[SocketAddr], attachments: &[Attachment], ports: &[u16]) -> String {
     let Ports { peers, clients, control } = PORTS;
-    let found: Vec<String> = listeners.iter().map(SocketAddr::to_string).collect();
-    let found = if found.is_empty() { "nothing".to_owned() } else { found.join(", ") };
+    let found = if listeners.is_empty() { "nothing".to_owned() } else { joined(listeners, ", ") };
     if let [port] = ports {
         let addresses = join_addresses(attachments);
         return format!(

@@ -56,19 +56,8 @@ pub fn pull_if_missing(engine: &Engine, image: &str) -> Result<(), HarnessError>
     }
 }
 
-/// Unpacks all files of an image into the empty directory `to`, except devices, and returns the environment
-/// variables that its containers have. Pulls the image if the engine does not have it.
-///
-/// # Errors
-/// If the engine has no such image, or the files cannot be written.
-pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, HarnessError> {
-    pull_if_missing(engine, image)?;
-    unpack_present(engine, image, to)
-        .map_err(|why| HarnessError::new(format!("unpack the image {image}"), why))
-}
-
-/// Like [`unpack`], for an image that the engine has.
-fn unpack_present(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, String> {
+/// Unpacks an image that the engine has into the directory `to`, and returns its environment variables.
+pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, String> {
     let described = engine.run(&["image", "inspect", "--", image])?;
     let described = &serde_json::from_str::<Value>(&described).map_err(|why| why.to_string())?[0];
     super::unpacked::unpack_saved(engine, described, to).map_err(|why| why.to_string())?;

@@ -6,7 +6,6 @@
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
 use crate::run_id::{LABEL, RunId};
-use cluster::HarnessError;
 
 /// A kind of object that an engine keeps.
 struct Kind {
@@ -34,20 +33,6 @@ const KINDS: [Kind; 4] = [
     Kind { list: &["volume", "ls", "--format", "{{.Name}}"], remove: &["volume", "rm"] },
     Kind { list: &["images", "--format", "{{.Repository}}"], remove: &["rmi", "--force"] },
 ];
-
-/// Removes the containers, networks and images that ended runs have left in a container engine, and returns
-/// their names; `None` if the engine is not installed. `command` is the engine's command, such as `docker`.
-///
-/// # Errors
-/// If the engine refuses, or is not running. Then something may be left.
-pub fn clean(command: &str) -> Result<Option<Vec<String>>, HarnessError> {
-    let doing = "remove what killed runs have left in the container engine";
-    let engine = Engine::new(command);
-    if !engine.is_installed() {
-        return Ok(None);
-    }
-    remove(&engine, RunId::is_over).map(Some).map_err(|why| HarnessError::new(doing, why))
-}
 
 /// Thaws a container that was frozen without the engine, because the engine could not remove it otherwise. If
 /// the process that the engine reports is not the container's, nothing was frozen on this machine.
@@ -88,20 +73,4 @@ pub fn remove(engine: &Engine, is_selected: impl Fn(RunId) -> bool) -> Result<Ve
         removed.extend(names);
     }
     if left.is_empty() { Ok(removed) } else { Err(left.join("; ")) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_missing_engine_has_certainly_nothing_left() {
-        assert_eq!(clean("no-such-engine"), Ok(None));
-        let place = tempfile::tempdir().unwrap();
-        let refusing = Engine::of_script(place.path(), "echo permission denied >&2; exit 1");
-        let error = clean(refusing.command()).unwrap_err().to_string();
-        assert!(error.contains("permission denied"), "{error}");
-        let empty = Engine::of_script(place.path(), "");
-        assert_eq!(clean(empty.command()), Ok(Some(Vec::new())));
-    }
 }

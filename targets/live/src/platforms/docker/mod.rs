@@ -38,7 +38,7 @@ pub use container_info::ContainerInfo;
 pub use engine::Engine;
 pub use helper_container::{COMMAND as HELPER_COMMAND, serve as serve_as_helper};
 pub use image::{program, pull_if_missing, unpack};
-pub use leftovers::{clean, remove};
+pub use leftovers::remove;
 pub use platform::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use resources::DockerResources;
 pub use selinux::selinux_args;

@@ -18,6 +18,7 @@ use crate::platforms::docker::{
     self, Attachment, Container, ContainerNetwork, ContainerProcess, DockerResources, Engine,
 };
 use crate::platforms::runtime;
+use crate::run_id::RunId;
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, NodeId, Rng};
 use linux::portable_program;
@@ -104,7 +105,10 @@ impl DockerOptions {
     /// # Errors
     /// If the engine has no such image, or the files cannot be written.
     pub fn unpack_image(&self, image: &str, to: &Path) -> Result<Vec<(String, String)>, HarnessError> {
-        docker::unpack(&Engine::new(&self.command), image, to)
+        let engine = Engine::new(&self.command);
+        docker::pull_if_missing(&engine, image)?;
+        docker::unpack(&engine, image, to)
+            .map_err(|why| HarnessError::new(format!("unpack the image {image}"), why))
     }
 
     /// Returns the ports on which the node in an existing container must listen.
@@ -121,7 +125,12 @@ impl DockerOptions {
     /// # Errors
     /// If the engine refuses, or is not running. Then something may be left.
     pub fn clean(&self) -> Result<Option<Vec<String>>, HarnessError> {
-        docker::clean(&self.command)
+        let engine = Engine::new(&self.command);
+        if !engine.is_installed() {
+            return Ok(None);
+        }
+        let doing = "remove what killed runs have left in the container engine";
+        docker::remove(&engine, RunId::is_over).map(Some).map_err(|why| HarnessError::new(doing, why))
     }
 }
 
@@ -359,8 +368,23 @@ fn csv_field(text: String) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_engine_has_certainly_nothing_left() {
+        let clean =
+            |command: &str| DockerOptions { command: command.to_owned(), ..DockerOptions::default() }.clean();
+        assert_eq!(clean("no-such-engine"), Ok(None));
+        let place = tempfile::tempdir().unwrap();
+        let refusing = Engine::of_script(place.path(), "echo permission denied >&2; exit 1");
+        let error = clean(refusing.command()).unwrap_err().to_string();
+        assert!(error.contains("permission denied"), "{error}");
+        let empty = Engine::of_script(place.path(), "");
+        assert_eq!(clean(empty.command()), Ok(Some(Vec::new())));
+    }
+
     #[test]
     fn a_comma_stays_in_the_path_of_a_mount() {
-        assert_eq!(super::bind("/a,\"b", "/c"), r#"type=bind,"source=/a,""b",target=/c"#);
+        assert_eq!(bind("/a,\"b", "/c"), r#"type=bind,"source=/a,""b",target=/c"#);
     }
 }

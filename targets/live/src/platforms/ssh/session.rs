@@ -253,7 +253,8 @@ fn verify_host_key(session: &Session, route: &Route, label: &str) -> Result<(), 
             let authority = authority.map(|entry| {
                 let location = format!("{} line {}", entry.file.display(), entry.line);
                 format!(
-                    " ({location} has a certificate authority for it, but host certificates are not supported)"
+                    " ({location} has a certificate authority for it, but host certificates are not \
+                     supported)"
                 )
             });
             let file = route.new_keys.as_ref().or(route.known_hosts.first());
