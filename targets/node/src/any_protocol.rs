@@ -6,7 +6,7 @@ use crate::log_writer::LogWriter;
 use crate::outbox::{Outbox, ReplyTo};
 use history::{Call, CallId, Membership, MembershipChange, NodeId, Rng, Time};
 use protocols::rpc::Envelope;
-use protocols::{Input, Options, Protocol, Status, wire};
+use protocols::{Options, Protocol, Status, wire};
 use std::any::Any;
 
 /// A decoded message of the node's protocol.
@@ -66,7 +66,7 @@ fn decode<P: Protocol>(payload: &[u8]) -> Result<Envelope<AnyMessage>, String> {
 pub enum Step {
     /// A message of a peer has arrived.
     Receive(Envelope<AnyMessage>),
-    /// A client's request has arrived.
+    /// A client's request has arrived. Its id stays the same if the client sends it again.
     Request(ReplyTo, CallId, Call),
     /// The harness requests a membership change.
     Change(MembershipChange),
@@ -74,9 +74,9 @@ pub enum Step {
     Wake,
     /// The node is to shut down.
     Stop,
-    /// The last write to the disk is complete.
+    /// The last write to the disk is complete, so the effects that waited for it are performed.
     CompleteWrite,
-    /// The queued effects are to be performed.
+    /// The queued effects are performed in order, up to the first that must wait for a write to the disk.
     Perform,
 }
 
@@ -84,7 +84,8 @@ pub enum Step {
 pub trait AnyDriver {
     /// Takes a step at the time `now` of the node's own clock.
     fn step(&mut self, now: Time, step: Step);
-    /// See [`Driver::is_idle`].
+    /// Returns whether all effects that the core has requested are performed, and all its records are
+    /// durable.
     fn is_idle(&self) -> bool;
     /// See [`Protocol::alarm`].
     fn alarm(&self) -> Option<Time>;
@@ -92,37 +93,4 @@ pub trait AnyDriver {
     fn status(&self) -> Status;
     /// See [`Protocol::members`].
     fn members(&self) -> Option<Membership>;
-}
-
-impl<P: Protocol> AnyDriver for Driver<P> {
-    fn step(&mut self, now: Time, step: Step) {
-        match step {
-            Step::Receive(Envelope { from, sent, message }) => {
-                let message = message.downcast().expect("the same protocol has decoded it");
-                self.receive(now, from, sent, *message);
-            }
-            Step::Request(reply_to, call_id, call) => self.request(now, reply_to, call_id, call),
-            Step::Change(change) => self.handle(now, Input::Change(change)),
-            Step::Wake => self.handle(now, Input::Wake),
-            Step::Stop => self.handle(now, Input::Stop),
-            Step::CompleteWrite => self.complete_write(now),
-            Step::Perform => self.perform(now),
-        }
-    }
-
-    fn is_idle(&self) -> bool {
-        Driver::is_idle(self)
-    }
-
-    fn alarm(&self) -> Option<Time> {
-        self.core().alarm()
-    }
-
-    fn status(&self) -> Status {
-        self.core().status()
-    }
-
-    fn members(&self) -> Option<Membership> {
-        self.core().members()
-    }
 }

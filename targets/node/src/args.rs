@@ -101,9 +101,7 @@ impl FromStr for Ports {
     fn from_str(text: &str) -> Result<Ports, String> {
         let ports: Result<Vec<u16>, _> = text.split(',').map(str::parse).collect();
         match ports.as_deref() {
-            Ok([peers, clients, control]) => {
-                Ok(Ports { peers: *peers, clients: *clients, control: *control })
-            }
+            Ok(&[peers, clients, control]) => Ok(Ports { peers, clients, control }),
             _ => {
                 Err("expected three ports such as 7001,7002,7003: for peers, clients and control".to_owned())
             }

@@ -1,10 +1,12 @@
 //! Performs the effects that a protocol core requests (messages, replies, records), strictly in order and
 //! without blocking.
 
+use crate::any_protocol::{AnyDriver, Step};
 use crate::log_writer::{LogWrite, LogWriter};
-use crate::outbox::{Outbox, ReplyTo};
-use history::{Call, CallId, NodeId, Outcome, Time};
-use protocols::{Effect, Input, Protocol, RequestId, wire};
+use crate::outbox::Outbox;
+use history::{Membership, NodeId, Time};
+use protocols::rpc::Envelope;
+use protocols::{Effect, Input, Protocol, Status, wire};
 use std::collections::VecDeque;
 
 /// Runs a protocol core ([`Protocol`]), which is one node as a pure state machine, and performs the effects
@@ -20,14 +22,9 @@ pub struct Driver<P: Protocol> {
     log_writer: LogWriter,
     /// Effects that were requested during a sync.
     queue: VecDeque<Effect<P::Message, P::Record>>,
-    /// Effects to perform when the records being written are durable; `None` if the disk is idle.
-    awaiting: Option<Vec<Outgoing<P::Message>>>,
-}
-
-/// An effect other than a write.
-enum Outgoing<M> {
-    Send { to: NodeId, message: M },
-    Reply { id: RequestId, outcome: Outcome },
+    /// The messages and replies to send when the records being written are durable; `None` if the disk is
+    /// idle.
+    awaiting: Option<Vec<Effect<P::Message, P::Record>>>,
 }
 
 impl<P: Protocol> Driver<P> {
@@ -37,75 +34,23 @@ impl<P: Protocol> Driver<P> {
         Driver { core, me, outbox, log_writer, queue: VecDeque::new(), awaiting: None }
     }
 
-    /// Returns the protocol core, to read its status or its next timeout.
-    pub fn core(&self) -> &P {
-        &self.core
-    }
-
-    /// Returns whether all effects that the core has requested are performed, and all its records are
-    /// durable.
-    pub fn is_idle(&self) -> bool {
-        self.awaiting.is_none() && self.queue.is_empty()
-    }
-
-    /// Passes a client's request to the core. `now` is the time on the node's own clock, and `reply_to` is
-    /// where the response is sent later. `call_id` identifies the call, and stays the same if the client
-    /// sends it again.
-    pub fn request(&mut self, now: Time, reply_to: ReplyTo, call_id: CallId, call: Call) {
-        if let Some(log) = &mut self.outbox.log {
-            log.served(call_id.process);
-        }
-        let id = self.outbox.register(reply_to);
-        self.handle(now, Input::Request { id, call_id, call });
-    }
-
     /// Passes an input to the core at the time `now` of the node's own clock. Its effects are only queued
-    /// until [`Driver::perform`] is called, so that many inputs share one sync.
-    pub fn handle(&mut self, now: Time, input: Input<P::Message>) {
+    /// until [`Step::Perform`], so that many inputs share one sync.
+    fn handle(&mut self, now: Time, input: Input<P::Message>) {
         let mut effects = Vec::new();
         self.core.handle(now, input, &mut effects);
         self.queue.extend(effects);
     }
 
-    /// Passes a message of the peer `from` to the core at the time `now` of the node's own clock. `sent` is
-    /// when the peer sent it, in nanoseconds since 1970, or zero if the peer keeps no log of its messages.
-    pub fn receive(&mut self, now: Time, from: NodeId, sent: i64, message: P::Message) {
-        if let Some(log) = &mut self.outbox.log {
-            log.received(from, sent, &message);
-        }
-        self.handle(now, Input::Message { from, message });
-    }
-
-    /// Performs the effects that waited for the last write to the disk, which is complete now. `now` is the
-    /// time on the node's own clock.
-    pub fn complete_write(&mut self, now: Time) {
-        if let Some(log) = &mut self.outbox.log {
-            log.synced();
-        }
-        for next in self.awaiting.take().unwrap_or_default() {
-            self.send_outgoing(now, next);
-        }
-    }
-
-    /// Performs the queued effects in order, up to the first that must wait for a write to the disk. `now` is
-    /// the time on the node's own clock.
-    pub fn perform(&mut self, now: Time) {
-        self.perform_next(now);
-        if let Some(log) = &mut self.outbox.log {
-            log.write();
-        }
-    }
-
-    fn perform_next(&mut self, now: Time) {
-        while self.awaiting.is_none() {
-            match self.queue.pop_front() {
-                Some(first @ (Effect::Persist(_) | Effect::Rewrite(_))) => self.persist(first),
-                Some(Effect::Send { to, message }) => self.send_outgoing(now, Outgoing::Send { to, message }),
-                Some(Effect::Reply { id, outcome }) => {
-                    self.send_outgoing(now, Outgoing::Reply { id, outcome })
-                }
-                None => return,
+    fn perform(&mut self, now: Time, effect: Effect<P::Message, P::Record>) {
+        match effect {
+            Effect::Persist(_) | Effect::Rewrite(_) => self.persist(effect),
+            // This is how a core learns that its own records are durable.
+            Effect::Send { to, message } if to == self.me => {
+                self.handle(now, Input::Message { from: to, message });
             }
+            Effect::Send { to, message } => self.outbox.send(to, message),
+            Effect::Reply { id, outcome } => self.outbox.reply(id, outcome),
         }
     }
 
@@ -125,8 +70,7 @@ impl<P: Protocol> Driver<P> {
                     records = all.iter().map(wire::encode).collect();
                     rewrite = true;
                 }
-                Effect::Send { to, message } => awaiting.push(Outgoing::Send { to, message }),
-                Effect::Reply { id, outcome } => awaiting.push(Outgoing::Reply { id, outcome }),
+                Effect::Send { .. } | Effect::Reply { .. } => awaiting.push(effect),
             }
         }
         self.awaiting = Some(awaiting);
@@ -136,16 +80,63 @@ impl<P: Protocol> Driver<P> {
         // nothing more is performed.
         let _gone = self.log_writer.send(write);
     }
+}
 
-    fn send_outgoing(&mut self, now: Time, next: Outgoing<P::Message>) {
-        match next {
-            // This is how a core learns that its own records are durable.
-            Outgoing::Send { to, message } if to == self.me => {
-                self.handle(now, Input::Message { from: to, message });
+impl<P: Protocol> AnyDriver for Driver<P> {
+    fn step(&mut self, now: Time, step: Step) {
+        match step {
+            Step::Receive(Envelope { from, sent, message }) => {
+                let message = *message.downcast::<P::Message>().expect("the same protocol has decoded it");
+                if let Some(log) = &mut self.outbox.log {
+                    log.received(from, sent, &message);
+                }
+                self.handle(now, Input::Message { from, message });
             }
-            Outgoing::Send { to, message } => self.outbox.send(to, message),
-            Outgoing::Reply { id, outcome } => self.outbox.reply(id, outcome),
+            Step::Request(reply_to, call_id, call) => {
+                if let Some(log) = &mut self.outbox.log {
+                    log.served(call_id.process);
+                }
+                let id = self.outbox.register(reply_to);
+                self.handle(now, Input::Request { id, call_id, call });
+            }
+            Step::Change(change) => self.handle(now, Input::Change(change)),
+            Step::Wake => self.handle(now, Input::Wake),
+            Step::Stop => self.handle(now, Input::Stop),
+            Step::CompleteWrite => {
+                if let Some(log) = &mut self.outbox.log {
+                    log.synced();
+                }
+                for effect in self.awaiting.take().unwrap_or_default() {
+                    self.perform(now, effect);
+                }
+            }
+            Step::Perform => {
+                while self.awaiting.is_none()
+                    && let Some(effect) = self.queue.pop_front()
+                {
+                    self.perform(now, effect);
+                }
+                if let Some(log) = &mut self.outbox.log {
+                    log.write();
+                }
+            }
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.awaiting.is_none() && self.queue.is_empty()
+    }
+
+    fn alarm(&self) -> Option<Time> {
+        self.core.alarm()
+    }
+
+    fn status(&self) -> Status {
+        self.core.status()
+    }
+
+    fn members(&self) -> Option<Membership> {
+        self.core.members()
     }
 }
 
@@ -153,7 +144,8 @@ impl<P: Protocol> Driver<P> {
 mod tests {
     use super::*;
     use crate::echo::Echo;
-    use history::{Key, ProcessId, Reply, Rng, Value};
+    use crate::outbox::ReplyTo;
+    use history::{Call, CallId, Key, Outcome, ProcessId, Reply, Rng, Value};
     use protocols::Options;
     use protocols::rpc::Response;
     use std::collections::BTreeMap;
@@ -182,8 +174,8 @@ mod tests {
         fn call(&mut self, id: u64, call: Call) {
             let reply_to = ReplyTo { connection: self.to_client.clone(), id };
             let call_id = CallId { process: ProcessId(0), number: id };
-            self.driver.request(Time::ZERO, reply_to, call_id, call);
-            self.driver.perform(Time::ZERO);
+            self.driver.step(Time::ZERO, Step::Request(reply_to, call_id, call));
+            self.driver.step(Time::ZERO, Step::Perform);
         }
 
         /// Returns how many records the disk was given, and whether they replace the log.
@@ -195,8 +187,8 @@ mod tests {
         }
 
         fn durable(&mut self) {
-            self.driver.complete_write(Time::ZERO);
-            self.driver.perform(Time::ZERO);
+            self.driver.step(Time::ZERO, Step::CompleteWrite);
+            self.driver.step(Time::ZERO, Step::Perform);
         }
 
         fn responses(&mut self) -> Vec<(u64, Outcome)> {
@@ -262,9 +254,9 @@ mod tests {
     fn a_message_to_itself_arrives_only_after_the_records_before_it_are_durable() {
         let mut bench = Bench::new();
         bench.call(1, write(7));
-        assert_eq!(bench.driver.core().messages_from_itself, 0);
+        assert_eq!(bench.driver.core.messages_from_itself, 0);
         bench.durable();
-        assert_eq!(bench.driver.core().messages_from_itself, 1);
+        assert_eq!(bench.driver.core.messages_from_itself, 1);
     }
 
     #[test]

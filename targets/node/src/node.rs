@@ -10,7 +10,7 @@ use crate::sockets::listeners::Listeners;
 use crate::sockets::{clients, control, peers};
 use crate::wal::{Wal, WalError};
 use crate::{NodeArgs, NodeError};
-use history::{Rng, Time};
+use history::{NodeId, Rng, Time};
 use protocols::rpc::StatusReport;
 use protocols::{Bug, Role, Status};
 use std::collections::BTreeMap;
@@ -59,8 +59,8 @@ struct Node {
     events: mpsc::Receiver<Event>,
     results: WriteResults,
     terminate: Signal,
-    /// The status that was logged last.
-    logged_status: Option<Status>,
+    /// The role, the term and the leader that were logged last.
+    logged_status: Option<(Role, u64, Option<NodeId>)>,
 }
 
 /// Returns the wall clock's time in nanoseconds since 1970.
@@ -214,14 +214,11 @@ impl Node {
 
     fn log_status(&mut self) {
         let Status { role, term, leader, committed, .. } = self.driver.status();
-        let before = self
-            .logged_status
-            .map(|logged_status| (logged_status.role, logged_status.term, logged_status.leader));
-        if before != Some((role, term, leader)) {
+        if self.logged_status != Some((role, term, leader)) {
+            self.logged_status = Some((role, term, leader));
             let leader = leader.map_or_else(|| "an unknown node".to_owned(), |leader| leader.to_string());
             tracing::info!("{role:?} in term {term}; leader: {leader}; committed up to {committed}");
         }
-        self.logged_status = Some(self.driver.status());
     }
 
     /// Waits until the last messages are sent.

@@ -17,7 +17,8 @@ use tokio::time::{sleep, timeout};
 /// The maximum number of messages that wait to be sent to one peer. Further messages are lost.
 pub const MAX_QUEUED: usize = 1024;
 /// The first and the longest pause before reconnecting. The pause doubles after each failed attempt.
-const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 /// The maximum number of frames that are sent in one write.
 const FRAMES_PER_WRITE: usize = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 /// nothing from late ones. `listen` is the address at which this node listens; it also connects from there,
 /// so that firewall rules against the node match.
 pub async fn deliver(listen: IpAddr, peer: Peer, mut queue: mpsc::Receiver<Vec<u8>>) {
-    let mut pause = RECONNECT_PAUSES.0;
+    let mut pause = FIRST_PAUSE;
     while !(queue.is_closed() && queue.is_empty()) {
         let connected = timeout(CONNECT_TIMEOUT, connect(listen, peer.address)).await;
         match connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -41,12 +42,12 @@ pub async fn deliver(listen: IpAddr, peer: Peer, mut queue: mpsc::Receiver<Vec<u
                     Ok(()) => return,
                     Err(error) => tracing::info!("lost the connection to {}: {error}", peer.node),
                 }
-                pause = RECONNECT_PAUSES.0;
+                pause = FIRST_PAUSE;
             }
             Err(error) => tracing::debug!("cannot connect to {} at {}: {error}", peer.node, peer.address),
         }
         sleep(pause).await;
-        pause = (pause * 2).min(RECONNECT_PAUSES.1);
+        pause = (pause * 2).min(LONGEST_PAUSE);
         while queue.try_recv().is_ok() {}
     }
 }
