@@ -10,6 +10,14 @@ use crate::programs::Programs;
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{Evidence, Fault, FaultKind, Injection, NodeId, fact};
 
+/// A fault or a repair whose result waits until its nodes have started.
+pub struct PendingStart {
+    fault: Fault,
+    nodes: Vec<NodeId>,
+    /// The evidence of its earlier steps.
+    done: Option<Evidence>,
+}
+
 impl Programs {
     pub(crate) fn apply(&mut self, fault: Fault) -> Result<(), HarnessError> {
         let all = self.nodes();
@@ -154,10 +162,10 @@ impl Programs {
     }
 
     fn terminate(&mut self, node: NodeId) -> bool {
-        let is_up = !matches!(self.node(node).stage, Stage::Down | Stage::Terminating(_));
+        let is_up = !matches!(self.node(node).stage, Stage::Down | Stage::Terminating { .. });
         if is_up {
             self.processes.terminate(node);
-            self.enter(node, Stage::Terminating(false));
+            self.enter(node, Stage::Terminating { restarts: false });
         }
         is_up
     }
@@ -194,26 +202,26 @@ impl Programs {
         for node in nodes.iter().copied() {
             match &mut self.node(node).stage {
                 Stage::Down => self.start_node(node)?,
-                Stage::Terminating(restarts) => *restarts = true,
+                Stage::Terminating { restarts } => *restarts = true,
                 _ => continue,
             }
             started.push(node);
         }
-        self.starting.push((fault, started, done));
+        self.starting.push(PendingStart { fault, nodes: started, done });
         self.report_starts();
         Ok(())
     }
 
     fn is_starting(&self, node: NodeId) -> bool {
         let stage = &self.nodes[usize::from(node.0 - 1)].stage;
-        matches!(stage, Stage::Preparing(_) | Stage::Silent(_) | Stage::Terminating(true))
+        matches!(stage, Stage::Preparing(_) | Stage::Silent(_) | Stage::Terminating { restarts: true })
     }
 
     /// Reports the result of each start whose nodes serve, or have been stopped again.
     pub(crate) fn report_starts(&mut self) {
-        for (fault, nodes, done) in std::mem::take(&mut self.starting) {
+        for PendingStart { fault, nodes, done } in std::mem::take(&mut self.starting) {
             if nodes.iter().any(|node| self.is_starting(*node)) {
-                self.starting.push((fault, nodes, done));
+                self.starting.push(PendingStart { fault, nodes, done });
                 continue;
             }
 

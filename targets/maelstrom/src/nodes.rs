@@ -53,8 +53,10 @@ pub enum Stage {
     /// It has not answered this request in time, and its input was closed to see what it writes then.
     Silent(Value),
     Serving,
-    /// The node got SIGTERM. The bool says whether it is started again after its exit.
-    Terminating(bool),
+    /// The node got SIGTERM. With `restarts`, it is started again after its exit.
+    Terminating {
+        restarts: bool,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -249,7 +251,7 @@ impl Programs {
                 self.enter(node, Stage::Silent(request));
             }
             Stage::Preparing(request) | Stage::Silent(request) => self.report_silence(node, &request),
-            Stage::Terminating(restarts) => {
+            Stage::Terminating { restarts } => {
                 self.processes.kill(node);
                 self.enter(node, Stage::Down);
                 return if restarts { self.start_node(node) } else { Ok(()) };
@@ -347,8 +349,8 @@ impl Programs {
 
         let Some(status) = exit else { return Ok(()) };
         match self.node(node).stage {
-            Stage::Terminating(true) => return self.start_node(node),
-            Stage::Terminating(false) => {}
+            Stage::Terminating { restarts: true } => return self.start_node(node),
+            Stage::Terminating { restarts: false } => {}
             _ => {
                 let how = format!("{status}{}", self.node(node).log_excerpt());
                 self.reported.push_back(ClusterEvent::Exited { node, how });

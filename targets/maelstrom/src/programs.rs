@@ -7,17 +7,16 @@
 
 use crate::clients::Clients;
 use crate::disks::{self, NodeDisks, Observation};
+use crate::faults::PendingStart;
 use crate::journal::Journal;
-use crate::message::{Address, Message};
+use crate::message::Message;
 use crate::nodes::{Node, Stage};
 use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
 use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
 use cluster::{Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Records, ResourceUsage};
-use history::{
-    Call, CallKind, Evidence, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time,
-};
+use history::{Call, CallKind, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
 use sim::EventQueue;
 use std::collections::{BTreeMap, VecDeque};
@@ -66,9 +65,7 @@ pub struct Programs {
     pub(crate) reported: VecDeque<ClusterEvent>,
     /// Whether a node has broken the protocol, after which nothing more happens.
     pub(crate) is_violated: bool,
-    /// The faults and repairs whose results wait until nodes have started: each with these nodes, and with
-    /// the evidence of its earlier steps.
-    pub(crate) starting: Vec<(Fault, Vec<NodeId>, Option<Evidence>)>,
+    pub(crate) starting: Vec<PendingStart>,
     /// The model of the disks if they are to lose data, and those disks while the cluster runs.
     disk_model: Option<DiskModel>,
     pub(crate) disks: Option<NodeDisks>,
@@ -99,7 +96,7 @@ impl Programs {
             names: config.names.clone(),
             processes: Box::new(RealProcesses::new()),
             nodes: config.names.iter().map(|_| Node::default()).collect(),
-            events: EventQueue::new(),
+            events: EventQueue::default(),
             routes: Routes::new(config.names.len() as u16, &config.rng),
             clients: Clients::default(),
             services: Services::default(),
@@ -168,28 +165,20 @@ impl Programs {
         HarnessError::new(format!("run {}", self.name(node)), why).advise(advice)
     }
 
-    /// Returns why this cluster does not support a kind of fault; `None` if it does.
-    fn why_not(&self, kind: FaultKind) -> Option<&'static str> {
-        match kind {
-            FaultKind::Clock if !self.config.is_simulated => {
-                Some("the clocks of such programs change only with --on sim")
+    /// Checks that this cluster supports a kind of fault.
+    fn supports(&self, kind: FaultKind) -> Result<(), String> {
+        use FaultKind::{Clock, Kill, Packets, Partition, Pause};
+        let why = match kind {
+            Clock if !self.config.is_simulated => "the clocks of such programs change only with --on sim",
+            Partition | Packets | Kill | Pause | Clock => return Ok(()),
+            _ if !disks::are_needed_by(kind) => {
+                "programs that speak Maelstrom's protocol get partition, packets, kill, pause, clock, crash, disk and damage"
             }
-            FaultKind::Partition
-            | FaultKind::Packets
-            | FaultKind::Kill
-            | FaultKind::Pause
-            | FaultKind::Clock => None,
-            _ if !disks::are_needed_by(kind) => Some(
-                "programs that speak Maelstrom's protocol get partition, packets, kill, pause, clock, crash, disk and damage",
-            ),
-            _ if !self.config.is_simulated => {
-                Some("the disks of such programs have faults only with --on sim")
-            }
-            _ if self.disk_model.is_none() => {
-                Some("such programs get it only if it is named, as in --nemesis")
-            }
-            _ => None,
-        }
+            _ if !self.config.is_simulated => "the disks of such programs have faults only with --on sim",
+            _ if self.disk_model.is_none() => "such programs get it only if it is named, as in --nemesis",
+            _ => return Ok(()),
+        };
+        Err(why.to_owned())
     }
 }
 
@@ -208,17 +197,9 @@ impl Cluster for Programs {
 
     fn abilities(&self) -> Abilities {
         use CallKind::{Add, Assign, Cas, Count, Elements, Increment, Read, Txn, Write};
-        let mut faults = BTreeMap::new();
-        for kind in FaultKind::BASIC {
-            let support = match self.why_not(kind) {
-                Some(why) => Err(why.to_owned()),
-                None => Ok(()),
-            };
-            faults.insert(kind, support);
-        }
         Abilities {
             calls: vec![Read, Write, Cas, Txn, Add, Elements, Increment, Count, Assign],
-            faults,
+            faults: FaultKind::BASIC.into_iter().map(|kind| (kind, self.supports(kind))).collect(),
             messages: self.config.messages.clone(),
         }
     }
@@ -319,11 +300,9 @@ impl Cluster for Programs {
     }
 
     fn take_records(&mut self) -> Records {
-        let inexact = self.processes.inexact().map(|(node, why)| {
-            let node = node
-                .map(|node| format!("in {}, ", Address::Node(node).name(&self.names)))
-                .unwrap_or_default();
-            format!("a replay of this run may differ: {node}{why}")
+        let inexact = self.processes.inexact().map(|(node, why)| match node {
+            Some(node) => format!("a replay of this run may differ: in {}, {why}", self.name(node)),
+            None => format!("a replay of this run may differ: {why}"),
         });
         let remarks = inexact
             .into_iter()

@@ -3,23 +3,24 @@
 use history::Time;
 
 /// The rate of a clock that keeps true time, in parts per million.
-const TRUE_RATE: u64 = 1_000_000;
+pub const TRUE_RATE: u32 = 1_000_000;
 
 /// The simulated monotonic clock of a node. It starts at any value, and may run faster or slower than true
 /// time, which is the virtual time of the simulation.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
-    // It showed `shown` at the true time `at`, and has run at `rate` parts per million of true time since.
+    /// What it showed at the true time `at`.
     shown: Time,
     at: Time,
-    rate: u64,
+    /// Its speed since then, in parts per million of true time.
+    rate: u32,
 }
 
 impl Clock {
     /// Creates a clock that shows `shown` at the beginning of the run. `rate_ppm` is its speed: it advances
     /// by this many microseconds in a second of true time.
     pub fn new(shown: Time, rate_ppm: u32) -> Clock {
-        Clock { shown, at: Time::ZERO, rate: u64::from(rate_ppm.max(1)) }
+        Clock { shown, at: Time::ZERO, rate: rate_ppm.max(1) }
     }
 
     /// Returns what the clock shows at the true time `now`.
@@ -33,9 +34,8 @@ impl Clock {
         let ahead = shown.0.saturating_sub(self.shown.0);
         // Rounded up, plus one for the rounding in `read`: an alarm that fires early would be rescheduled for
         // ever.
-        Time(
-            self.at.0.saturating_add(scale(ahead, TRUE_RATE, self.rate)).saturating_add(u64::from(ahead > 0)),
-        )
+        let true_span = scale(ahead, TRUE_RATE, self.rate).saturating_add(u64::from(ahead > 0));
+        Time(self.at.0.saturating_add(true_span))
     }
 
     /// Injects a clock fault at the true time `now`: the clock jumps ahead by `jump` nanoseconds, and from
@@ -43,12 +43,12 @@ impl Clock {
     pub fn skew(&mut self, now: Time, jump: u64, rate_ppm: u32) {
         self.shown = Time(self.read(now).0 + jump);
         self.at = now;
-        self.rate = u64::from(rate_ppm.max(1));
+        self.rate = rate_ppm.max(1);
     }
 }
 
 /// Returns `span * by / over`, rounded down, and at most `u64::MAX`.
-fn scale(span: u64, by: u64, over: u64) -> u64 {
+fn scale(span: u64, by: u32, over: u32) -> u64 {
     u64::try_from(u128::from(span) * u128::from(by) / u128::from(over)).unwrap_or(u64::MAX)
 }
 

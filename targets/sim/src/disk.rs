@@ -42,14 +42,14 @@ impl<R: Clone> Disk<R> {
     /// Replaces everything written before with `records`, as if a new file were written and renamed over the
     /// old one. Not durable before [`Disk::sync`].
     pub fn rewrite(&mut self, records: Vec<R>) {
-        (self.unsynced, self.rewriting) = (records, true);
+        self.unsynced = records;
+        self.rewriting = true;
     }
 
     /// Makes everything written so far durable.
     pub fn sync(&mut self) {
         if std::mem::take(&mut self.rewriting) {
-            self.durable.clear();
-            (self.flipped, self.rotten) = (None, None);
+            self.truncate(0);
         }
         self.durable.append(&mut self.unsynced);
     }
@@ -128,8 +128,8 @@ impl<R: Clone> Disk<R> {
     /// Flips a bit of a random durable record, which [`Disk::recover`] then finds damaged.
     /// [`Disk::restore_bit`] undoes it. Returns the record's number, from 0; `None` if there is no record.
     pub fn flip_bit(&mut self, rng: &mut Rng) -> Option<usize> {
-        self.flipped =
-            if self.durable.is_empty() { None } else { Some(rng.below(self.durable.len() as u64) as usize) };
+        let records = self.durable.len() as u64;
+        self.flipped = (records > 0).then(|| rng.below(records) as usize);
         self.flipped
     }
 
@@ -159,7 +159,9 @@ impl<R: Clone> Disk<R> {
     /// there are now.
     pub fn restore(&mut self, copy: Vec<R>) -> usize {
         let before = self.durable.len();
-        (self.durable, self.flipped, self.rotten) = (copy, None, None);
+        self.durable = copy;
+        self.flipped = None;
+        self.rotten = None;
         before.saturating_sub(self.durable.len())
     }
 

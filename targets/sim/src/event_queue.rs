@@ -19,16 +19,11 @@ pub struct EventQueue<T> {
 
 impl<T> Default for EventQueue<T> {
     fn default() -> EventQueue<T> {
-        EventQueue::new()
+        EventQueue { heap: BinaryHeap::new(), slots: Vec::new(), vacant: Vec::new(), scheduled: 0 }
     }
 }
 
 impl<T> EventQueue<T> {
-    /// Creates an empty queue.
-    pub fn new() -> EventQueue<T> {
-        EventQueue { heap: BinaryHeap::new(), slots: Vec::new(), vacant: Vec::new(), scheduled: 0 }
-    }
-
     /// Adds an event to the queue, so that [`EventQueue::next`] returns it when the simulation reaches
     /// `time`.
     pub fn schedule(&mut self, time: Time, event: T) {
@@ -79,7 +74,7 @@ mod tests {
 
     #[test]
     fn removed_events_do_not_happen_and_the_others_do() {
-        let mut events = EventQueue::new();
+        let mut events = EventQueue::default();
         for (time, event) in [(3, 'c'), (1, 'a'), (2, 'B'), (4, 'd'), (1, 'A')] {
             events.schedule(Time(time), event);
         }
@@ -91,7 +86,7 @@ mod tests {
 
     #[test]
     fn events_are_ordered_by_time_and_then_as_scheduled() {
-        let mut events = EventQueue::new();
+        let mut events = EventQueue::default();
         for (time, event) in [(2, 'c'), (1, 'a'), (2, 'd'), (1, 'b')] {
             events.schedule(Time(time), event);
         }

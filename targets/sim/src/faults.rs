@@ -1,5 +1,6 @@
 //! Injects and repairs faults in the simulation.
 
+use crate::TRUE_RATE;
 use crate::disk::CrashLoss;
 use crate::simulation::Simulation;
 use history::{Evidence, Fault, FaultKind, Injection, LinkFault, NodeId, Unsynced, fact};
@@ -19,23 +20,17 @@ impl<P: Protocol> Simulation<P> {
                 self.network.impair(links, LinkFault { only, ..*trouble });
                 Injection::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
-            Fault::Kill { nodes } => {
-                self.inject_into_each(nodes, "is down already", |sim, node| sim.kill(node))
-            }
+            Fault::Kill { nodes } => self.inject_into_each(nodes, "is down already", Self::kill),
             Fault::Terminate { .. } => {
                 Injection::Skipped("termination takes time and is handled separately".to_owned())
             }
             Fault::Crash { nodes, unsynced } => {
                 self.inject_into_each(nodes, "is down already", |sim, node| sim.crash(node, *unsynced))
             }
-            Fault::Start { nodes } => {
-                self.inject_into_each(nodes, "runs already", |sim, node| sim.start_if_down(node))
-            }
-            Fault::Pause { nodes } => {
-                self.inject_into_each(nodes, "is down or paused already", |sim, node| sim.pause(node))
-            }
+            Fault::Start { nodes } => self.inject_into_each(nodes, "runs already", Self::start_if_down),
+            Fault::Pause { nodes } => self.inject_into_each(nodes, "is down or paused already", Self::pause),
             Fault::Resume { nodes } => {
-                self.inject_into_each(nodes, "is not paused", |sim, node| sim.resume_unless_frozen(node))
+                self.inject_into_each(nodes, "is not paused", Self::resume_unless_frozen)
             }
             Fault::Skew { nodes, jump_ms, rate_ppm } => {
                 // Protocols read a monotonic clock, which does not jump with the wall clock
@@ -101,7 +96,7 @@ impl<P: Protocol> Simulation<P> {
     /// Kills the process of a node. Returns the evidence; `None` if the node is down already.
     pub(crate) fn kill(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
-        if machine.core.is_none() && !machine.starting {
+        if machine.is_down() {
             return None;
         }
         machine.disk.kill(&mut self.disk_rng);
@@ -119,7 +114,7 @@ impl<P: Protocol> Simulation<P> {
     /// Simulates a power failure of a node. Returns the evidence; `None` if the node is down already.
     fn crash(&mut self, node: NodeId, unsynced: Option<Unsynced>) -> Option<Evidence> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
-        if machine.core.is_none() && !machine.starting {
+        if machine.is_down() {
             return None;
         }
         let CrashLoss { lost, torn, unreadable } = machine.disk.crash(unsynced, &mut self.disk_rng);
@@ -152,7 +147,7 @@ impl<P: Protocol> Simulation<P> {
     /// Pauses a node. Returns the evidence; `None` if the node is down or paused already.
     pub(crate) fn pause(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
-        if machine.core.is_none() && !machine.starting || machine.paused.is_some() {
+        if machine.is_down() || machine.paused.is_some() {
             return None;
         }
         machine.paused = Some(Vec::new());
@@ -171,21 +166,21 @@ impl<P: Protocol> Simulation<P> {
     fn repair(&mut self, kind: FaultKind) -> Injection {
         let nodes = self.roster.members();
         match kind {
-            FaultKind::Partition => self.network.heal(),
-            FaultKind::Packets => return self.repair_links(),
-            FaultKind::Kill | FaultKind::Crash => return self.apply(&Fault::Start { nodes }),
-            FaultKind::Pause => return self.apply(&Fault::Resume { nodes }),
-            FaultKind::Disk => return self.repair_disks(),
-            FaultKind::Pressure => return self.release(),
-            FaultKind::Damage => return self.repair_data(),
-            FaultKind::Members => {
-                return Injection::Skipped("membership changes are handled separately".to_owned());
+            FaultKind::Partition => {
+                self.network.heal();
+                Injection::Installed(fact!("repaired", "all links are restored"))
             }
+            FaultKind::Packets => self.repair_links(),
+            FaultKind::Kill | FaultKind::Crash => self.apply(&Fault::Start { nodes }),
+            FaultKind::Pause => self.apply(&Fault::Resume { nodes }),
+            FaultKind::Disk => self.repair_disks(),
+            FaultKind::Pressure => self.release(),
+            FaultKind::Damage => self.repair_data(),
+            FaultKind::Members => Injection::Skipped("membership changes are handled separately".to_owned()),
             FaultKind::Clock => {
-                // A rate of a million parts per million is normal speed.
-                let result = self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: 1_000_000 });
+                let result = self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: TRUE_RATE });
                 self.restore_drift();
-                return result;
+                result
             }
             FaultKind::Connection
             | FaultKind::Request
@@ -193,9 +188,8 @@ impl<P: Protocol> Simulation<P> {
             | FaultKind::Thread
             | FaultKind::Hold
             | FaultKind::Pod
-            | FaultKind::Custom(_) => return unsupported(kind),
+            | FaultKind::Custom(_) => unsupported(kind),
         }
-        Injection::Installed(fact!("repaired", "all links are restored"))
     }
 
     /// Removes all disk faults, and starts the nodes that had exited because of them.
@@ -204,8 +198,7 @@ impl<P: Protocol> Simulation<P> {
         for node in self.ids.clone() {
             let machine = self.machine(node);
             machine.disk_fault = None;
-            let disk_failed = machine.disk_failed;
-            if disk_failed
+            if machine.disk_failed
                 && self.roster.has_member(node)
                 && let Some(started) = self.start_if_down(node)
             {

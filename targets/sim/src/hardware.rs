@@ -3,17 +3,14 @@
 //! Links then lose nothing and keep their messages in order, as TCP does, and times vary by only a tenth.
 //! Each node has one CPU, which needs a fixed time for each message that it receives or sends.
 
-use crate::Environment;
 use crate::machine::Event;
 use crate::simulation::Simulation;
+use crate::{Environment, TRUE_RATE};
 use cluster::{Cluster, Zone, Zones};
 use history::{Link, NodeId, Time};
 use protocols::Protocol;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The rate of a clock that keeps true time, in parts per million.
-const TRUE_RATE: u32 = 1_000_000;
 
 /// The network, the disks and the processors of a simulated cluster.
 #[derive(Debug, Clone)]

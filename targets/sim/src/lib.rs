@@ -27,7 +27,7 @@ mod termination;
 mod throttle;
 mod trace;
 
-pub use clock::Clock;
+pub use clock::{Clock, TRUE_RATE};
 pub use delay_seed::DelaySeed;
 pub use environment::{Conditions, Environment};
 pub use event_queue::EventQueue;

@@ -10,10 +10,7 @@ impl<P: Protocol> Simulation<P> {
     /// back, or that waited because of its limited rate, are sent now: draining such a queue could take
     /// longer than the rest of the run.
     pub(crate) fn repair_links(&mut self) -> Injection {
-        let matched = self
-            .network
-            .matched_messages()
-            .map(|count| fact!("matched", "{count} messages matched them", count));
+        let matched = self.network.matched_messages();
         // Cancel the scheduled deliveries on busy links, and record that those messages did not arrive.
         let now = self.now;
         let network = &self.network;
@@ -23,20 +20,22 @@ impl<P: Protocol> Simulation<P> {
             }
             _ => false,
         });
-        let queued = queued.into_iter().filter_map(|event| match event {
-            Event::Deliver { to, from, message, number } => {
+        let mut messages = self.network.clear();
+        for event in queued {
+            if let Event::Deliver { to, from, message, number } = event {
                 self.network.record_arrival(number, None);
-                Some((from, to, message))
+                messages.push((from, to, message));
             }
-            _ => None,
-        });
-        let queued: Vec<_> = queued.collect();
-        // Remove the faults, then send the held-back and the cancelled messages again.
-        for (from, to, message) in self.network.clear().into_iter().chain(queued) {
+        }
+        for (from, to, message) in messages {
             self.send(from, to, message);
         }
+
         let removed = fact!("repaired", "all link faults are removed");
-        Injection::Installed(matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)))
+        Injection::Installed(match matched {
+            Some(count) => removed.and(", ", fact!("matched", "{count} messages matched them", count)),
+            None => removed,
+        })
     }
 }
 

@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 /// A simulated machine: the protocol core of a node ([`Protocol`]), while its process runs, and what survives
 /// a restart, such as the disk.
 pub struct Machine<P: Protocol> {
-    /// The node's id.
     pub id: NodeId,
     /// The protocol core: the state machine that runs the protocol on this node. `None` while the process is
     /// down.
@@ -21,7 +20,6 @@ pub struct Machine<P: Protocol> {
     pub incarnation: u32,
     /// The node's clock, which runs even while the process is down.
     pub clock: Clock,
-    /// The node's disk.
     pub disk: Disk<P::Record>,
     /// The fault of the node's disk; `None` if the disk works.
     pub disk_fault: Option<DiskFault>,
@@ -51,80 +49,37 @@ pub struct Machine<P: Protocol> {
     outbox: Vec<Effect<P::Message, P::Record>>,
     /// The effects that are performed when the current sync is complete.
     after_sync: Vec<Effect<P::Message, P::Record>>,
+    /// Whether a sync of the disk is in progress.
     syncing: bool,
 }
 
-/// A scheduled event of the simulation.
+/// A scheduled event of the simulation. One with an `incarnation` is ignored if that process has ended.
 pub enum Event<P: Protocol> {
-    /// A message from one node arrives at another.
-    Deliver {
-        /// The node that receives the message.
-        to: NodeId,
-        /// The node that sent the message.
-        from: NodeId,
-        /// The message, in the protocol's own type.
-        message: P::Message,
-        /// The index of the message among the recorded ones; `None` if it is not recorded.
-        number: Option<usize>,
-    },
+    /// A message from one node arrives at another. `number` is its index among the recorded messages; `None`
+    /// if it is not recorded.
+    Deliver { to: NodeId, from: NodeId, message: P::Message, number: Option<usize> },
     /// A client's request arrives at a node.
-    Request {
-        /// The node that receives the request.
-        to: NodeId,
-        /// The id of the request, from which the client's call is found.
-        id: RequestId,
-    },
+    Request { to: NodeId, id: RequestId },
     /// The CPU of a node has read a message or a request, which is this event.
     Received(Box<Event<P>>),
-    /// A response arrives at its client.
-    Response {
-        /// The id of the request that it answers.
-        id: RequestId,
-        /// The outcome of the request.
-        outcome: Outcome,
-    },
-    /// The time limit of a client's call has passed.
-    Timeout {
-        /// The number of the call, counted from 0 over the whole run.
-        call: u64,
-    },
+    /// The response to a request arrives at its client.
+    Response { id: RequestId, outcome: Outcome },
+    /// The time limit of a client's call has passed. Calls are numbered from 0 over the whole run.
+    Timeout { call: u64 },
     /// The alarm of a node's protocol core may have expired, so the core's timeouts have to be checked.
-    Wake {
-        /// The node with this alarm.
-        node: NodeId,
-        /// The incarnation of the node's process that has this alarm. If it has ended, the event is ignored.
-        incarnation: u32,
-    },
+    Wake { node: NodeId, incarnation: u32 },
     /// The disk of a node has completed a sync.
-    Synced {
-        /// The node with this disk.
-        node: NodeId,
-        /// The incarnation of the node's process that requested the sync. If it has ended, the event is
-        /// ignored.
-        incarnation: u32,
-    },
+    Synced { node: NodeId, incarnation: u32 },
     /// The simulation checks whether the nodes that have received SIGTERM have finished their work.
     Terminate(Box<Termination>),
-    /// The membership controller, which adds and removes nodes, takes its next steps.
-    ChangeMembers {
-        /// The number of the membership change that these steps belong to. If a later one has begun, the
-        /// event is ignored.
-        change_number: u64,
-    },
+    /// The membership controller, which adds and removes nodes, takes its next steps. The event is ignored if
+    /// a later change has begun.
+    ChangeMembers { change_number: u64 },
     /// A process that was started reads its disk and begins to run the protocol.
-    Boot {
-        /// The node that boots.
-        node: NodeId,
-        /// The incarnation of the process that was started. If it has ended, the event is ignored.
-        incarnation: u32,
-    },
-    /// The disks of some nodes are rolled back to earlier copies of them.
-    Rollback {
-        /// The nodes, each with the earlier copy of its disk.
-        copies: Vec<(NodeId, Vec<P::Record>)>,
-        /// The fault that requested the rollback. Its result is reported afterwards.
-        fault: Box<Fault>,
-    },
+    Boot { node: NodeId, incarnation: u32 },
+    /// The disks of some nodes are rolled back to earlier copies of them. Then the result of `fault` is
+    /// reported.
+    Rollback { copies: Vec<(NodeId, Vec<P::Record>)>, fault: Box<Fault> },
 }
 
 impl<P: Protocol> Machine<P> {
@@ -165,9 +120,9 @@ impl<P: Protocol> Machine<P> {
         stopped && !self.syncing && self.outbox.is_empty()
     }
 
-    /// Returns whether a sync of the disk is in progress.
-    pub fn is_syncing(&self) -> bool {
-        self.syncing
+    /// Returns whether the node has no process, not even one that is starting.
+    pub fn is_down(&self) -> bool {
+        self.core.is_none() && !self.starting
     }
 
     /// Ends the process and drops all its unfinished work. The caller decides what happens to the disk.

@@ -72,10 +72,10 @@ impl<P: Protocol> Simulation<P> {
 
     /// Records in the roster the membership that each running node reports. Paused nodes are left out.
     fn read_members(&mut self) {
-        let reported = self.machines.iter().filter(|machine| machine.paused.is_none());
-        let reported: Vec<_> = reported.filter_map(|machine| machine.core.as_ref()?.members()).collect();
-        for reported in reported {
-            self.roster.observe(reported);
+        for machine in self.machines.iter().filter(|machine| machine.paused.is_none()) {
+            if let Some(reported) = machine.core.as_ref().and_then(P::members) {
+                self.roster.observe(reported);
+            }
         }
     }
 }

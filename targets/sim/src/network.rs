@@ -154,7 +154,8 @@ impl<M> Network<M> {
         let Some((number, recorded)) = number.zip(self.recorded.as_mut()) else { return };
         self.is_received.resize(recorded.len(), false);
         if self.is_received.get(number) == Some(&false) {
-            (recorded[number].arrives, self.is_received[number]) = (time, time.is_some());
+            recorded[number].arrives = time;
+            self.is_received[number] = time.is_some();
         }
     }
 
@@ -269,10 +270,7 @@ impl<M> Network<M> {
     /// Returns how many messages were of the kind that a link fault is limited to, since the last
     /// [`Network::clear`]; `None` if no fault is limited to one kind of message.
     pub fn matched_messages(&self) -> Option<u64> {
-        if !self.links.iter().any(|link| link.fault.only.is_some()) {
-            return None;
-        }
-        Some(self.matched)
+        self.links.iter().any(|link| link.fault.only.is_some()).then_some(self.matched)
     }
 
     /// Returns whether messages wait at `now` to be sent on this link, because its rate is limited.

@@ -9,7 +9,7 @@
 //! earlier incarnation are ignored. All randomness comes from the seed, so a run repeats exactly.
 
 use crate::Environment;
-use crate::clock::Clock;
+use crate::clock::{Clock, TRUE_RATE};
 use crate::event_queue::EventQueue;
 use crate::hardware::Hardware;
 use crate::link_evidence::UnconfirmedFaults;
@@ -102,7 +102,7 @@ struct OpenCall {
 /// too slowly.
 fn draw_clock(rng: &mut Rng, drift: u32) -> Clock {
     let shown = Time(rng.below(NANOSECONDS_PER_HOUR));
-    let slowest = 1_000_000 - u64::from(drift);
+    let slowest = u64::from(TRUE_RATE - drift);
     let rate = slowest + rng.between(0, 2 * u64::from(drift));
     Clock::new(shown, rate as u32)
 }
@@ -117,7 +117,7 @@ impl<P: Protocol> Simulation<P> {
         let mut clocks = rng.split("clocks");
         Simulation {
             now: Time::ZERO,
-            events: EventQueue::new(),
+            events: EventQueue::default(),
             machines: ids
                 .iter()
                 .map(|id| Machine::new(*id, draw_clock(&mut clocks, environment.drift)))
@@ -262,11 +262,10 @@ impl<P: Protocol> Simulation<P> {
         let bug = self.options.bug;
         let machine = self.machine(node);
         let incarnation = machine.incarnation;
-        let was_syncing = machine.is_syncing();
-        let syncs = machine.accept_effects(&mut effects, &mut ready, bug);
-        let disk_fault = if syncs && !was_syncing { machine.disk_fault } else { None };
+        let starts_sync = machine.accept_effects(&mut effects, &mut ready, bug);
+        let disk_fault = if starts_sync { machine.disk_fault } else { None };
         self.effects = effects;
-        if syncs && !was_syncing {
+        if starts_sync {
             // Schedule the end of the new sync, and report its beginning if a fault waits for that.
             let slowness = match disk_fault {
                 Some(DiskFault::SlowSyncs { delay_ms }) => Duration::from_millis(u64::from(delay_ms)),

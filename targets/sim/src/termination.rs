@@ -74,9 +74,8 @@ impl<P: Protocol> Simulation<P> {
                 machine.disk.kill(&mut self.disk_rng);
                 self.finish_termination(node);
                 if paused {
-                    termination
-                        .doubts
-                        .push(format!("{node}: it was paused, so it did not handle SIGTERM and was killed"));
+                    let why = format!("{node}: it was paused, so it did not handle SIGTERM and was killed");
+                    termination.doubts.push(why);
                 } else {
                     let seen = fact!(
                         "exited",

@@ -8,14 +8,12 @@ use super::{Activity, Processes};
 use crate::EPOCH_NS;
 use history::{NodeId, Rng, Time};
 use linux::virtual_time::{Clocks, Disks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
-use sim::Clock;
+use sim::{Clock, TRUE_RATE};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What the monotonic clocks show at the beginning.
 const UPTIME: Time = Time::from_secs(1_000);
-/// The rate of a correct clock, in parts per million.
-const TRUE_RATE: u32 = 1_000_000;
 /// The longest time before a process begins. Otherwise the timers of all nodes would expire together.
 const LONGEST_START: Duration = Duration::from_millis(5);
 
