@@ -132,7 +132,7 @@ impl Conversation {
                     self.open.remove(&answered.id);
                     self.has_overlap &= !self.open.is_empty();
                 }
-                Event::Whole(..) | Event::Replaceable(..) => {}
+                Event::Whole { .. } | Event::Replaceable { .. } => {}
             }
             found.push(Found { event, start, end });
         }

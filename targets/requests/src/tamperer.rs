@@ -243,15 +243,13 @@ impl Tamperer {
 
     /// Returns a hit for the connection of a segment, with the number of the request that was counted last.
     fn hit(&self, Segment { caller, server, .. }: Segment<'_>, request: Option<Request>) -> Hit {
-        let tampering = self.rule.tampering;
-        let number = self.selection.counted;
         Hit {
-            tampering,
+            tampering: self.rule.tampering,
             grpc: None,
             caller,
             server,
             request,
-            number,
+            number: self.selection.counted,
             same_as: None,
             copy: Vec::new(),
             doubt: None,
@@ -369,7 +367,7 @@ impl Tamperer {
 
         for Found { event, start, .. } in found {
             match (event, form.take()) {
-                (Event::Replaceable(next, _), _) => form = Some(next),
+                (Event::Replaceable { form: next, .. }, _) => form = Some(next),
                 (Event::Asked(asked), _) if self.rule.cannot_read(&asked.request) => {
                     self.hits.push(Hit {
                         spared: Some(Outcome::Hidden),
@@ -385,7 +383,7 @@ impl Tamperer {
                     }
                 }
                 (Event::Asked(_), _) => {}
-                (Event::Whole(digest, bytes), _) => self.finish(connection, segment, Some(digest), bytes),
+                (Event::Whole { digest, bytes }, _) => self.finish(connection, segment, Some(digest), bytes),
                 (Event::Answered(answered), _) => {
                     self.settle(connection, answered);
                 }
@@ -499,10 +497,7 @@ impl Tamperer {
         let doubt =
             if self.rule.filter.only_writes && request.is_opaque() { Some(Doubt::MayBeRead) } else { None };
         let is_chosen = self.selection.chooses(&self.rule, &request, segment.server.port(), &mut self.rng);
-        if !is_chosen {
-            return None;
-        }
-        Some(Hit { doubt, ..self.hit(segment, Some(request)) })
+        is_chosen.then(|| Hit { doubt, ..self.hit(segment, Some(request)) })
     }
 
     /// Lists or copies the request that was waiting to be complete. If it is too long for a copy (`bytes` is
@@ -582,7 +577,7 @@ impl Tamperer {
         let mut replaceable = None;
         for Found { event, end, .. } in found {
             let answered = match event {
-                Event::Replaceable(form, length) => {
+                Event::Replaceable { form, length } => {
                     replaceable = Some((form, length));
                     continue;
                 }

@@ -52,12 +52,7 @@ impl Table {
     /// Reads a literal header. Its name is an index with a prefix of `bits` bits, or a string if that is 0.
     fn literal(&self, block: &mut &[u8], bits: u8) -> Option<Header> {
         let index = take_number(block, bits)?;
-        let name = if index == 0 {
-            take_text(block)?
-        } else {
-            let (name, _) = self.entry(index);
-            name
-        };
+        let name = if index == 0 { take_text(block)? } else { self.entry(index).0 };
         Some((name, take_text(block)?))
     }
 

@@ -61,11 +61,8 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let line = String::from_utf8_lossy(&data[..end.unwrap_or(data.len())]);
     let is_long = end.is_none() && data.len() >= FULL_SEGMENT;
     let is_begun = line.split_once(" /").is_some_and(|(method, _)| is_method(method));
-    if request_of(line.trim_end()).is_some() || (is_long && is_begun) {
-        Some(Box::<Http>::default() as _)
-    } else {
-        None
-    }
+    let is_request = request_of(line.trim_end()).is_some() || (is_long && is_begun);
+    if is_request { Some(Box::<Http>::default()) } else { None }
 }
 
 /// Returns whether a word can be the method of a request. `CONNECT` is excluded, because it only opens a
@@ -84,11 +81,8 @@ fn request_of(line: &str) -> Option<Request> {
 
     let path = path.split('?').next()?;
     let purpose = if is_among(READS, method) { Purpose::Read } else { Purpose::Write };
-    if is_method(method) && version.starts_with("HTTP/1.") {
-        Some(Request::new(Protocol::Http, method, path, purpose))
-    } else {
-        None
-    }
+    let is_request = is_method(method) && version.starts_with("HTTP/1.");
+    is_request.then(|| Request::new(Protocol::Http, method, path, purpose))
 }
 
 /// Returns the outcome that a status code shows. `is_whole` is whether the caller has sent the whole request.
@@ -181,10 +175,8 @@ impl Http {
         let before = data.len();
         let read = self.response.read_body(data);
 
-        log.events.push(Event::Replaceable(
-            Form::Http1 { has_body: method != "HEAD" },
-            self.response.length + before - data.len(),
-        ));
+        let length = self.response.length + before - data.len();
+        log.events.push(Event::Replaceable { form: Form::Http1 { has_body: method != "HEAD" }, length });
         log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
         if status == 101 { Err(Switch::To(Box::<Opaque>::default())) } else { read }
     }
@@ -200,7 +192,8 @@ impl Reader for Http {
         } else if self.request.read_head(data)? {
             let request = request_of(&self.request.start).ok_or(Switch::Lost)?;
             let method = request.verb.clone();
-            log.events.push(Event::Replaceable(Form::Http1 { has_body: method != "HEAD" }, 0));
+            let form = Form::Http1 { has_body: method != "HEAD" };
+            log.events.push(Event::Replaceable { form, length: 0 });
             self.waiting.push_back((log.ask(request, None), method));
             self.request.part = self.request.announced.unwrap_or(Part::Done);
         }
@@ -212,7 +205,7 @@ impl Reader for Http {
             let request = std::mem::take(&mut self.request);
             let bytes = std::mem::take(&mut self.bytes);
             let copy = if bytes.len() <= LONGEST_COPY { Some(bytes) } else { None };
-            log.events.push(Event::Whole(request.content.finish(), copy));
+            log.events.push(Event::Whole { digest: request.content.finish(), bytes: copy });
         }
         Ok(())
     }

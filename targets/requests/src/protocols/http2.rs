@@ -30,12 +30,9 @@ const LONGEST_BLOCK: usize = 64 << 10;
 /// of the stream id is reserved, and must be zero.
 const FRAMES: Framing = Framing {
     header: 9,
-    length: |header| {
-        if header[5] < 0x80 {
-            Some(u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize)
-        } else {
-            None
-        }
+    length: |header| match *header {
+        [a, b, c, _, _, 0..0x80, ..] => Some(u32::from_be_bytes([0, a, b, c]) as usize),
+        _ => None,
     },
 };
 
@@ -94,11 +91,8 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         _ => false,
     };
     let preface = if data.starts_with(PREFACE) { PREFACE.len() } else { 0 };
-    if preface > 0 || (is_open && FRAMES.fits(data)) {
-        Some(Box::new(Http2 { preface, ..Http2::default() }) as _)
-    } else {
-        None
-    }
+    let is_http2 = preface > 0 || (is_open && FRAMES.fits(data));
+    if is_http2 { Some(Box::new(Http2 { preface, ..Http2::default() })) } else { None }
 }
 
 impl Message {
@@ -227,7 +221,7 @@ impl Reader for Http2 {
         // A status cannot begin inside a frame of the server.
         let is_between_frames = self.of_server.frame.header.is_empty() && self.of_server.continued.is_none();
         if is_between_frames && let Some(form) = open.form(message.stream) {
-            log.events.push(Event::Replaceable(form, 0));
+            log.events.push(Event::Replaceable { form, length: 0 });
         }
 
         let purpose = if is_among(http::READS, method) { Purpose::Read } else { Purpose::Write };
@@ -245,7 +239,7 @@ impl Reader for Http2 {
 
         if let Some(outcome) = open.outcome(&message) {
             if let Some(form) = open.form(message.stream) {
-                log.events.push(Event::Replaceable(form, message.length));
+                log.events.push(Event::Replaceable { form, length: message.length });
             }
             log.answer(open.id, outcome);
         } else {

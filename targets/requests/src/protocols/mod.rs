@@ -17,6 +17,7 @@ mod sql;
 mod sql_tokens;
 mod tls;
 
+pub(super) use mysql::detect_greeting;
 pub(super) use opaque::Opaque;
 
 use super::request::{Outcome, Request};
@@ -86,13 +87,18 @@ pub(super) enum Switch {
 /// What a reader has found.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    /// The request of the next event can get a forged status reply in this form. The number says how many of
-    /// the server's last bytes that reply would replace.
-    Replaceable(Form, usize),
+    /// The request of the next event can get a forged status reply in this form. That reply would replace the
+    /// last `length` bytes of the server.
+    Replaceable {
+        form: Form,
+        length: usize,
+    },
     Asked(Asked),
-    /// The last HTTP request is complete. The fields are the digest of its content, and its bytes unless it
-    /// is too long to copy.
-    Whole(u64, Option<Vec<u8>>),
+    /// The last HTTP request is complete. `bytes` is `None` if it is too long to copy.
+    Whole {
+        digest: u64,
+        bytes: Option<Vec<u8>>,
+    },
     Answered(Answered),
 }
 
@@ -152,11 +158,6 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         redis::detect,
     ];
     detectors.into_iter().find_map(|detect| detect(data))
-}
-
-/// Returns the reader for a protocol in which the server speaks first, with this data.
-pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
-    mysql::detect_greeting(data)
 }
 
 fn digest(content: impl Hash) -> u64 {

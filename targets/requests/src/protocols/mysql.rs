@@ -93,20 +93,19 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         [low, high, 0, 1..=5, body @ ..] => usize::from(number(&[*low, *high])) == body.len(),
         _ => false,
     };
-    if is_known && PACKETS.fits(data) {
-        Some(Box::new(MySql { is_greeted: data[3] == 1, ..MySql::default() }) as _)
-    } else {
-        None
+    if !is_known || !PACKETS.fits(data) {
+        return None;
     }
+    Some(Box::new(MySql { is_greeted: data[3] == 1, ..MySql::default() }))
 }
 
 /// Returns a reader if the data is a server's handshake: protocol version 10, and then the server's version.
-pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
+pub(crate) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
     let is_greeting = matches!(data, [_, _, 0, 0, 10, b'0'..=b'9', ..]) && PACKETS.fits(data);
     if !is_greeting {
         return None;
     }
-    Some(Box::new(MySql { is_greeted: true, ..MySql::default() }) as _)
+    Some(Box::new(MySql { is_greeted: true, ..MySql::default() }))
 }
 
 /// Returns whether bytes begin like the text of a statement.
