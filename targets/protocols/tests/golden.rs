@@ -81,22 +81,16 @@ impl Visitor for RunScript<'_> {
     type Out = Result<(), String>;
 
     fn visit<P: Protocol>(self) -> Result<(), String> {
-        let mut runner = ScriptRunner::<P> { cluster: Cluster::new(0, 0, None, Compaction::default()) };
-        goldenscript::run(&mut runner, self.0).map_err(|error| error.to_string())
+        let mut cluster = Cluster::<P>::new(0, 0, None, Compaction::default());
+        goldenscript::run(&mut cluster, self.0).map_err(|error| error.to_string())
     }
 }
 
-/// Executes the commands of a script.
-struct ScriptRunner<P: Protocol> {
-    cluster: Cluster<P>,
-}
-
-impl<P: Protocol> Runner for ScriptRunner<P> {
+impl<P: Protocol> Runner for Cluster<P> {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _context: &Context) -> Output {
-        let cluster = &mut self.cluster;
-        cluster.clear();
+        self.clear();
         let name = command.name.as_str();
         match name {
             "cluster" => {
@@ -111,42 +105,41 @@ impl<P: Protocol> Runner for ScriptRunner<P> {
                 };
                 let count = args.next_pos().ok_or("missing number of nodes")?.parse()?;
                 args.reject_next()?;
-                *cluster = Cluster::new(count, spares, bug, compaction);
+                *self = Cluster::new(count, spares, bug, compaction);
             }
-            "disk" if command.args.len() > 1 => set_disk(cluster, command)?,
+            "disk" if command.args.len() > 1 => set_disk(self, command)?,
             "log" | "status" | "disk" | "members" => {
-                let nodes = nodes_or_all(cluster, command)?;
-                for &node in nodes.iter() {
-                    cluster.print_state(name, node);
+                for node in nodes_or_all(self, command)? {
+                    self.print_state(name, node);
                 }
             }
-            "boot" => each(command, |node| cluster.boot(node))?,
-            "crash" => each(command, |node| cluster.crash(node))?,
-            "wake" => each(command, |node| cluster.wake(node))?,
-            "elect" => each(command, |node| cluster.elect(node))?,
-            "stall" => each(command, |node| cluster.stall(node))?,
-            "sync" => each(command, |node| cluster.sync(node))?,
-            "stop" => each(command, |node| cluster.stop(node))?,
-            "cut" => cluster.cut(&nodes(command)?),
-            "heal" => cluster.cut(&[]),
+            "boot" => each(command, |node| self.boot(node))?,
+            "crash" => each(command, |node| self.crash(node))?,
+            "wake" => each(command, |node| self.wake(node))?,
+            "elect" => each(command, |node| self.elect(node))?,
+            "stall" => each(command, |node| self.stall(node))?,
+            "sync" => each(command, |node| self.sync(node))?,
+            "stop" => each(command, |node| self.stop(node))?,
+            "cut" => self.cut(&nodes(command)?),
+            "heal" => self.cut(&[]),
             "pass" => {
-                let nodes = nodes_or_all(cluster, command)?;
+                let nodes = nodes_or_all(self, command)?;
                 let ms = command.consume_args().take_key("ms").ok_or("missing duration: ms=")?.parse()?;
-                for &node in nodes.iter() {
-                    cluster.pass(node, ms);
+                for node in nodes {
+                    self.pass(node, ms);
                 }
             }
-            "deliver" => cluster.deliver(&filter(command)?)?,
-            "drop" | "repeat" | "reverse" => cluster.disturb(name, &filter(command)?),
-            "settle" => cluster.settle()?,
-            "write" | "read" | "cas" => request(cluster, command)?,
-            "txn" => transact(cluster, command)?,
-            "call" => call(cluster, command)?,
-            "add" | "remove" => change(cluster, command)?,
-            "invariants" => cluster.print_invariants(),
+            "deliver" => self.deliver(&filter(command)?)?,
+            "drop" | "repeat" | "reverse" => self.disturb(name, &filter(command)?),
+            "settle" => self.settle()?,
+            "write" | "read" | "cas" => request(self, command)?,
+            "txn" => transact(self, command)?,
+            "call" => call(self, command)?,
+            "add" | "remove" => change(self, command)?,
+            "invariants" => self.print_invariants(),
             _ => return Err(format!("unknown command {name:?}").into()),
         }
-        cluster.output()
+        self.output()
     }
 }
 

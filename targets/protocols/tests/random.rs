@@ -88,7 +88,6 @@ fn no_violation_without_a_planted_bug() {
 
 #[test]
 fn a_node_that_lacks_10_000_entries_gets_a_snapshot_over_a_lossy_network() {
-    let second = |simulation: &Simulation, seconds| simulation.now + Duration::from_secs(seconds);
     for seed in 0..tiers::scaled(1, 3) {
         let mut simulation = Simulation::new(seed, None);
         simulation.options.compaction = Compaction { chunk: 4000, ..Compaction::default() };
@@ -106,17 +105,13 @@ fn a_node_that_lacks_10_000_entries_gets_a_snapshot_over_a_lossy_network() {
             simulation.run_until(simulation.now + Duration::from_micros(500));
         }
         let committed = |simulation: &Simulation, node| {
-            simulation.machines[&node]
-                .core
-                .as_ref()
-                .map(|core| core.status().committed)
-                .expect("the node is running")
+            simulation.machines[&node].core.as_ref().expect("the node is running").status().committed
         };
-        simulation.run_until(second(&simulation, 1));
+        simulation.run_until(simulation.now + Duration::from_secs(1));
         assert!(committed(&simulation, leader) > 10_000, "seed {seed}: {}", committed(&simulation, leader));
         simulation.loss = 300;
         simulation.boot(absent);
-        simulation.run_until(second(&simulation, 10));
+        simulation.run_until(simulation.now + Duration::from_secs(10));
         assert_eq!(simulation.violation, None, "seed {seed}");
         let core = simulation.machines[&absent].core.as_ref().expect("the node is running");
         assert!(core.log().base().index > 9_000, "seed {seed}: its log begins after {:?}", core.log().base());
@@ -257,11 +252,10 @@ fn compaction(seed: u64) -> Compaction {
 
 impl Simulation {
     fn new(seed: u64, bug: Option<Bug>) -> Simulation {
-        let rng = Rng::new(seed);
         let nodes = NodeId::all(if seed.is_multiple_of(2) { 3 } else { 5 });
         let isolate_leaders = seed % 32 >= 16;
         let mut simulation = Simulation {
-            rng,
+            rng: Rng::new(seed),
             now: Time::ZERO,
             events: BTreeMap::new(),
             scheduled: 0,
@@ -580,7 +574,10 @@ impl Simulation {
                 self.isolate(&[node, other]);
             }
             7 => self.loss = self.rng.below(300) as u16,
-            _ => (self.cut, self.loss) = (Vec::new(), 0),
+            _ => {
+                self.cut.clear();
+                self.loss = 0;
+            }
         }
     }
 

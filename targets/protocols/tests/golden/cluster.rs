@@ -149,7 +149,9 @@ impl<P: Protocol> Cluster<P> {
         let node_state = self.node_state(node)?;
         let lost: Vec<String> =
             node_state.queue.drain(..).map(|effect| describe_effect::<P>(&effect)).collect();
-        (node_state.core, node_state.stalled, node_state.starts) = (None, false, node_state.starts + 1);
+        node_state.core = None;
+        node_state.stalled = false;
+        node_state.starts += 1;
         for effect in lost {
             self.print(&format!("{node} lost: {effect}"));
         }
@@ -337,7 +339,8 @@ impl<P: Protocol> Cluster<P> {
         for effect in &out {
             let line = describe_effect::<P>(effect);
             let node_state = self.nodes.get_mut(&node).expect("the node exists");
-            let waits = node_state.stalled && (!node_state.queue.is_empty() || is_disk_write::<P>(effect));
+            let is_write = matches!(effect, Effect::Persist(_) | Effect::Rewrite(_));
+            let waits = node_state.stalled && (is_write || !node_state.queue.is_empty());
             node_state.queue.push_back(effect.clone());
             self.print(&format!("  {}{line}", if waits { "… " } else { "" }));
             self.perform_ready(node);
@@ -442,10 +445,6 @@ fn describe_raft(what: &str, core: &Raft) -> String {
     let base = log.base();
     let after = if base.index > 0 { format!("after {} ", notation::position(base)) } else { String::new() };
     format!("{after}[{}] committed {}", entries.join(" | "), core.status().committed)
-}
-
-fn is_disk_write<P: Protocol>(effect: &Effect<P::Message, P::Record>) -> bool {
-    matches!(effect, Effect::Persist(_) | Effect::Rewrite(_))
 }
 
 fn describe_effect<P: Protocol>(effect: &Effect<P::Message, P::Record>) -> String {
