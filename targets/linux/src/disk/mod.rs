@@ -55,7 +55,7 @@ pub use lossy::LossyDisk;
 #[cfg(target_arch = "x86_64")]
 pub use mirror::PendingSync;
 #[cfg(target_arch = "x86_64")]
-pub(crate) use mirror::{Change, FileId, Mirror, Occupied, Place, id_of};
+pub(crate) use mirror::{Change, Dentry, FileId, Mirror, Occupied, id_of};
 pub use names::NameDurability;
 pub use probe::{check_support, check_support_at, remove_probes};
 pub use whole_syncs::{sync_handler, sync_lossy_disk};

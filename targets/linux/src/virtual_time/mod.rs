@@ -15,6 +15,9 @@
 //! * A *leader* is a thread group leader: the first thread of a process, which also identifies the process.
 //! * A *world* is a whole test in virtual time: several sandboxes, called *machines*, on a simulated network.
 //! * A *channel* is a socket pair that stands in for a simulated descriptor (`trace/channel.rs`).
+//! * A *place* is a named point in a program at which a fault can wait, such as a function (`places/`).
+//! * A thread is *held* by a fault at a place, *paused* by a fault before any system call, *stopped* by a
+//!   signal, and *throttled* if it is so busy that it must let time pass (`turn.rs`).
 
 pub mod containers;
 mod layout;

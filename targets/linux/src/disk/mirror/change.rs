@@ -20,7 +20,7 @@ pub fn id_of(metadata: &Metadata) -> FileId {
 
 /// A directory entry: a name in an ordinary directory, which may or may not exist yet.
 #[derive(Debug)]
-pub struct Place {
+pub struct Dentry {
     pub directory: FileId,
     pub name: OsString,
     /// A path by which this process reaches the entry.
@@ -52,15 +52,15 @@ pub enum Change {
         extends: bool,
     },
     /// A file of any type is made.
-    Create(Place),
+    Create(Dentry),
     Link {
         file: Metadata,
-        to: Place,
+        to: Dentry,
     },
-    Remove(Place),
+    Remove(Dentry),
     Rename {
-        from: Place,
-        to: Place,
+        from: Dentry,
+        to: Dentry,
         occupied: Occupied,
     },
 }
@@ -72,8 +72,8 @@ impl Change {
             Change::Write { file, .. } | Change::Resize { file, .. } | Change::Allocate { file, .. } => {
                 vec![id_of(file)]
             }
-            Change::Create(place) | Change::Remove(place) | Change::Link { to: place, .. } => {
-                vec![place.directory]
+            Change::Create(dentry) | Change::Remove(dentry) | Change::Link { to: dentry, .. } => {
+                vec![dentry.directory]
             }
             Change::Rename { from, to, .. } => vec![from.directory, to.directory],
         }
@@ -82,7 +82,7 @@ impl Change {
     /// Returns the file that loses its last name, if one does.
     pub fn deleted(&self) -> Option<FileId> {
         let before = match self {
-            Change::Remove(place) => place.before.as_ref(),
+            Change::Remove(dentry) => dentry.before.as_ref(),
             Change::Rename { from, to, occupied: Occupied::Replace } => to
                 .before
                 .as_ref()

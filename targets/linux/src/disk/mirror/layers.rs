@@ -101,7 +101,7 @@ impl Mirror {
     pub fn release_renamed(&mut self, change: &Change) -> io::Result<()> {
         let files = match change {
             Change::Link { file, .. } => [Some(file), None],
-            Change::Remove(place) => [place.before.as_ref(), None],
+            Change::Remove(dentry) => [dentry.before.as_ref(), None],
             Change::Rename { from, to, .. } => [from.before.as_ref(), to.before.as_ref()],
             _ => return Ok(()),
         };

@@ -39,7 +39,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use super::volume::Occupied;
-pub use change::{Change, FileId, Place, id_of};
+pub use change::{Change, Dentry, FileId, id_of};
 
 /// How many ordinary files are kept open for their next write.
 const OPEN_FILES: usize = 32;
@@ -194,9 +194,9 @@ impl Mirror {
             }
             Change::Resize { file, length } => *length > file.len(),
             Change::Create(_) | Change::Link { .. } => true,
-            Change::Remove(place) | Change::Rename { to: place, .. } => {
+            Change::Remove(dentry) | Change::Rename { to: dentry, .. } => {
                 let number = self.number(change.deleted()?)?;
-                self.deleted.insert(number, SavedAttributes::of(&place.path, place.before.as_ref()?));
+                self.deleted.insert(number, SavedAttributes::of(&dentry.path, dentry.before.as_ref()?));
                 return None;
             }
         };
@@ -226,15 +226,15 @@ impl Mirror {
             Change::Allocate { range, zeroes, extends, .. } => {
                 self.volume.allocate(subject, range.clone(), *zeroes, *extends)?;
             }
-            Change::Create(place) => {
-                self.create(subject, &place.name, &place.path)?;
+            Change::Create(dentry) => {
+                self.create(subject, &dentry.name, &dentry.path)?;
             }
             Change::Link { file, to } => {
                 if let Some(number) = self.number(id_of(file)) {
                     self.volume.link(number, subject, &to.name)?;
                 }
             }
-            Change::Remove(place) if self.had_twin(place) => self.volume.remove(subject, &place.name)?,
+            Change::Remove(dentry) if self.had_twin(dentry) => self.volume.remove(subject, &dentry.name)?,
             Change::Rename { from, to, occupied } if self.had_twin(from) => {
                 let target = self.number(to.directory).ok_or(io::ErrorKind::CrossesDevices)?;
                 self.volume.rename((subject, &from.name), (target, &to.name), *occupied)?;
@@ -253,9 +253,9 @@ impl Mirror {
         Ok(())
     }
 
-    /// Returns whether the file that was at a place before a change has a twin.
-    fn had_twin(&self, place: &Place) -> bool {
-        place.before.as_ref().is_some_and(|file| self.has(id_of(file)))
+    /// Returns whether the file that a directory entry named before a change has a twin.
+    fn had_twin(&self, dentry: &Dentry) -> bool {
+        dentry.before.as_ref().is_some_and(|file| self.has(id_of(file)))
     }
 
     fn forget(&mut self, file: FileId) {

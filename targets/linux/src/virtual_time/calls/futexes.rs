@@ -81,7 +81,7 @@ pub fn futex(
 }
 
 /// Returns the file and the offset of a word in shared memory, which are the same in each process.
-fn place_of(tracee: Tracee, address: u64) -> Option<(u64, u64)> {
+fn word_in_file(tracee: Tracee, address: u64) -> Option<(u64, u64)> {
     tracee
         .shared_mapping(address)
         .map(|mapping| (mapping.inode, mapping.offset + address - mapping.range.start))
@@ -103,7 +103,7 @@ impl Futex {
             expected,
             bits,
             is_shared,
-            place: OnceCell::new(),
+            in_file: OnceCell::new(),
             is_woken: false,
         })
     }
@@ -127,12 +127,10 @@ impl Futex {
             if !may_share {
                 return None;
             }
-            let word = this_word.get_or_init(|| place_of(tracee, self.address));
-            if word.is_some() && word == wait.place.get_or_init(|| place_of(other, wait.address)) {
-                Some(&mut **thread)
-            } else {
-                None
-            }
+            let word = this_word.get_or_init(|| word_in_file(tracee, self.address));
+            let is_same =
+                word.is_some() && word == wait.in_file.get_or_init(|| word_in_file(other, wait.address));
+            is_same.then_some(&mut **thread)
         })
     }
 
@@ -175,11 +173,11 @@ impl Futex {
 
     fn requeue(self, call: &mut Call<'_>, to_wake: u32, other: Futex, to_move: u32) -> usize {
         let woken = if to_wake == 0 { 0 } else { self.wake(call, to_wake, ALL_BITS) };
-        let place = if other.is_shared { place_of(call.tracee, other.address) } else { None };
+        let in_file = if other.is_shared { word_in_file(call.tracee, other.address) } else { None };
         let mut moved = 0;
         for wait in self.waiters(call, ALL_BITS).take(to_move as usize).filter_map(Thread::futex) {
             wait.address = other.address;
-            wait.place = place.into();
+            wait.in_file = in_file.into();
             moved += 1;
         }
         woken + moved

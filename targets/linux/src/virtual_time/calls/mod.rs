@@ -182,7 +182,7 @@ impl<'c> Call<'c> {
 
     /// Returns what is left of its time limit.
     fn remaining(&self) -> u64 {
-        self.thread.deadline.saturating_sub(self.scheduler.shown + RESOLUTION)
+        self.thread.deadline.saturating_sub(self.scheduler.reading + RESOLUTION)
     }
 
     /// Ends it for a signal. As in Linux, `SA_RESTART` makes it begin again only if it has no time limit

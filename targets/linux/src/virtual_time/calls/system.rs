@@ -59,7 +59,7 @@ pub fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
     require(result != 0, libc::EFAULT)?;
     call.write_words(
         result,
-        [call.scheduler.shown / SECOND, 0, 0, 0, 8 << 30, 4 << 30, 0, 0, 0, 0, 1, 0, 0, 1],
+        [call.scheduler.reading / SECOND, 0, 0, 0, 8 << 30, 4 << 30, 0, 0, 0, 0, 1, 0, 0, 1],
     )?;
     Ok(Step::Return(0))
 }

@@ -168,7 +168,7 @@ pub fn getrusage(call: &mut Call<'_>, who: i32, usage: u64) -> Outcome {
 pub fn times(call: &mut Call<'_>, result: u64) -> Outcome {
     let used = call.used(false);
     call.write_words(result, [used / TICK, 0, 0, 0])?;
-    Ok(Step::Return((call.scheduler.shown / TICK) as i64))
+    Ok(Step::Return((call.scheduler.reading / TICK) as i64))
 }
 
 /// The vDSO also makes this call, when its clock is too far ahead.

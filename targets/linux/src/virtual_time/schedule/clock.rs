@@ -1,10 +1,10 @@
 //! What the clocks of a sandbox show, and when its waits end.
 //!
 //! Computing takes no virtual time, but a loop that reads the clock must still see it advance. So there are
-//! two monotonic times. `clocks.monotonic` is the *true* time, which the owner of the sandbox sets. `shown`
-//! is what programs read: each reading advances it, and that time is charged to the thread as CPU time. Once
-//! `shown` is [`LEAD`] ahead, the reader has to wait for the true time. Programs read `shown` without a
-//! ptrace stop, from a page that they share with the supervisor (`trace/vdso.rs`).
+//! two monotonic times. `clocks.monotonic` is the *true* time, which the owner of the sandbox sets. `reading`
+//! is what programs get: each reading advances it, and that time is charged to the thread as CPU time. Once
+//! it is [`LEAD`] ahead, the reader has to wait for the true time. Programs read it without a ptrace stop,
+//! from a page that they share with the supervisor (`trace/vdso.rs`).
 
 use super::Scheduler;
 use super::thread::Thread;
@@ -46,7 +46,7 @@ impl Thread {
 impl Scheduler {
     /// Returns when a wait of this duration ends. It counts from the last reading of the clock.
     pub fn after(&self, duration: u64) -> u64 {
-        if duration == 0 { self.clocks.monotonic } else { rounded(self.shown.saturating_add(duration)) }
+        if duration == 0 { self.clocks.monotonic } else { rounded(self.reading.saturating_add(duration)) }
     }
 
     /// Returns when a wait until this time ends.
@@ -57,13 +57,13 @@ impl Scheduler {
     }
 
     pub fn time_of_day(&self) -> u64 {
-        self.shown + self.clocks.wall_offset
+        self.reading + self.clocks.wall_offset
     }
 
     /// Returns what a clock shows; `None` if its process or thread does not exist.
     pub fn time_of(&self, clock: Clock, running: Option<&Thread>) -> Option<u64> {
         match clock {
-            Clock::Monotonic => Some(self.shown),
+            Clock::Monotonic => Some(self.reading),
             Clock::TimeOfDay => Some(self.time_of_day()),
             Clock::Process(id) => {
                 self.processes.iter().find(|process| process.id == id).map(|process| process.used)
@@ -77,14 +77,14 @@ impl Scheduler {
 
     /// Advances the clock by the time that a thread has worked.
     pub fn charge(&mut self, thread: &mut Thread, time: u64) {
-        self.shown += time;
+        self.reading += time;
         thread.used += time;
         self.process(thread.leader).used += time;
     }
 
     /// Returns whether time must pass before the next reading.
     pub fn is_clock_ahead(&self) -> bool {
-        self.shown >= self.clocks.monotonic + LEAD
+        self.reading >= self.clocks.monotonic + LEAD
     }
 
     /// Emulates the instruction that reads the time stamp counter, if the thread has stopped at one. Returns
@@ -93,9 +93,9 @@ impl Scheduler {
         // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there
         // is none.
         let has_jitter = thread.streak.counter_readings >= EVEN_READINGS;
-        let time = 1 + if has_jitter { Rng::new(self.shown).below(JITTER) } else { 0 };
+        let time = 1 + if has_jitter { Rng::new(self.reading).below(JITTER) } else { 0 };
 
-        let is_reading = instructions::emulate_counter(thread.tracee, self.shown + time);
+        let is_reading = instructions::emulate_counter(thread.tracee, self.reading + time);
         if is_reading {
             self.charge(thread, time);
             thread.streak.counter_readings = thread.streak.counter_readings.saturating_add(1);
@@ -105,12 +105,12 @@ impl Scheduler {
 
     /// Writes the clocks into the shared page of a process, before one of its threads runs.
     pub fn show_clocks(&mut self, thread: &Thread) {
-        debug_assert!(self.shown >= self.clocks.monotonic, "a program would read a time that has passed");
-        let shown = self.shown;
+        debug_assert!(self.reading >= self.clocks.monotonic, "a program would read a time that has passed");
+        let reading = self.reading;
         let clocks = self.clocks;
         let Some(page) = &self.process(thread.leader).clocks else { return };
         let [monotonic, limit, wall_offset] = page.words();
-        monotonic.store(shown, Relaxed);
+        monotonic.store(reading, Relaxed);
         limit.store(clocks.monotonic + LEAD, Relaxed);
         wall_offset.store(clocks.wall_offset, Relaxed);
     }
@@ -119,11 +119,11 @@ impl Scheduler {
     /// process reads an earlier time.
     pub fn collect_clock(&mut self, thread: &mut Thread) {
         // A program that writes into the page must not move the clock far.
-        let latest = self.shown.max(self.clocks.monotonic + LEAD) + STEP;
+        let latest = self.reading.max(self.clocks.monotonic + LEAD) + STEP;
         let Some(page) = &self.process(thread.leader).clocks else { return };
         let read = page.words()[0].load(Relaxed).min(latest);
-        if read > self.shown {
-            self.charge(thread, read - self.shown);
+        if read > self.reading {
+            self.charge(thread, read - self.reading);
         }
     }
 }

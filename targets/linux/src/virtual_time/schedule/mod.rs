@@ -38,7 +38,7 @@ pub struct Scheduler {
     pub clocks: Clocks,
     /// The latest reading of the monotonic clock by any thread. Each reading advances it, so it can be a
     /// little ahead of `clocks.monotonic`.
-    pub shown: u64,
+    pub reading: u64,
     pub order: Order,
     /// The results of `rdrand`, and the points at which spinning threads are stopped.
     pub entropy: Rng,
@@ -66,7 +66,7 @@ impl Scheduler {
             timers: Vec::new(),
             signal_files: Vec::new(),
             clocks: Clocks::default(),
-            shown: 0,
+            reading: 0,
             order: Order { rng: rng.split("threads"), delays: None, pause_in: None },
             entropy: rng.split("entropy"),
             has_async_signals: false,
@@ -105,7 +105,7 @@ impl Scheduler {
     pub fn set_clocks(&mut self, clocks: Clocks) {
         debug_assert!(clocks.monotonic >= self.clocks.monotonic, "the monotonic clock goes back");
         self.clocks = clocks;
-        self.shown = self.shown.max(clocks.monotonic);
+        self.reading = self.reading.max(clocks.monotonic);
         for thread in &mut self.threads {
             thread.is_ready |= thread.deadline <= clocks.monotonic;
             thread.held_until.take_if(|end| *end <= clocks.monotonic);

@@ -86,9 +86,7 @@ impl Order {
         if self.rng.below(CALLS_PER_CHANGE) == 0 {
             thread.priority = self.rng.bits();
         }
-        if !others.iter().any(|other| other.can_run() && other.priority > thread.priority) {
-            return None;
-        }
-        Some(Interruption::Yield)
+        let is_outranked = others.iter().any(|other| other.can_run() && other.priority > thread.priority);
+        is_outranked.then_some(Interruption::Yield)
     }
 }

@@ -90,7 +90,7 @@ impl Scheduler {
         let [signal, _, code, _, sender, ..] = *info;
         match self.find_timer(TimerId::Posix(leader, sender)) {
             // `si_overrun` includes the expirations since the signal was queued.
-            Some(place) if code == libc::SI_TIMER => info[5] = self.timers[place].count as i32,
+            Some(index) if code == libc::SI_TIMER => info[5] = self.timers[index].count as i32,
             // The supervisor has sent the signal of an interval timer, because no other sender lacks a pid in
             // the sandbox. `si_code` must name the kernel instead.
             _ if [libc::SIGALRM, libc::SIGVTALRM, libc::SIGPROF].contains(&signal)

@@ -170,7 +170,7 @@ pub struct FutexWait {
     pub is_shared: bool,
     /// The inode and the file offset of the futex word, if it is in a shared mapping. They are looked up on
     /// demand.
-    pub place: OnceCell<Option<(u64, u64)>>,
+    pub in_file: OnceCell<Option<(u64, u64)>>,
     pub is_woken: bool,
 }
 

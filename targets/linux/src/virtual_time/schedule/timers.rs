@@ -166,7 +166,11 @@ impl Scheduler {
 
     /// Returns the current time on the clock in which the expiry of a timer is given.
     fn now_of(&self, timer: &Timer, running: &Thread) -> u64 {
-        if timer.uses_cpu_time() { self.time_of(timer.clock, Some(running)).unwrap_or(0) } else { self.shown }
+        if timer.uses_cpu_time() {
+            self.time_of(timer.clock, Some(running)).unwrap_or(0)
+        } else {
+            self.reading
+        }
     }
 
     /// Returns the interval and the remaining time of the timer at this index.

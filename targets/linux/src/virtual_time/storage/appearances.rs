@@ -163,7 +163,7 @@ impl Appearances {
                 [None, None]
             }
             Change::Link { file, .. } => [Some(id_of(file)), None],
-            Change::Remove(place) => [place.before.as_ref().map(id_of), None],
+            Change::Remove(dentry) => [dentry.before.as_ref().map(id_of), None],
             Change::Rename { from, to, .. } => {
                 let source = from.before.as_ref().map(id_of);
                 let target = to.before.as_ref().map(id_of);

@@ -3,7 +3,7 @@
 //! The file itself is not enough. Some libraries empty it at each start, and a program may delete it. Its
 //! lines also have no time, and the clock of a node may be wrong.
 
-use crate::disk::{FileId, Place, id_of};
+use crate::disk::{Dentry, FileId, id_of};
 use crate::virtual_time::place_data::{ASSERTIONS_FOLDER, AssertionTimes};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -39,8 +39,8 @@ fn may_be_failure(line: &[u8]) -> bool {
     line.windows(5).any(|word| word == b"false")
 }
 
-fn is_in_assertions_folder(place: &Place) -> bool {
-    let Some(link) = place.path.parent() else { return false };
+fn is_in_assertions_folder(dentry: &Dentry) -> bool {
+    let Some(link) = dentry.path.parent() else { return false };
     link.read_link().is_ok_and(|folder| folder.ends_with(ASSERTIONS_FOLDER))
 }
 
@@ -48,34 +48,34 @@ fn is_in_assertions_folder(place: &Place) -> bool {
 pub struct Assertions {
     copies: Vec<Copy>,
     /// The index in `copies` of each file with assertions.
-    places: BTreeMap<FileId, usize>,
+    indexes: BTreeMap<FileId, usize>,
     /// When the main phase began.
     pub origin: Option<u64>,
 }
 
 impl Assertions {
-    pub fn note_file(&mut self, file: FileId, place: &Place) {
-        if place.name.as_encoded_bytes().ends_with(b".jsonl") && is_in_assertions_folder(place) {
-            self.places.insert(file, self.copies.len());
+    pub fn note_file(&mut self, file: FileId, dentry: &Dentry) {
+        if dentry.name.as_encoded_bytes().ends_with(b".jsonl") && is_in_assertions_folder(dentry) {
+            self.indexes.insert(file, self.copies.len());
             self.copies.push(Copy {
-                folder: place.directory,
-                name: place.name.clone(),
+                folder: dentry.directory,
+                name: dentry.name.clone(),
                 lines: Vec::new(),
                 times: BTreeMap::new(),
                 open: BTreeMap::new(),
             });
         } else {
             // The new file has the number of one that was deleted.
-            self.places.remove(&file);
+            self.indexes.remove(&file);
         }
     }
 
     pub fn has(&self, file: FileId) -> bool {
-        self.places.contains_key(&file)
+        self.indexes.contains_key(&file)
     }
 
     pub fn note_write(&mut self, file: FileId, process: i32, bytes: &[u8], now: u64) {
-        let Some(copy) = self.places.get(&file).map(|place| &mut self.copies[*place]) else { return };
+        let Some(copy) = self.indexes.get(&file).map(|index| &mut self.copies[*index]) else { return };
         let (mut text, _) = copy.open.remove(&process).unwrap_or_default();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             text.extend(part);
@@ -124,7 +124,7 @@ impl Assertions {
                 );
             }
         }
-        self.places.clear();
+        self.indexes.clear();
         Ok(all)
     }
 }

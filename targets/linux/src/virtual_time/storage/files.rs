@@ -202,10 +202,10 @@ impl Files {
     pub fn record(&mut self, change: &Change, now: u64, time_of_day: i64) -> io::Result<()> {
         let subjects = change.subjects();
         self.appearances.record(change, time_of_day);
-        if let Change::Create(place) = change {
-            let file = id_of(&std::fs::symlink_metadata(&place.path)?);
+        if let Change::Create(dentry) = change {
+            let file = id_of(&std::fs::symlink_metadata(&dentry.path)?);
             self.appearances.create(file, time_of_day);
-            self.assertions.note_file(file, place);
+            self.assertions.note_file(file, dentry);
         }
 
         if let Some(file) = change.deleted()

@@ -8,7 +8,7 @@
 
 use crate::clock::read_host;
 use crate::disk::outside::{DEFINITION_LABEL, NODE_LABEL, OutsideFile, holds_files, labelled, may_hold_data};
-use crate::disk::{Change, FileId, Place, id_of};
+use crate::disk::{Change, Dentry, FileId, id_of};
 use crate::virtual_time::containers::{Container, Mount};
 use crate::virtual_time::layout::{HOME, Layout, PROJECT, RUN};
 use crate::virtual_time::place_data::ASSERTIONS_FOLDER;
@@ -69,8 +69,8 @@ pub struct OutsideFiles {
 }
 
 /// Returns the path that a name in a directory has for the node.
-fn path_of(place: &Place) -> Option<PathBuf> {
-    Some(place.path.parent()?.read_link().ok()?.join(&place.name))
+fn path_of(dentry: &Dentry) -> Option<PathBuf> {
+    Some(dentry.path.parent()?.read_link().ok()?.join(&dentry.name))
 }
 
 /// Returns the mount points of the volumes that lie outside the directory of the service.
@@ -189,9 +189,9 @@ impl OutsideFiles {
             Change::Write { .. } | Change::Resize { .. } | Change::Allocate { .. } | Change::Link { .. } => {}
             // The new file may reuse the inode number of a deleted file.
             Change::Create(_) => self.known.clear(),
-            Change::Remove(place) => {
+            Change::Remove(dentry) => {
                 // Its data may live on in another file.
-                if let Some(path) = path_of(place)
+                if let Some(path) = path_of(dentry)
                     && self.written.get(&path).is_some_and(|written| !written.is_read_again)
                 {
                     self.written.remove(&path);
@@ -205,7 +205,7 @@ impl OutsideFiles {
         }
     }
 
-    fn note_rename(&mut self, from: &Place, to: &Place) {
+    fn note_rename(&mut self, from: &Dentry, to: &Dentry) {
         let (Some(source), Some(target)) = (path_of(from), path_of(to)) else { return };
         let Some(mut moved) = self.written.remove(&source) else { return };
         moved.is_old |= to.before.as_ref().is_some_and(|replaced| self.is_old(replaced));

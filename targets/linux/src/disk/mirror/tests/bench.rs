@@ -1,6 +1,6 @@
 //! Changes files as a traced program does.
 
-use super::super::{Change, FileId, Mirror, Occupied, PendingSync, Place, id_of};
+use super::super::{Change, Dentry, FileId, Mirror, Occupied, PendingSync, id_of};
 use crate::disk::durability::DiskModel;
 use crate::disk::kernel;
 use std::fs::{self, File};
@@ -64,12 +64,12 @@ impl Operation {
     /// Returns what it is going to do in the directory `top`.
     fn change(self, top: &Path) -> io::Result<Change> {
         let file = |name| top.join(name).symlink_metadata();
-        let place = |name| {
+        let dentry = |name| {
             let path = top.join(name);
             let handle = File::open(path.parent().unwrap())?;
             let directory = id_of(&handle.metadata()?);
             let name = path.file_name().unwrap().to_owned();
-            io::Result::Ok(Place {
+            io::Result::Ok(Dentry {
                 directory,
                 name,
                 before: path.symlink_metadata().ok(),
@@ -79,7 +79,7 @@ impl Operation {
         };
 
         Ok(match self {
-            Operation::Make(name, _) => Change::Create(place(name)?),
+            Operation::Make(name, _) => Change::Create(dentry(name)?),
             Operation::Write(name, offset, text, times) => {
                 let start = offset.unwrap_or(file(name)?.len());
                 let range = start..start + (text.len() * times) as u64;
@@ -89,13 +89,13 @@ impl Operation {
             Operation::Allocate(name, end) => {
                 Change::Allocate { file: file(name)?, range: 0..end, zeroes: false, extends: true }
             }
-            Operation::Link(from, to) => Change::Link { file: file(from)?, to: place(to)? },
-            Operation::Remove(name) => Change::Remove(place(name)?),
+            Operation::Link(from, to) => Change::Link { file: file(from)?, to: dentry(to)? },
+            Operation::Remove(name) => Change::Remove(dentry(name)?),
             Operation::Rename(from, to) => {
-                Change::Rename { from: place(from)?, to: place(to)?, occupied: Occupied::Replace }
+                Change::Rename { from: dentry(from)?, to: dentry(to)?, occupied: Occupied::Replace }
             }
             Operation::Exchange(from, to) => {
-                Change::Rename { from: place(from)?, to: place(to)?, occupied: Occupied::Exchange }
+                Change::Rename { from: dentry(from)?, to: dentry(to)?, occupied: Occupied::Exchange }
             }
         })
     }

@@ -126,7 +126,7 @@ fn provide(call: &mut Call<'_>, text: &str, flags: i32) -> Outcome {
 
 fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
     let processors = call.machine.profile.processors;
-    let uptime = call.scheduler.shown;
+    let uptime = call.scheduler.reading;
     Some(match path {
         "proc/cpuinfo" => per_processor(processors, |number| {
             format!(

@@ -1,9 +1,9 @@
 //! The calls that change the names in directories, apart from those that open files.
 //!
-//! Each handler looks up the directory entries (`Place`) that the call names, describes the effect as a
+//! Each handler looks up the directory entries (`Dentry`) that the call names, describes the effect as a
 //! `Change`, and passes it to `Call::make`, so that the simulated disk learns of it.
 
-use crate::disk::{Change, Occupied, Place};
+use crate::disk::{Change, Dentry, Occupied};
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::Files;
@@ -12,8 +12,8 @@ use libc::AT_FDCWD;
 use std::path::Path;
 
 /// Returns the directory entry that a path names, if no file has that name yet.
-fn free_place(call: &mut Call<'_>, directory: i32, path: u64) -> Option<Place> {
-    call.place_at(directory, path).filter(|place| place.before.is_none())
+fn free_dentry(call: &mut Call<'_>, directory: i32, path: u64) -> Option<Dentry> {
+    call.dentry_at(directory, path).filter(|dentry| dentry.before.is_none())
 }
 
 pub fn mkdir(call: &mut Call<'_>, path: u64) -> Outcome {
@@ -22,8 +22,8 @@ pub fn mkdir(call: &mut Call<'_>, path: u64) -> Outcome {
 
 /// Handles `mkdirat`, and any other call that makes something new at a path.
 pub fn create(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
-    let place = free_place(call, directory, path);
-    call.make(place.map(Change::Create))
+    let dentry = free_dentry(call, directory, path);
+    call.make(dentry.map(Change::Create))
 }
 
 pub fn mknod(call: &mut Call<'_>, path: u64, mode: u32) -> Outcome {
@@ -36,10 +36,10 @@ pub fn mknodat(call: &mut Call<'_>, directory: i32, path: u64, mode: u32) -> Out
         // To mknod(2), the type 0 means a regular file.
         0 | libc::S_IFREG | libc::S_IFIFO => create(call, directory, path),
         _ => {
-            let Some(place) = free_place(call, directory, path) else { return Ok(Step::Execute) };
+            let Some(dentry) = free_dentry(call, directory, path) else { return Ok(Step::Execute) };
             call.execute()?;
             let now = call.file_time();
-            call.shared.files.record_special(&place.path, now);
+            call.shared.files.record_special(&dentry.path, now);
             Ok(Step::Execute)
         }
     }
@@ -67,12 +67,12 @@ pub fn linkat(
 ) -> Outcome {
     // Without `AT_SYMLINK_FOLLOW`, the new name refers to a symbolic link itself, not to its target.
     let unfollowed = if flags & libc::AT_SYMLINK_FOLLOW == 0 {
-        call.place_at(old_directory, old).and_then(|place| place.before)
+        call.dentry_at(old_directory, old).and_then(|dentry| dentry.before)
     } else {
         None
     };
     let file = unfollowed.or_else(|| call.file_at(old_directory, old));
-    let to = free_place(call, new_directory, new);
+    let to = free_dentry(call, new_directory, new);
     let (Some(file), Some(to)) = (file, to) else { return Ok(Step::Execute) };
     call.make(Some(Change::Link { file, to }))
 }
@@ -83,8 +83,8 @@ pub fn unlink(call: &mut Call<'_>, path: u64) -> Outcome {
 }
 
 pub fn unlinkat(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
-    let place = call.place_at(directory, path);
-    call.make(place.map(Change::Remove))
+    let dentry = call.dentry_at(directory, path);
+    call.make(dentry.map(Change::Remove))
 }
 
 pub fn rename(call: &mut Call<'_>, old: u64, new: u64) -> Outcome {
@@ -103,8 +103,8 @@ pub fn renameat2(
     new: u64,
     flags: u32,
 ) -> Outcome {
-    let from = call.place_at(old_directory, old);
-    let to = call.place_at(new_directory, new);
+    let from = call.dentry_at(old_directory, old);
+    let to = call.dentry_at(new_directory, new);
     let (Some(from), Some(to)) = (from, to) else {
         return Ok(Step::Execute);
     };
@@ -117,7 +117,7 @@ pub fn renameat2(
 }
 
 /// Returns the path of an entry below the data directory of its node; `None` for other entries.
-fn path_on_disk(files: &Files, place: &Place) -> Option<String> {
-    let directory = files.relative(place.directory)?;
-    Some(Path::new(&directory).join(&place.name).display().to_string())
+fn path_on_disk(files: &Files, dentry: &Dentry) -> Option<String> {
+    let directory = files.relative(dentry.directory)?;
+    Some(Path::new(&directory).join(&dentry.name).display().to_string())
 }

@@ -1,7 +1,7 @@
 //! The calls that open files, and may create or empty them.
 
 use super::{constant_files, named_pipes};
-use crate::disk::{Change, Place, id_of};
+use crate::disk::{Change, Dentry, id_of};
 use crate::virtual_time::calls::{Call, Outcome, Step, require};
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
@@ -60,7 +60,7 @@ fn open_path(call: &mut Call<'_>, directory: i32, address: u64, path: PathBuf, f
         }
         Some(_) => None,
         None if flags & libc::O_CREAT == 0 => None,
-        None => place_of_new(call, directory, path).map(Change::Create),
+        None => dentry_of_new(call, directory, path).map(Change::Create),
     };
     call.make(change)
 }
@@ -77,13 +77,13 @@ fn create_nameless(call: &mut Call<'_>) -> Outcome {
 
 /// Returns the directory entry that `O_CREAT` creates for `path`. If the path is a dangling symbolic link,
 /// that entry is the target of the link.
-fn place_of_new(call: &mut Call<'_>, directory: i32, mut path: PathBuf) -> Option<Place> {
+fn dentry_of_new(call: &mut Call<'_>, directory: i32, mut path: PathBuf) -> Option<Dentry> {
     for _ in 0..=MAX_LINKS {
-        let place = call.place(directory, &path)?;
-        if place.before.is_none() {
-            return Some(place);
+        let dentry = call.dentry(directory, &path)?;
+        if dentry.before.is_none() {
+            return Some(dentry);
         }
-        path = path.parent()?.join(place.path.read_link().ok()?);
+        path = path.parent()?.join(dentry.path.read_link().ok()?);
     }
     None
 }

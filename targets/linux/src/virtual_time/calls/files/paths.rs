@@ -5,11 +5,12 @@
 //! and refuses to follow symbolic links from there. If the path contains a link, the program itself is made
 //! to open the path, and the supervisor copies the descriptor. That is slower, but follows links correctly.
 //!
-//! A *handle* is a descriptor opened with `O_PATH`: it identifies a file without reading it. A [`Place`] is a
-//! directory entry, which need not exist. `directory` is always the `dirfd` argument of openat(2).
+//! A *handle* is a descriptor opened with `O_PATH`: it identifies a file without reading it.
+//! A [`Dentry`] is a directory entry, which need not exist. `directory` is always the `dirfd` argument of
+//! openat(2).
 #![expect(unsafe_code, reason = "openat2(2)")]
 
-use crate::disk::{Place, id_of};
+use crate::disk::{Dentry, id_of};
 use crate::sys::{c_string, owned};
 use crate::virtual_time::calls::{Call, number_of, result_of};
 use crate::virtual_time::trace::tracee::borrow;
@@ -71,26 +72,26 @@ impl Call<'_> {
     pub(super) fn handle_at(&mut self, directory: i32, address: u64, flags: i32) -> Option<File> {
         let path = if address == 0 { PathBuf::new() } else { self.tracee.path(address)? };
         if flags & libc::AT_SYMLINK_NOFOLLOW != 0
-            && let Some(place) = self.place(directory, &path)
+            && let Some(dentry) = self.dentry(directory, &path)
         {
             let unfollowed = libc::O_PATH | libc::O_NOFOLLOW;
-            return File::options().read(true).custom_flags(unfollowed).open(&place.path).ok();
+            return File::options().read(true).custom_flags(unfollowed).open(&dentry.path).ok();
         }
         self.find(directory, &path)
     }
 
     /// Returns the directory entry that `path` names. Only its parent directory must exist.
-    pub(super) fn place(&mut self, directory: i32, path: &Path) -> Option<Place> {
+    pub(super) fn dentry(&mut self, directory: i32, path: &Path) -> Option<Dentry> {
         let handle = self.find(directory, path.parent()?)?;
         let name = path.file_name()?.to_owned();
         let directory = id_of(&handle.metadata().ok()?);
         let path = path_of(&handle).join(&name);
-        Some(Place { directory, name, before: fs::symlink_metadata(&path).ok(), path, _handle: handle })
+        Some(Dentry { directory, name, before: fs::symlink_metadata(&path).ok(), path, _handle: handle })
     }
 
-    /// Like [`Call::place`], for the path at `address` in the program's memory.
-    pub(super) fn place_at(&mut self, directory: i32, address: u64) -> Option<Place> {
-        self.place(directory, &self.tracee.path(address)?)
+    /// Like [`Call::dentry`], for the path at `address` in the program's memory.
+    pub(super) fn dentry_at(&mut self, directory: i32, address: u64) -> Option<Dentry> {
+        self.dentry(directory, &self.tracee.path(address)?)
     }
 }
 

@@ -96,6 +96,12 @@ impl Call<'_> {
         Ok(SocketAddr::new(self.shared.network.behind_fixed(address.ip().to_canonical()), address.port()))
     }
 
+    /// Writes the address `name` into the program's memory, as a socket of this family shows it.
+    fn write_name(&self, name: SocketAddr, is_ipv6: bool, address: u64, length: u64) -> Outcome {
+        let name = addresses::encode(self.shared.network.as_fixed(name), is_ipv6);
+        addresses::write(self.tracee, &name, address, length).map(|()| Step::Return(0))
+    }
+
     /// Connects a socket to its new channel, and returns the channel's descriptor `number` to the program.
     /// The options that the kernel implements are copied to the channel.
     fn attach(&mut self, id: SocketId, (channel, number): (Channel, i32)) -> Outcome {
@@ -225,12 +231,7 @@ pub fn accept4(call: &mut Call<'_>, number: i32, address: u64, length: u64, flag
     }
 
     if let Some(&Socket { peer: Some(peer), is_ipv6, .. }) = call.shared.network.get(next) {
-        let _invalid = addresses::write(
-            call.tracee,
-            &addresses::encode(call.shared.network.as_fixed(peer), is_ipv6),
-            address,
-            length,
-        );
+        let _invalid = call.write_name(peer, is_ipv6, address, length);
     }
     call.attach(next, opened)
 }
@@ -240,8 +241,7 @@ pub fn getsockname(call: &mut Call<'_>, number: i32, address: u64, length: u64) 
     let Some(socket) = id.and_then(|id| call.shared.network.get(id)) else {
         return Ok(Step::Execute);
     };
-    let name = addresses::encode(call.shared.network.as_fixed(socket.local), socket.is_ipv6);
-    addresses::write(call.tracee, &name, address, length).map(|()| Step::Return(0))
+    call.write_name(socket.local, socket.is_ipv6, address, length)
 }
 
 pub fn getpeername(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
@@ -254,6 +254,5 @@ pub fn getpeername(call: &mut Call<'_>, number: i32, address: u64, length: u64) 
         Role::Datagrams(_) => socket.peer,
         _ => None,
     };
-    let name = addresses::encode(call.shared.network.as_fixed(peer.ok_or(libc::ENOTCONN)?), socket.is_ipv6);
-    addresses::write(call.tracee, &name, address, length).map(|()| Step::Return(0))
+    call.write_name(peer.ok_or(libc::ENOTCONN)?, socket.is_ipv6, address, length)
 }
