@@ -28,6 +28,7 @@ use aliases::{ALIASES, Alias};
 pub(crate) use guess::CallFilter;
 pub use guess::Guess;
 use history::NodeId;
+use history::wording::joined;
 use history::{suggest, typed};
 
 /// A model that a history can be checked against, such as `register` or `fifo-queue`, with its checkers.
@@ -448,7 +449,7 @@ impl ModelInfo {
                 "the model {} needs real time, but the history contains no times; choose another with \
                  --model: {}",
                 self.name,
-                others.collect::<Vec<_>>().join(", ")
+                joined(others, ", ")
             ));
         }
         let levels = self.levels(has_time);

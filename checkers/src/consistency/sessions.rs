@@ -20,6 +20,7 @@
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
+use history::wording::joined;
 use history::{Call, FailReason, History, Key, Op, Outcome, ProcessId, Reply, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
@@ -500,7 +501,7 @@ impl Checker for Sessions {
             Report::valid(self.name(), summary)
         } else {
             let reasons = unchecked.iter().map(|(reason, count)| format!("{count} because {reason}"));
-            let reasons = reasons.collect::<Vec<_>>().join(", ");
+            let reasons = joined(reasons, ", ");
             let why = format!(
                 "{skipped} objects were not checked: {reasons}; use registers or lists, and no value twice"
             );

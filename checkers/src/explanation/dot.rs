@@ -28,7 +28,7 @@ impl Anomaly {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Budget, Checker, FinalSet, ListAppend};
+    use crate::{Checker, FinalSet, ListAppend};
     use history::text;
 
     #[test]
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn other_anomalies_are_no_graph() {
-        let report = FinalSet.check(&text::parse("A:addx1; A:rx{}").unwrap(), &Budget::default());
+        let report = FinalSet.report(&text::parse("A:addx1; A:rx{}").unwrap());
         assert_eq!(report.anomalies[0].dot(), None);
     }
 }

@@ -90,7 +90,7 @@ fn with_result(mop: &Mop, result: Option<&MopResult>) -> String {
         Some(MopResult::Messages(all)) => {
             let messages =
                 all.iter().map(|(key, offset, value)| format!("{value} at offset {offset} of {key}"));
-            format!("{mop} [{}]", messages.collect::<Vec<_>>().join(", "))
+            format!("{mop} [{}]", joined(messages, ", "))
         }
         Some(MopResult::Offset(Some(offset))) => format!("{mop} at offset {offset}"),
         Some(result) => format!("{mop} {result}"),

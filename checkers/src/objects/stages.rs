@@ -4,6 +4,8 @@
 //! order. An order that respects real time exists exactly if no operation was invoked after one of a higher
 //! stage had returned.
 
+use super::sweep::with_greatest_before;
+
 /// An operation with its place in an order that is known, such as from the revision or fencing token in its
 /// result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,20 +38,12 @@ pub struct OrderViolation {
 /// If an operation was invoked after one of a higher stage had returned. The error contains the first such
 /// operation.
 pub fn check_order(ops: &[Staged]) -> Result<(), OrderViolation> {
-    let mut by_return: Vec<&Staged> = ops.iter().collect();
-    by_return.sort_unstable_by_key(|op| op.returned);
-    let mut by_call: Vec<&Staged> = ops.iter().collect();
+    let mut by_call = ops.to_vec();
     by_call.sort_unstable_by_key(|op| op.invoked);
-    let mut returned = by_return.into_iter().peekable();
-    // Sweep over the invocations. `highest` has the highest stage of the operations that returned before.
-    let mut highest: Option<&Staged> = None;
-    for op in by_call {
-        while let Some(before) = returned.next_if(|before| before.returned < op.invoked) {
-            if highest.is_none_or(|highest| highest.stage < before.stage) {
-                highest = Some(before);
-            }
-        }
-        if let Some(highest) = highest.filter(|highest| op.stage < highest.stage) {
+    let pairs =
+        with_greatest_before(&by_call, |op| [op.invoked as usize, op.returned as usize], |op| op.stage);
+    for (op, highest) in pairs {
+        if op.stage < highest.stage {
             let later = highest.invoked;
             let returned = highest.returned;
             return Err(OrderViolation { later, returned, earlier: op.invoked });

@@ -5,8 +5,8 @@
 /// invocation, and `events` returns the invocation and the completion of a call.
 pub(crate) fn with_greatest_before<T, R: Ord>(
     calls: &[T],
-    events: fn(&T) -> [usize; 2],
-    rank: fn(&T) -> R,
+    events: impl Fn(&T) -> [usize; 2],
+    rank: impl Fn(&T) -> R,
 ) -> impl Iterator<Item = (&T, &T)> {
     let mut by_completion: Vec<&T> = calls.iter().collect();
     by_completion.sort_unstable_by_key(|call| events(call)[1]);

@@ -14,7 +14,7 @@ const SERVICE_UNAVAILABLE: u16 = 503;
 /// The serial spaces that got the pair of a subject in one order.
 pub(super) struct Order<'e> {
     /// The indices of the requests in the subject's pair, in the order in which they are sent.
-    pub places: Vec<usize>,
+    pub indexes: Vec<usize>,
     pub twins: Vec<&'e Space>,
 }
 
@@ -65,13 +65,15 @@ fn suspicion<'e>(evidence: &'e Evidence, subject: &'e Space) -> Option<(Suspicio
     };
 
     let mut orders = Vec::new();
-    for places in
-        [vec![0, 1], vec![1, 0]].into_iter().take(if one.step.text == other.step.text { 1 } else { 2 })
-    {
+    let mut permutations = vec![vec![0, 1]];
+    if one.step.text != other.step.text {
+        permutations.push(vec![1, 0]);
+    }
+    for indexes in permutations {
         let serial = evidence.serial_spaces(subject);
-        let twins =
-            serial.filter(|twin| are_alike(&twin.setup, &subject.setup) && has_order(twin, subject, &places));
-        orders.push(Order { twins: twins.collect(), places });
+        let twins = serial
+            .filter(|twin| are_alike(&twin.setup, &subject.setup) && has_order(twin, subject, &indexes));
+        orders.push(Order { twins: twins.collect(), indexes });
     }
 
     let mut twins = orders.iter().flat_map(|order| &order.twins);
@@ -88,7 +90,7 @@ pub(super) fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let can_go_on = subject.epoch == evidence.epoch && evidence.serial_spaces(subject).count() <= MAX_SPACES;
     if let Some(order) = orders.iter().find(|order| order.twins.is_empty()) {
         return match suspicion {
-            _ if can_go_on => Assessment::Open(vec![Need::Twin(order.places.clone())], None),
+            _ if can_go_on => Assessment::Open(vec![Need::Twin(order.indexes.clone())], None),
             Suspicion::UsedTwice => Assessment::Undecided,
             _ => Assessment::Agrees,
         };
@@ -100,7 +102,7 @@ pub(super) fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let name = explanation::name_of_pair(subject, "the answers");
     match orders.iter().find(|order| order.twins.len() < TWINS) {
         None => Assessment::Differs(explanation::of_answers(evidence, &name, subject, &orders)),
-        Some(order) if can_go_on => Assessment::Open(vec![Need::Twin(order.places.clone())], Some(name)),
+        Some(order) if can_go_on => Assessment::Open(vec![Need::Twin(order.indexes.clone())], Some(name)),
         Some(_) => Assessment::Open(Vec::new(), Some(name)),
     }
 }

@@ -85,11 +85,7 @@ pub type FieldValues = BTreeMap<String, BTreeSet<Vec<String>>>;
 /// Returns what serial executions of whole experiments have left in the fields that are neither masked nor
 /// ignored.
 pub fn compared_fields(history: &History) -> FieldValues {
-    let mut evidence = Evidence::default();
-    for entry in history.entries() {
-        evidence.observe(&entry.event);
-    }
-
+    let evidence = Evidence::of(history);
     let Evidence { noise, outline, spaces, .. } = &evidence;
     let mut fields = FieldValues::new();
     for space in spaces.values().filter(|space| !space.is_subject) {

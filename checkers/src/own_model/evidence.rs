@@ -14,7 +14,7 @@ use super::fields::Difference;
 use super::noise::Noise;
 use super::space::{Look, are_alike};
 use super::{Answer, Interruption, Outline, Request, Role, Space, Wait, Write};
-use history::{Event, Fault, FaultKind, Injection, NodeId, Outcome, ProcessId, RequestFault};
+use history::{Event, Fault, FaultKind, History, Injection, NodeId, Outcome, ProcessId, RequestFault};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The status with which a service refuses a request for the moment.
@@ -93,6 +93,15 @@ pub struct Count {
 }
 
 impl Evidence {
+    /// Follows all events of a history.
+    pub(super) fn of(history: &History) -> Evidence {
+        let mut evidence = Evidence::default();
+        for entry in history.entries() {
+            evidence.observe(&entry.event);
+        }
+        evidence
+    }
+
     /// Follows the next event of the history.
     pub fn observe(&mut self, event: &Event) {
         match event {

@@ -60,7 +60,7 @@ pub fn of_answers(
     story += "\nBoth requests have succeeded, but each serial order refuses the second:";
     for order in orders {
         let Some([first, second]) = order.twins.first().map(|twin| &twin.pair[..]) else { continue };
-        let label = if order.places[0] == 0 { "A, then B" } else { "B, then A" };
+        let label = if order.indexes[0] == 0 { "A, then B" } else { "B, then A" };
         let refusal = excerpt(&second.answer.body);
         let _ = write!(
             story,
@@ -102,12 +102,12 @@ pub fn of_pair(
     for field in &fields {
         let _ =
             write!(story, "\n{}\n    {:12} {}", heading(look, field), "observed", shown(&field.values[0]));
-        for Order { places, differences, .. } in orders {
+        for Order { indexes, differences, .. } in orders {
             let values = match differences.iter().find(|difference| is_same_field(difference, field)) {
                 Some(difference) => &difference.values[1],
                 None => &field.values[0],
             };
-            let label = match places[..] {
+            let label = match indexes[..] {
                 [] => "no request",
                 [0] => "only A",
                 [_] => "only B",
@@ -154,7 +154,7 @@ fn heading(look: &Look, field: &Difference) -> String {
     let step = &look.reads[field.read].step;
     match field.path[step.operation.len()..].trim() {
         "" => format!("The answer to {}:", Sent::of(&step.text).line),
-        place => format!("The field {place} of {}:", Sent::of(&step.text).line),
+        path => format!("The field {path} of {}:", Sent::of(&step.text).line),
     }
 }
 

@@ -23,13 +23,13 @@ pub(super) const MAX_SPACES: usize = 30;
 /// A serial order of the pair, and what its twins show.
 pub(super) struct Order<'e> {
     /// The indices of the requests in the pair, in the order in which they are sent.
-    pub places: Vec<usize>,
+    pub indexes: Vec<usize>,
     twins: Vec<&'e Space>,
     /// Where the subject differs from the nearest twin.
     pub differences: Vec<Difference>,
 }
 
-/// Returns the orders that may explain a subject, as places in its pair.
+/// Returns the orders that may explain a subject, as indexes in its pair.
 fn orders(subject: &Space) -> Vec<Vec<usize>> {
     let mut all = match subject.pair.len() {
         2 => vec![vec![0, 1], vec![1, 0], vec![0], vec![1]],
@@ -43,21 +43,21 @@ fn orders(subject: &Space) -> Vec<Vec<usize>> {
             .pair
             .iter()
             .enumerate()
-            .all(|(place, write)| order.contains(&place) || !write.answer.is_success())
+            .all(|(index, write)| order.contains(&index) || !write.answer.is_success())
     });
 
     // If the two requests are equal, some orders are the same.
     let mut seen = BTreeSet::new();
     all.retain(|order| {
-        seen.insert(order.iter().map(|place| &subject.pair[*place].step.text).collect::<Vec<_>>())
+        seen.insert(order.iter().map(|index| &subject.pair[*index].step.text).collect::<Vec<_>>())
     });
     all
 }
 
-/// Returns whether a twin has sent the requests of a subject in the order `places`.
-pub(super) fn has_order(twin: &Space, subject: &Space, places: &[usize]) -> bool {
+/// Returns whether a twin has sent the requests of a subject in the order `indexes`.
+pub(super) fn has_order(twin: &Space, subject: &Space, indexes: &[usize]) -> bool {
     let sent = twin.pair.iter().map(|write| &write.step.text);
-    sent.eq(places.iter().map(|place| &subject.pair[*place].step.text))
+    sent.eq(indexes.iter().map(|index| &subject.pair[*index].step.text))
 }
 
 /// Compares a subject with the twins of each serial order.
@@ -65,9 +65,9 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some(look) = subject.look_after(Wait::None) else { return Assessment::Undecided };
     let mut tried = Vec::new();
     let mut missing = None;
-    for places in orders(subject) {
+    for indexes in orders(subject) {
         let mut twins: Vec<&Space> =
-            evidence.twins(subject).filter(|twin| has_order(twin, subject, &places)).collect();
+            evidence.twins(subject).filter(|twin| has_order(twin, subject, &indexes)).collect();
         let mut nearest = Vec::new();
         for &twin in &twins {
             for twin_look in twin.calm_looks().rev() {
@@ -83,8 +83,8 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
         // After a fault, a twin can get no settled look any more.
         twins.retain(|twin| twin.epoch == evidence.epoch || twin.look_after(Wait::Settled).is_some());
         match nearest.into_iter().min_by_key(Vec::len) {
-            Some(differences) => tried.push(Order { places, twins, differences }),
-            None => missing = missing.or(Some(places)),
+            Some(differences) => tried.push(Order { indexes, twins, differences }),
+            None => missing = missing.or(Some(indexes)),
         }
     }
 
@@ -93,8 +93,8 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     if is_cut_off || evidence.serial_spaces(subject).count() > MAX_SPACES {
         return Assessment::Undecided;
     }
-    if let Some(places) = missing {
-        return Assessment::Open(vec![Need::Twin(places)], None);
+    if let Some(indexes) = missing {
+        return Assessment::Open(vec![Need::Twin(indexes)], None);
     }
 
     tried.sort_by_key(|order| order.differences.len());
@@ -117,11 +117,11 @@ fn confirmation(subject: &Space, orders: &[Order<'_>], node: history::NodeId) ->
     let mut needs: Vec<_> = twins.filter_map(|twin| twin.missing_look(Wait::Settled, node)).collect();
     if needs.is_empty() && subject.look_after(Wait::Settled).is_some() {
         if orders[0].twins.len() < 2 {
-            needs.push(Need::Twin(orders[0].places.clone()));
+            needs.push(Need::Twin(orders[0].indexes.clone()));
         } else {
             for order in orders {
                 for _ in order.twins.len()..TWINS {
-                    needs.push(Need::Twin(order.places.clone()));
+                    needs.push(Need::Twin(order.indexes.clone()));
                 }
             }
         }

@@ -47,15 +47,15 @@ impl<'e> Repetition<'e> {
             })
     }
 
-    /// Returns whether there are at least two earlier spaces, and the setup request with the index `place`
+    /// Returns whether there are at least two earlier spaces, and the setup request with this `index`
     /// succeeded in all of them. One would not be enough: a write of a name that all spaces share succeeds
     /// only once.
-    fn had_succeeded(&self, place: usize) -> bool {
+    fn had_succeeded(&self, index: usize) -> bool {
         self.earlier.len() > 1
             && self
                 .earlier
                 .iter()
-                .all(|space| space.setup.get(place).is_some_and(|write| write.answer.is_success()))
+                .all(|space| space.setup.get(index).is_some_and(|write| write.answer.is_success()))
     }
 }
 
@@ -80,10 +80,10 @@ pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Resu
     let mut succeeded = BTreeSet::new();
     let mut failed = Vec::new();
     for repetition in &repetitions {
-        for (place, write) in repetition.space.setup.iter().enumerate() {
+        for (index, write) in repetition.space.setup.iter().enumerate() {
             if write.answer.is_success() {
                 succeeded.insert(&write.step.operation);
-            } else if repetition.had_succeeded(place) {
+            } else if repetition.had_succeeded(index) {
                 failed.push((&write.step.operation, &write.answer));
             }
         }

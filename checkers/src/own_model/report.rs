@@ -11,6 +11,7 @@ use super::rest::AtRest;
 use super::{Assessment, Evidence, answers, explanation, pairs, recovery, rest};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
+use history::wording::joined;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the checker.
@@ -70,11 +71,8 @@ impl Tally {
             Assessment::Open(_, Some(name)) => *self.suspected.entry(name).or_default() += 1,
             Assessment::Differs(anomaly) => {
                 self.decided += 1;
-                if self
-                    .anomalies
-                    .get(&anomaly.name)
-                    .is_none_or(|known| known.events.len() > anomaly.events.len())
-                {
+                let known = self.anomalies.get(&anomaly.name);
+                if known.is_none_or(|known| known.events.len() > anomaly.events.len()) {
                     self.anomalies.insert(anomaly.name.clone(), anomaly);
                 }
             }
@@ -88,11 +86,7 @@ impl Checker for OwnModel {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let mut evidence = Evidence::default();
-        for entry in history.entries() {
-            evidence.observe(&entry.event);
-        }
-
+        let evidence = Evidence::of(history);
         let mut concurrent = Tally::default();
         let mut serial = Tally::default();
         let mut interrupted = Tally::default();
@@ -234,10 +228,7 @@ fn notes(evidence: &Evidence) -> Vec<String> {
             pairs_by_note.entry(note).or_default().insert(explanation::operations_of(subject));
         }
     }
-    pairs_by_note
-        .into_iter()
-        .map(|(note, pairs)| format!("{note}: {}", pairs.into_iter().collect::<Vec<_>>().join("; ")))
-        .collect()
+    pairs_by_note.into_iter().map(|(note, pairs)| format!("{note}: {}", joined(pairs, "; "))).collect()
 }
 
 /// Returns a line for each read, with its fields among these paths.

@@ -34,7 +34,7 @@ fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<
 
 /// Returns the looks that a space lacks, before any fault or after the last one.
 pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> {
-    let is_before_faults = space.epoch == evidence.epoch && !space.is_spoiled;
+    let is_before_faults = awaits_fault(evidence, space);
     // The baseline is read on the home node, and only before the first fault.
     let home = space.looks.first().map(|look| look.node).or(nodes.first().copied());
     if let Some(need) = home.and_then(|node| space.missing_look(Wait::Again, node)) {
@@ -44,13 +44,9 @@ pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> 
     // Each node needs a look in the current epoch, and another after a long wait if that look differs.
     let later = later_looks(evidence, space);
     let has_later_difference = later.iter().any(|(look, differences)| {
-        let is_last = space
-            .looks
-            .iter()
-            .rev()
-            .take_while(|later| Some(later.node) != home)
-            .any(|later| std::ptr::eq(later, *look));
-        is_last && look.wait == Wait::Long && !differences.is_empty()
+        let mut since_home_look = space.looks.iter().rev().take_while(|later| Some(later.node) != home);
+        let is_after_home_look = since_home_look.any(|later| std::ptr::eq(later, *look));
+        is_after_home_look && look.wait == Wait::Long && !differences.is_empty()
     });
     let mut needs = Vec::new();
     for &node in nodes {

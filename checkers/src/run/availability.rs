@@ -7,6 +7,7 @@
 use crate::explanation::hints;
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
+use history::wording::joined;
 use history::{CallName, Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -125,7 +126,7 @@ impl<'h> MeasuredRun<'h> {
         if active.is_empty() {
             return "no active faults".to_owned();
         }
-        format!("active faults: {}", active.into_iter().collect::<Vec<_>>().join(", "))
+        format!("active faults: {}", joined(active, ", "))
     }
 
     /// Returns the recovery time of each change: until the first success of a call made after it; `None` if

@@ -70,7 +70,7 @@ mod tests {
             assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
             assert!(report.summary.contains(summary), "{text}: {}", report.summary);
         }
-        let report = Stats.check(&script("A add 1 ok; A add 2 fail; A add 3 ?"), &Budget::default());
+        let report = Stats.report(&script("A add 1 ok; A add 2 fail; A add 3 ?"));
         assert_eq!(report.measures, [("add".to_owned(), "1 ok, 1 fail, 1 unknown".to_owned())]);
     }
 }

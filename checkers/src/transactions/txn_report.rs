@@ -7,6 +7,7 @@ use super::explainer::{self, Explainer};
 use super::phenomenon::{Failure, Phenomenon};
 use super::txn_table::{TxnOutcome, TxnTable};
 use crate::{Anomaly, Report, Verdict};
+use history::wording::joined;
 use std::collections::BTreeMap;
 
 /// Builds the report of a transaction checker from the anomalies that were found.
@@ -112,10 +113,7 @@ impl<'r> ReportBuilder<'r> {
 }
 
 fn names(models: &[Isolation]) -> String {
-    if models.is_empty() {
-        return "none".to_owned();
-    }
-    models.iter().map(|model| model.name()).collect::<Vec<_>>().join(", ")
+    if models.is_empty() { "none".to_owned() } else { joined(models, ", ") }
 }
 
 fn counted(what: Phenomenon, count: usize) -> String {

@@ -5,7 +5,7 @@
 //! the object after them. The caller encodes it as a key with a fixed number of words. The keys are stored in
 //! one vector, and found through a hash table with linear probing that is at most half full.
 
-use super::shared_budget::{SharedBudget, StopReason};
+use super::shared_budget::{ReservedMemory, SharedBudget, StopReason};
 use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
@@ -18,16 +18,19 @@ pub(crate) struct ConfigurationSet<'m> {
     /// An open-addressing hash table. Each entry is the number of a key plus one, or zero. The length is a
     /// power of two.
     table: Vec<u32>,
-    shared: &'m SharedBudget,
-    /// The number of bytes that are reserved from `shared`.
-    bytes: usize,
+    memory: ReservedMemory<'m>,
 }
 
 impl<'m> ConfigurationSet<'m> {
     /// Creates an empty set. Each key encodes one configuration in `stride` words of 64 bits. The memory of
     /// the set is reserved from `shared`.
     pub fn new(stride: usize, shared: &'m SharedBudget) -> ConfigurationSet<'m> {
-        ConfigurationSet { stride, words: Vec::new(), table: vec![0; 64], shared, bytes: 0 }
+        ConfigurationSet {
+            stride,
+            words: Vec::new(),
+            table: vec![0; 64],
+            memory: ReservedMemory::new(shared),
+        }
     }
 
     /// Returns the number of keys.
@@ -40,12 +43,9 @@ impl<'m> ConfigurationSet<'m> {
         if self.len() * 2 >= self.table.len() {
             self.grow()?;
         }
-        let mut at = self.start(key);
-        while self.table[at] != 0 {
-            if self.key(self.table[at]) == key {
-                return Ok(false);
-            }
-            at = (at + 1) % self.table.len();
+        let at = self.find(key);
+        if self.table[at] != 0 {
+            return Ok(false);
         }
         self.words.extend_from_slice(key);
         self.table[at] = self.len() as u32;
@@ -54,14 +54,16 @@ impl<'m> ConfigurationSet<'m> {
 
     /// Returns whether the set contains a key.
     pub fn contains(&self, key: &[u64]) -> bool {
+        self.table[self.find(key)] != 0
+    }
+
+    /// Returns the index in `table` of the entry of a key, or else of the empty entry where it belongs.
+    fn find(&self, key: &[u64]) -> usize {
         let mut at = self.start(key);
-        while self.table[at] != 0 {
-            if self.key(self.table[at]) == key {
-                return true;
-            }
+        while self.table[at] != 0 && self.key(self.table[at]) != key {
             at = (at + 1) % self.table.len();
         }
-        false
+        at
     }
 
     /// Returns the key for a nonzero entry of `table`.
@@ -86,8 +88,7 @@ impl<'m> ConfigurationSet<'m> {
         if u32::try_from(slots).is_err() {
             return Err(StopReason::Memory);
         }
-        self.shared.reserve(bytes - self.bytes)?;
-        self.bytes = bytes;
+        self.memory.grow_to(bytes)?;
         self.words.reserve_exact(slots / 2 * self.stride - self.words.len());
         self.table = vec![0; slots];
         for number in 1..=self.len() as u32 {
@@ -98,12 +99,6 @@ impl<'m> ConfigurationSet<'m> {
             self.table[at] = number;
         }
         Ok(())
-    }
-}
-
-impl Drop for ConfigurationSet<'_> {
-    fn drop(&mut self) {
-        self.shared.release(self.bytes);
     }
 }
 

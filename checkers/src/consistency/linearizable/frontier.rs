@@ -14,7 +14,7 @@
 //! the number of its action, so operations of one kind are interchangeable.
 
 use super::search_input::SearchInput;
-use super::shared_budget::{SharedBudget, StopReason};
+use super::shared_budget::{ReservedMemory, SharedBudget, StopReason};
 use super::state_cache::{IMPOSSIBLE_STEP, StateCache};
 use crate::{Item, NEVER};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -152,7 +152,7 @@ impl Walk<'_> {
         let mut at = 0;
         while at < self.pending.all.len() {
             if at.is_multiple_of(CLOCK_INTERVAL) {
-                self.pending.shared.check_long_search()?;
+                self.pending.memory.shared.check_long_search()?;
                 if ended.iter().any(|ended| ended.load(Ordering::Relaxed)) {
                     return Err(StopReason::Time);
                 }
@@ -245,13 +245,17 @@ struct Set<'m> {
     /// An open-addressing hash table.
     table: Vec<Bucket>,
     round: u32,
-    shared: &'m SharedBudget,
-    bytes: usize,
+    memory: ReservedMemory<'m>,
 }
 
 impl<'m> Set<'m> {
     fn new(shared: &'m SharedBudget) -> Set<'m> {
-        Set { all: Vec::new(), table: vec![Bucket::default(); 256], round: 1, shared, bytes: 0 }
+        Set {
+            all: Vec::new(),
+            table: vec![Bucket::default(); 256],
+            round: 1,
+            memory: ReservedMemory::new(shared),
+        }
     }
 
     fn clear(&mut self) {
@@ -285,9 +289,7 @@ impl<'m> Set<'m> {
 
     fn grow(&mut self) -> Result<(), StopReason> {
         let places = 2 * self.table.len();
-        let bytes = places * (size_of::<Bucket>() + size_of::<Configuration>());
-        self.shared.reserve(bytes - self.bytes)?;
-        self.bytes = bytes;
+        self.memory.grow_to(places * (size_of::<Bucket>() + size_of::<Configuration>()))?;
         self.table = vec![Bucket::default(); places];
         for place in 0..self.all.len() {
             let Configuration { mask, state } = self.all[place];
@@ -298,11 +300,5 @@ impl<'m> Set<'m> {
             self.table[at] = Bucket { round: self.round, index: place as u32 };
         }
         Ok(())
-    }
-}
-
-impl Drop for Set<'_> {
-    fn drop(&mut self) {
-        self.shared.release(self.bytes);
     }
 }

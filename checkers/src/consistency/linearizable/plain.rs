@@ -9,7 +9,7 @@
 //! that is found counts.
 
 use super::search_input::SearchInput;
-use super::shared_budget::SharedBudget;
+use super::shared_budget::{ReservedMemory, SharedBudget};
 use super::state_cache::{IMPOSSIBLE_STEP, StateCache};
 use crate::NEVER;
 use rustc_hash::FxHashSet;
@@ -75,16 +75,20 @@ pub(super) fn order(
     let mut rounds = 0usize;
     // The position of each invocation that has taken effect, and the state before.
     let mut steps: Vec<(u32, u32)> = Vec::new();
-    let mut visited = Configurations { hashes: FxHashSet::default(), reserved: 0, shared };
+    // The hashes of the configurations that were entered.
+    let mut visited: FxHashSet<u128> = FxHashSet::default();
+    let mut memory = ReservedMemory::new(shared);
     while missing > 0 {
         rounds += 1;
         states.settle().ok()?;
         if rounds.is_multiple_of(CHECK_INTERVAL) {
             let stopped =
                 rounds >= most || ended.load(Ordering::Relaxed) || shared.check_long_search().is_err();
-            if stopped || !visited.reserve() {
+            let bytes = visited.capacity() * BYTES_PER_CONFIGURATION;
+            if stopped || bytes > shared.budget.bytes / 4 {
                 return None;
             }
+            memory.grow_to(bytes).ok()?;
         }
 
         let event = input.events[at as usize - 1];
@@ -107,7 +111,7 @@ pub(super) fn order(
         let after = states.step(state, input.items[number].action);
         let with = hash ^ mixed(number as u64);
         // Bit 32 keeps the hash of a state apart from the hash of an item with the same number.
-        if after != IMPOSSIBLE_STEP && visited.hashes.insert(with ^ mixed(u64::from(after) | 1 << 32)) {
+        if after != IMPOSSIBLE_STEP && visited.insert(with ^ mixed(u64::from(after) | 1 << 32)) {
             steps.push((at, state));
             events.remove(at);
             if returns[number] != 0 {
@@ -122,32 +126,6 @@ pub(super) fn order(
         }
     }
     Some(steps.iter().map(|(at, _)| input.events[*at as usize - 1] / 2).collect())
-}
-
-/// The configurations that were entered.
-struct Configurations<'m> {
-    hashes: FxHashSet<u128>,
-    reserved: usize,
-    shared: &'m SharedBudget,
-}
-
-impl Configurations<'_> {
-    /// Reserves their memory. Returns whether there is enough.
-    fn reserve(&mut self) -> bool {
-        let bytes = self.hashes.capacity() * BYTES_PER_CONFIGURATION;
-        let more = bytes - self.reserved;
-        if bytes > self.shared.bytes() / 4 || self.shared.reserve(more).is_err() {
-            return false;
-        }
-        self.reserved = bytes;
-        true
-    }
-}
-
-impl Drop for Configurations<'_> {
-    fn drop(&mut self) {
-        self.shared.release(self.reserved);
-    }
 }
 
 /// Returns 128 bits that look random and are different for every number.

@@ -49,11 +49,6 @@ impl SharedBudget {
         }
     }
 
-    /// Returns the memory limit in bytes, which all searches share.
-    pub fn bytes(&self) -> usize {
-        self.budget.bytes
-    }
-
     /// Reserves a quarter of the memory that is left for an algorithm that does not use this shared budget.
     /// However many such algorithms run at once, some memory remains for searches. It may also take a quarter
     /// of the time that is left.
@@ -63,7 +58,11 @@ impl SharedBudget {
                 Some(reserved + self.quarter_of_rest(reserved))
             });
         let time = self.budget.left() / 4;
-        Reservation { shared: self, budget: self.budget.at_most(time, self.quarter_of_rest(before)) }
+        let bytes = self.quarter_of_rest(before);
+        Reservation {
+            memory: ReservedMemory { shared: self, bytes },
+            budget: self.budget.at_most(time, bytes),
+        }
     }
 
     fn quarter_of_rest(&self, reserved: usize) -> usize {
@@ -80,7 +79,7 @@ impl SharedBudget {
     }
 
     /// Gives this many reserved bytes back, so that other searches can reserve them.
-    pub fn release(&self, bytes: usize) {
+    fn release(&self, bytes: usize) {
         self.reserved.fetch_sub(bytes, Ordering::Relaxed);
     }
 
@@ -103,9 +102,39 @@ impl SharedBudget {
     }
 }
 
+/// The memory of one growing table, which counts against a [`SharedBudget`] until this is dropped.
+pub(super) struct ReservedMemory<'s> {
+    pub shared: &'s SharedBudget,
+    bytes: usize,
+}
+
+impl<'s> ReservedMemory<'s> {
+    /// Returns a reservation of no bytes.
+    pub fn new(shared: &'s SharedBudget) -> ReservedMemory<'s> {
+        ReservedMemory { shared, bytes: 0 }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Raises the reservation to this many bytes in all, or fails if not enough memory is left.
+    pub fn grow_to(&mut self, bytes: usize) -> Result<(), StopReason> {
+        self.shared.reserve(bytes - self.bytes)?;
+        self.bytes = bytes;
+        Ok(())
+    }
+}
+
+impl Drop for ReservedMemory<'_> {
+    fn drop(&mut self) {
+        self.shared.release(self.bytes);
+    }
+}
+
 /// A part of a [`SharedBudget`] that belongs to one algorithm until this is dropped.
 pub(crate) struct Reservation<'s> {
-    shared: &'s SharedBudget,
+    memory: ReservedMemory<'s>,
     budget: Budget,
 }
 
@@ -113,16 +142,10 @@ impl Reservation<'_> {
     /// Runs the algorithm with its limits. After a violation it can only find further ones, so it gets a
     /// fixed number of steps.
     pub fn run<T>(&self, algorithm: impl FnOnce(&Budget) -> T) -> T {
-        if self.shared.is_violated.load(Ordering::Relaxed) {
+        if self.memory.shared.is_violated.load(Ordering::Relaxed) {
             return self.budget.for_explanation(algorithm);
         }
         algorithm(&self.budget)
-    }
-}
-
-impl Drop for Reservation<'_> {
-    fn drop(&mut self) {
-        self.shared.release(self.budget.bytes);
     }
 }
 

@@ -4,7 +4,7 @@
 //! which would take most of the time of a build.
 
 use super::interned::Interned;
-use super::shared_budget::{SharedBudget, StopReason};
+use super::shared_budget::{ReservedMemory, SharedBudget, StopReason};
 use crate::Model;
 
 /// The result of [`StateCache::step`] if the action is not possible in the state.
@@ -116,11 +116,10 @@ pub(crate) struct StateCache<'a> {
     cached: usize,
     /// The state after each step, or [`UNTRIED`], at the index `state * cached + action`.
     steps: Vec<u32>,
-    shared: &'a SharedBudget,
     /// The number of bytes that the states and their cached steps take.
     bytes: usize,
     /// How many of these bytes already count against the memory limit.
-    reserved: usize,
+    reserved: ReservedMemory<'a>,
 }
 
 impl<'a> StateCache<'a> {
@@ -129,8 +128,14 @@ impl<'a> StateCache<'a> {
     pub fn new(model: &'a NumberedModel<'a>, shared: &'a SharedBudget) -> StateCache<'a> {
         let (states, bytes) = model.model.start();
         let cached = if model.observes.len() <= MAX_CACHED_ACTIONS { model.observes.len() } else { 0 };
-        let mut cache =
-            StateCache { model, states, cached, steps: Vec::new(), shared, bytes: 0, reserved: 0 };
+        let mut cache = StateCache {
+            model,
+            states,
+            cached,
+            steps: Vec::new(),
+            bytes: 0,
+            reserved: ReservedMemory::new(shared),
+        };
         cache.add(bytes);
         cache
     }
@@ -178,20 +183,12 @@ impl<'a> StateCache<'a> {
     /// Calls [`StateCache::reserve`] if the states that are new since its last call take more than a MiB.
     /// Must be called at every step of the search, because some states are large.
     pub fn settle(&mut self) -> Result<(), StopReason> {
-        if self.bytes - self.reserved > 1 << 20 { self.reserve() } else { Ok(()) }
+        if self.bytes - self.reserved.bytes() > 1 << 20 { self.reserve() } else { Ok(()) }
     }
 
     /// Counts the memory of the states that are new since the last call against the limit that all searches
     /// share. Fails if that would exceed the limit.
     pub fn reserve(&mut self) -> Result<(), StopReason> {
-        self.shared.reserve(self.bytes - self.reserved)?;
-        self.reserved = self.bytes;
-        Ok(())
-    }
-}
-
-impl Drop for StateCache<'_> {
-    fn drop(&mut self) {
-        self.shared.release(self.reserved);
+        self.reserved.grow_to(self.bytes)
     }
 }

@@ -335,7 +335,7 @@ mod tests {
             let missing_insert =
                 |one: usize, other: usize| one < other && !open(one) && !results(one) && results(other);
             let wrong = (0..3).any(|one| (0..3).any(|other| missing_insert(one, other)));
-            let report = InsertOrder::default().check(&script(&lines.join("; ")), &Budget::default());
+            let report = InsertOrder::default().report(&script(&lines.join("; ")));
             let expected = if wrong { Verdict::Invalid } else { Verdict::Valid };
             assert_eq!(report.verdict, expected, "{lines:?}: {}", report.summary);
         }
