@@ -88,8 +88,8 @@ impl CallInputs<'_> {
     }
 }
 
-/// Returns the generator of the main phase, with the rate and the limits of the settings. `usual_keys` applies
-/// as far as the settings say nothing about keys.
+/// Returns the generator of the main phase, with the rate and the limits of the settings. `usual_keys`
+/// applies as far as the settings say nothing about keys.
 pub(crate) fn main_phase(
     calls: impl MainCalls + 'static,
     usual_keys: KeyUse,
