@@ -168,7 +168,7 @@ impl Sandbox {
         while std::mem::take(&mut self.needs_poll) {
             self.streams.flush();
             network.flush();
-            // The poll below sees all that has arrived so far, so the world need not wake this machine for it.
+            // The poll below sees all that has arrived so far, so the world need not wake this machine.
             network.woken.remove(&self.machine.host);
 
             let threads = &mut self.scheduler.threads;
