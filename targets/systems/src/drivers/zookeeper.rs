@@ -75,6 +75,7 @@ impl Driver for ZooKeeper {
 struct Connection {
     stream: TcpStream,
     options: ZooKeeper,
+    /// The client of the session.
     process: Option<ProcessId>,
     /// How long the server keeps the session of a silent client.
     session: Duration,
@@ -462,7 +463,7 @@ impl Fields {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mock_server;
+    use super::super::mock_server::{self, READ, WRITE};
     use super::*;
     use tokio::net::TcpListener;
 
@@ -558,21 +559,19 @@ mod tests {
         assert_eq!(outcome(&cas, Vec::new()).await, Outcome::Fail(FailReason::Unreachable).to_string());
         let refused = outcome(&cas, vec![response(1, -4)]).await;
         assert_eq!(refused, "fail: the server reported ZooKeeper's error -4");
-        let write = Call::Write { key: Key(1), value: Value(2) };
         assert_eq!(
-            outcome(&write, vec![response(1, -4)]).await,
+            outcome(&WRITE, vec![response(1, -4)]).await,
             "unknown: the server reported ZooKeeper's error -4"
         );
     }
 
     #[tokio::test]
     async fn a_connection_on_which_a_response_belongs_to_another_request_is_not_used_again() {
-        let read = Call::Read { key: Key(1) };
         for (number, is_usable) in [(1, true), (7, false)] {
             // The last response is never sent: the server waits for another request.
             let responses = [session(), response(number, error::NO_NODE), session()];
             let (outcome, client) =
-                mock_server::call_and_keep(&ZooKeeper::default(), b"", &responses, &read).await;
+                mock_server::call_and_keep(&ZooKeeper::default(), b"", &responses, &READ).await;
             assert_eq!((outcome.is_ok(), client.is_usable()), (is_usable, is_usable), "{outcome}");
         }
     }
@@ -580,9 +579,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         let responses = [session(), response(1, error::NO_NODE)];
-        let read = Call::Read { key: Key(1) };
         let (outcome, client) =
-            mock_server::call_and_keep(&ZooKeeper::default(), b"", &responses, &read).await;
+            mock_server::call_and_keep(&ZooKeeper::default(), b"", &responses, &READ).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Read(None)));
         mock_server::wait_until_unusable(&*client).await;
     }
@@ -592,11 +590,7 @@ mod tests {
         let errors = [error::NO_NODE, error::NODE_EXISTS].into_iter().cycle();
         let responses: Vec<Vec<u8>> =
             (1..=100).zip(errors).map(|(number, error)| response(number, error)).collect();
-        for call in [
-            Call::Write { key: Key(1), value: Value(2) },
-            Call::Add { key: Key(1), value: Value(2) },
-            Call::NextId { key: Key(1) },
-        ] {
+        for call in [WRITE, Call::Add { key: Key(1), value: Value(2) }, Call::NextId { key: Key(1) }] {
             let text = outcome(&call, responses.clone()).await;
             assert!(text.starts_with("fail: the server reported 10 times"), "{call}: {text}");
         }
