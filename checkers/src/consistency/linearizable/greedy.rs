@@ -88,7 +88,7 @@ impl<M: Model> Greedy<'_, M> {
         if self.left.is_multiple_of(CHECK_INTERVAL) {
             self.shared.check_time().ok()?;
             // A state that was just computed may have allocated up to twice what it needs.
-            if 4 * self.model.weight(&self.state) > self.shared.bytes() {
+            if 4 * self.model.weight(&self.state) > self.shared.budget.bytes {
                 return None;
             }
         }
