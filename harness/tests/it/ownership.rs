@@ -129,7 +129,7 @@ fn check_and_shrink_keep_the_results_that_they_replace() {
     expect_no_loss(&project, 1, "check store/latest");
     assert!(!run.join("junit.2.xml").exists(), "an unchanged file needs no copy");
     for _ in 0..2 {
-        expect_no_loss(&project, 1, &format!("shrink {}", run.display()));
+        expect_no_loss(&project, 1, &format!("shrink {} --tries 1", run.display()));
     }
 }
 
