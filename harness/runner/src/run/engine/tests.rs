@@ -308,7 +308,7 @@ fn the_final_reads_wait_for_faults_that_have_queued_up() {
 
         let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
         let events = history.entries().iter().map(|entry| &entry.event);
-        let before_final = events.take_while(|event| *event != Event::Phase(Phase::Final));
+        let before_final = events.take_while(|event| **event != Event::Phase(Phase::Final));
         let results = before_final.filter(|event| matches!(event, Event::Injected { .. })).count();
         assert_eq!((results, written.len()), (seconds.len() + 3, seconds.len() + 3));
     }
