@@ -209,9 +209,7 @@ fn changes_of_the_rate_cause_no_jump() {
         // At these rates, a clock gains or loses at most the time that has passed.
         let drift = CLOSE + begin.elapsed().as_nanos() as i64;
         assert!(now.is_within(ahead - drift, ahead + drift), "{now:?} was {ahead}");
-        let before_reading = Instant::now();
         let before = (Instant::now(), process.exactly());
-        let duration_of_reading = before_reading.elapsed().as_nanos() as f64;
         sleep(Duration::from_millis(400));
         let (truly, moved) = process.moved(before);
         let most = truly.as_nanos() as f64;
@@ -220,10 +218,7 @@ fn changes_of_the_rate_cause_no_jump() {
             // A coarse clock may be a tick late at both ends.
             let tick = if clock == 6 { TICK as f64 } else { 1e4 };
             let fits = factor * least - tick <= moved as f64 && moved as f64 <= factor * most + tick;
-            assert!(
-                fits,
-                "clock {clock} at {factor}: {moved} of {least} to {most} (reading took {duration_of_reading})"
-            );
+            assert!(fits, "clock {clock} at {factor}: {moved} of {least} to {most}");
         }
     }
     let stands = skew.shifts().unwrap();
@@ -309,13 +304,11 @@ fn a_vdso_function_that_only_jumps_is_replaced_at_its_target() {
 #[ignore = "real: needs the right to trace processes"]
 fn a_hundred_changes_under_load_do_not_disturb_the_process() {
     let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
-    let mut changes = 0;
     for round in 0..15 {
         let mut skew = Skew::attach(hammer.pid()).unwrap();
         for change in 0..10 {
             let wild = rate([2_000_000, 1_000_000, 1, 0, 50_000_000][(round + change) % 5]);
             skew.change(by(if change % 2 == 0 { SECOND } else { -SECOND }), wild).unwrap();
-            changes += 1;
         }
         // Sometimes a clock stays ahead and the stub in place, and the next iteration takes it over.
         let left = skew.restore().unwrap();
@@ -324,7 +317,6 @@ fn a_hundred_changes_under_load_do_not_disturb_the_process() {
     drop(hammer.input.take());
     let fine = hammer.line();
     assert!(fine.starts_with("fine "), "{fine:?}");
-    println!("{changes} changes: {fine}");
     assert!(hammer.child.wait().unwrap().success());
 }
 

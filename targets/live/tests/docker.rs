@@ -7,7 +7,7 @@
 mod toy;
 
 use cluster::Cluster;
-use history::{Call, FailReason, Fault, FaultKind, Key, Link, LinkFault, Outcome, Pressure, Reply, Value};
+use history::{Call, FailReason, Fault, FaultKind, Key, LinkFault, Outcome, Pressure, Reply, Value};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tiers::wait_until;
-use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start};
+use toy::{Bench, SHORT_TIMEOUT, Toy, cut, halves, installed, kill, link, nodes, start};
 use tribunal_live::{DOCKER_LABEL, DockerOptions, DockerPlatform, LiveCluster};
 
 type DockerCluster = LiveCluster<DockerPlatform>;
@@ -33,18 +33,8 @@ fn use_engine() -> (MutexGuard<'static, ()>, DockerOptions) {
 }
 
 fn bench(options: &DockerOptions, count: u16) -> Bench<DockerCluster> {
-    let directory = TempDir::new().unwrap();
-    let toy = Arc::new(Toy { program: options.program.clone().unwrap() });
-    let cluster = DockerCluster::with_platform(
-        DockerPlatform(options.clone()),
-        toy,
-        count,
-        directory.path().join("run"),
-        7,
-    );
-    let mut bench = Bench::of(cluster, directory);
-    bench.cluster.start().unwrap();
-    bench
+    let program = options.program.clone().unwrap();
+    Bench::new(DockerPlatform(options.clone()), program, count, TempDir::new().unwrap()).started()
 }
 
 /// Returns the names of everything in the engine that has the program's label.
@@ -57,11 +47,6 @@ fn left() -> Vec<String> {
     let containers = list(&["ps", "--all", "--format", "{{.Names}}"]);
     let networks = list(&["network", "ls", "--format", "{{.Name}}"]);
     [containers, networks, list(&["images", "--format", "{{.Repository}}"])].concat()
-}
-
-fn halves() -> Vec<Link> {
-    let across = |from: u16, to: u16| [link(from, to), link(to, from)];
-    [1, 2].into_iter().flat_map(|from| [3, 4, 5].into_iter().flat_map(move |to| across(from, to))).collect()
 }
 
 #[test]

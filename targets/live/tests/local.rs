@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed test should report the line")]
 
+#[expect(dead_code, reason = "other tests use more of it")]
 mod toy;
 
 use cluster::{Cluster, ClusterEvent};
@@ -10,11 +11,10 @@ use history::{
 };
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 use tiers::wait_until;
-use toy::{Bench, Toy, cut, installed, kill, link, nodes, processes, scenarios, start, toy};
+use toy::{Bench, cut, installed, kill, link, nodes, processes, scenarios, start, toy};
 use tribunal_live::LocalCluster;
 
 #[test]
@@ -34,13 +34,7 @@ fn a_cluster_serves_clients_follows_redirects_and_leaves_nothing_behind() {
 
 #[test]
 fn a_cluster_that_is_dropped_during_faults_leaves_nothing_behind() {
-    let mut bench = Bench::<LocalCluster>::start(3);
-    bench.cluster.inject(Fault::Pause { nodes: nodes([1, 2]) }).unwrap();
-    bench.cluster.inject(kill(3)).unwrap();
-    bench.cluster.inject(start(3)).unwrap();
-    let Bench { cluster, directory, .. } = bench;
-    drop(cluster);
-    assert_eq!(processes(directory.path()), 0);
+    scenarios::dropped_during_faults(Bench::<LocalCluster>::start(3));
 }
 
 /// Set for the copy of this program below that is the controller: its directory.
@@ -95,19 +89,12 @@ fn prepare_with(commands: &str) -> Bench<LocalCluster> {
     std::fs::write(&draft, format!("#!/bin/sh\n{commands}\nexec {} \"$@\"\n", toy().display())).unwrap();
     // Linux starts no program that is open for writing, and processes of other tests may hold the draft open.
     assert!(Command::new("install").args([&draft, &program]).status().unwrap().success());
-    let cluster = LocalCluster::new(Arc::new(Toy { program }), 3, directory.path().join("run"), 7);
-    Bench::of(cluster, directory)
-}
-
-fn start_after(commands: &str) -> Bench<LocalCluster> {
-    let mut bench = prepare_with(commands);
-    bench.cluster.start().unwrap();
-    bench
+    Bench::new(Default::default(), program, 3, directory)
 }
 
 #[test]
 fn a_node_that_has_not_exited_since_sigterm_is_killed() {
-    let mut bench = start_after("trap '' TERM");
+    let mut bench = prepare_with("trap '' TERM").started();
     bench.cluster.inject(Fault::Terminate { nodes: nodes([2]) }).unwrap();
     bench.cluster.inject(kill(2)).unwrap();
     let results = [bench.next_event(), bench.next_event()];
@@ -128,7 +115,7 @@ fn data_is_restored_only_after_a_terminated_node_has_exited() {
                 touch \"$home/hangs\"\n\
                 while :; do sleep 0.01; done\n\
                 fi";
-    let mut bench = start_after(hang);
+    let mut bench = prepare_with(hang).started();
     let home = bench.directory.path().join("run/nodes/n2");
     std::fs::write(home.join("data/log"), "old").unwrap();
     let damage = FileCorruption::Truncate { file: None, permille: 300 };
@@ -152,7 +139,7 @@ fn data_is_not_restored_if_a_later_start_of_the_node_succeeded() {
                      if [ \"$(cat \"$home/data/log\" 2>/dev/null)\" = ol ] && mkdir \"$home/failed\"\n\
                      then exit 1\n\
                      fi";
-    let mut bench = start_after(fail_once);
+    let mut bench = prepare_with(fail_once).started();
     let log = bench.directory.path().join("run/nodes/n2/data/log");
     std::fs::write(&log, "old").unwrap();
     let damage = FileCorruption::Truncate { file: None, permille: 300 };
@@ -237,10 +224,7 @@ fn a_node_that_could_not_be_started_is_started_by_the_next_repair() {
     let directory = TempDir::new().unwrap();
     let program = directory.path().join("toy");
     std::os::unix::fs::symlink(toy(), &program).unwrap();
-    let system = Arc::new(Toy { program: program.clone() });
-    let mut cluster = LocalCluster::new(system, 3, directory.path().join("run"), 7);
-    cluster.start().unwrap();
-    let mut bench = Bench::of(cluster, directory);
+    let mut bench = Bench::<LocalCluster>::new(Default::default(), program.clone(), 3, directory).started();
     installed(bench.inject(kill(2)));
     std::fs::remove_file(&program).unwrap();
     for _ in 0..2 {

@@ -15,11 +15,10 @@ use history::{
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tiers::wait_until;
-use toy::{CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy};
+use toy::{CALL_TIMEOUT, SHORT_TIMEOUT, cut, halves, installed, kill, link, nodes, processes, start, toy};
 use tribunal_live::ssh::{HostLine, SshOptions, clean, probe};
 use tribunal_live::{LiveCluster, SshPlatform};
 
@@ -131,18 +130,7 @@ fn prepare(machines: &Path) -> Bench {
 }
 
 fn prepare_on(hosts: Vec<HostLine>, machines: &Path) -> Bench {
-    let directory = TempDir::new().unwrap();
-    let toy = Arc::new(Toy { program: toy() });
-    let run = directory.path().join("run");
-    let platform = SshPlatform::new(hosts, options(machines));
-    let cluster = LiveCluster::with_platform(platform, toy, 5, run, 7);
-    Bench::of(cluster, directory)
-}
-
-fn start_cluster(machines: &Path) -> Bench {
-    let mut bench = prepare(machines);
-    bench.cluster.start().unwrap();
-    bench
+    Bench::new(SshPlatform::new(hosts, options(machines)), toy(), 5, TempDir::new().unwrap())
 }
 
 impl Bench {
@@ -296,15 +284,10 @@ fn doctor(machines: &Path) {
 }
 
 fn serves(machines: &Path) {
-    let begin = Instant::now();
-    let mut bench = start_cluster(machines);
-    println!("five nodes were deployed and started in {:.2} s", begin.elapsed().as_secs_f64());
+    let mut bench = prepare(machines).started();
     wait_until(|| bench.cluster.primaries() == nodes([1]));
     assert_eq!(bench.write(3, 5), Outcome::Ok(Reply::Done), "n3 redirects to n1");
-    assert_eq!(
-        bench.call(5, Call::Read { key: Key(0) }, CALL_TIMEOUT),
-        Outcome::Ok(Reply::Read(Some(Value(5))))
-    );
+    assert_eq!(bench.read(5), Outcome::Ok(Reply::Read(Some(Value(5)))));
     let directories = || on(2, &format!("ls {REMOTE_DIR}/runs"));
     assert!(directories().lines().all(|name| name.ends_with("-n2")), "each node runs on its own host");
     assert_eq!(directories().lines().count(), 1);
@@ -315,31 +298,22 @@ fn serves(machines: &Path) {
 }
 
 fn partition(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     let apart = cut(vec![link(1, 2), link(1, 3), link(2, 1)]);
     let evidence = installed(bench.inject(apart));
     assert!(evidence.starts_with("3 of 3 links blocked"), "{evidence}");
     assert_eq!(bench.write(2, 6), Outcome::Ok(Reply::Done), "clients are not cut off");
-    let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Partition }));
+    let evidence = bench.repair(FaultKind::Partition);
     assert!(evidence.starts_with("3 links were repaired, and"), "{evidence}");
-    let mut made = Vec::new();
-    let mut repaired = Vec::new();
-    let halves: Vec<_> =
-        [1, 2].iter().flat_map(|a| [3, 4, 5].map(|b| [link(*a, b), link(b, *a)])).flatten().collect();
     for _ in 0..5 {
-        let begin = Instant::now();
-        installed(bench.inject(cut(halves.clone())));
-        made.push(begin.elapsed());
-        let begin = Instant::now();
-        installed(bench.inject(Fault::Repair { kind: FaultKind::Partition }));
-        repaired.push(begin.elapsed());
+        installed(bench.inject(cut(halves())));
+        bench.repair(FaultKind::Partition);
     }
-    println!("halves of five nodes: cut observed within {made:?}, repair observed within {repaired:?}");
     bench.stop();
 }
 
 fn killed_and_paused_nodes(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     let evidence = installed(bench.inject(kill(1)));
     assert!(evidence.starts_with("n1, process ") && evidence.contains("signal: 9"), "{evidence}");
     assert_eq!(bench.write(1, 7), Outcome::Fail(FailReason::Unreachable));
@@ -350,7 +324,7 @@ fn killed_and_paused_nodes(machines: &Path) {
     let evidence = installed(bench.inject(Fault::Pause { nodes: nodes([1]) }));
     assert!(evidence.contains("stopped (state T)"), "{evidence}");
     assert!(bench.write_times_out(1));
-    installed(bench.inject(Fault::Repair { kind: FaultKind::Pause }));
+    bench.repair(FaultKind::Pause);
     assert_eq!(bench.write(1, 9), Outcome::Ok(Reply::Done));
     assert!(matches!(
         bench.inject(Fault::Crash { nodes: nodes([1]), unsynced: None }),
@@ -380,7 +354,7 @@ fn groups() -> String {
 }
 
 fn pressure(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     assert_eq!(bench.write(1, 7), Outcome::Ok(Reply::Done));
     let press = |node, pressure| Fault::Press { nodes: nodes([node]), pressure };
     // A limit of one thousandth affects even a node that does almost nothing.
@@ -392,7 +366,7 @@ fn pressure(machines: &Path) {
     assert_eq!(evidence, "n1's cgroup is frozen");
     assert_eq!(groups().lines().count(), 1, "{}", groups());
     assert!(bench.write_times_out(1));
-    let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Pressure }));
+    let evidence = bench.repair(FaultKind::Pressure);
     assert_eq!(evidence, "n1 has no resource limit any more");
     assert_eq!(groups(), "");
     assert_eq!(bench.write(1, 9), Outcome::Ok(Reply::Done));
@@ -426,7 +400,7 @@ fn pressure(machines: &Path) {
 }
 
 fn packets(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     // Packets from m1 to m2 are delayed; those in the other direction are not.
     let network = linux::net::Namespace::of_process(on_machine(1).parse().unwrap()).unwrap();
     let round_trip = |to: &str| {
@@ -449,7 +423,7 @@ fn packets(machines: &Path) {
     let links = [1, 2].iter().flat_map(|from| [3, 4, 5].map(|to| link(*from, to))).collect();
     let evidence = installed(bench.inject(Fault::Impair { links, trouble }));
     assert!(evidence.contains("on 6 of 6 links"), "{evidence}");
-    let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
+    let evidence = bench.repair(FaultKind::Packets);
     assert!(evidence.starts_with("7 links were repaired"), "{evidence}");
 
     // A connection that this fault affected would never be made.
@@ -457,14 +431,13 @@ fn packets(machines: &Path) {
     installed(bench.inject(Fault::Impair { links: vec![link(1, 2)], trouble }));
     round_trip("10.56.0.3");
     round_trip("10.55.0.2");
-    installed(bench.inject(Fault::Repair { kind: FaultKind::Packets }));
+    bench.repair(FaultKind::Packets);
     round_trip("10.56.0.2");
     bench.stop();
 }
 
 fn ipv6(machines: &Path) {
-    let mut bench = prepare_on(HostLine::read(&machines.join("hosts6")).unwrap(), machines);
-    bench.cluster.start().unwrap();
+    let mut bench = prepare_on(HostLine::read(&machines.join("hosts6")).unwrap(), machines).started();
     let evidence = installed(bench.inject(cut(vec![link(1, 2), link(3, 2)])));
     assert!(evidence.starts_with("2 of 2 links blocked"), "{evidence}");
     let trouble = LinkFault { delay_ms: 5, ..LinkFault::default() };
@@ -472,7 +445,7 @@ fn ipv6(machines: &Path) {
     assert!(evidence.contains("on 1 of 1 links"), "{evidence}");
     assert_eq!(bench.write(2, 6), Outcome::Ok(Reply::Done), "clients are not cut off");
     for kind in [FaultKind::Partition, FaultKind::Packets] {
-        installed(bench.inject(Fault::Repair { kind }));
+        bench.repair(kind);
     }
     bench.stop();
 }
@@ -498,7 +471,7 @@ fn lossy(machines: &Path) {
     let evidence = installed(bench.inject(Fault::Crash { nodes: nodes([1]), unsynced: None }));
     assert!(evidence.starts_with("n1: process ") && evidence.contains("0 files lost"), "{evidence}");
     // The other nodes redirect clients to n1.
-    installed(bench.inject(Fault::Repair { kind: FaultKind::Crash }));
+    bench.repair(FaultKind::Crash);
     assert_eq!(bench.write(2, 1), Outcome::Ok(Reply::Done));
     kill_agent(2);
     // The guard kills the node, and the new agent starts it again.
@@ -515,28 +488,26 @@ fn disconnect(machine: u16) {
 }
 
 fn lost_at_the_end(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     disconnect(2);
     bench.stop();
     assert_eq!(on(2, &format!("ls {REMOTE_DIR}/runs")), "");
 }
 
 fn lost(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     installed(bench.inject(cut(vec![link(1, 2)])));
     // Each process of the node writes the file anew. Unlike the outage, that cannot be missed.
     let ready_since = || on(2, &format!("stat -c %y {REMOTE_DIR}/runs/*/ready"));
     let first_start = ready_since();
     assert_ne!(first_start, "");
     disconnect(2);
-    let begin = Instant::now();
     wait_until(|| ready_since() != first_start);
     wait_until(|| bench.write(2, 1) == Outcome::Ok(Reply::Done));
-    println!("n2 was restarted {:.2} s after its connection was lost", begin.elapsed().as_secs_f64());
     // The cut was installed again after the reconnect.
     let again = installed(bench.inject(cut(vec![link(1, 2)])));
     assert!(again.starts_with("1 of 1 links blocked"), "{again}");
-    installed(bench.inject(Fault::Repair { kind: FaultKind::Partition }));
+    bench.repair(FaultKind::Partition);
     bench.stop();
 }
 
@@ -573,15 +544,10 @@ fn killed_controller(machines: &Path) {
     assert!(count_processes() >= 10, "five agents and five nodes");
     controller.kill().unwrap();
     controller.wait().unwrap();
-    let killed = Instant::now();
     wait_until(|| count_processes() == 0);
     assert_eq!((mounts(2).as_str(), groups().as_str()), ("0", ""));
-    println!(
-        "every host was repaired {:.2} s after the controller was killed",
-        killed.elapsed().as_secs_f64()
-    );
     // A packet filter or a cut that was left behind would make this cut fail or show no packets.
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     let evidence = installed(bench.inject(cut(vec![link(1, 2)])));
     assert!(evidence.starts_with("1 of 1 links blocked"), "{evidence}");
     bench.stop();
@@ -594,10 +560,6 @@ fn silent_controller(machines: &Path) {
     stop(&controller);
     wait_until(|| count_processes() == 0);
     assert_eq!((mounts(2).as_str(), groups().as_str()), ("0", ""));
-    println!(
-        "every host was repaired {:.2} s after the controller was stopped",
-        silent.elapsed().as_secs_f64()
-    );
     assert!(silent.elapsed() > Duration::from_secs(3), "a short interruption has no effect");
     controller.kill().unwrap();
     controller.wait().unwrap();
@@ -608,19 +570,17 @@ fn killed_agents(machines: &Path) {
     // It must not reconnect to the hosts.
     stop(&controller);
     (1..=5).for_each(kill_agent);
-    let killed = Instant::now();
     wait_until(|| count_processes() == 0);
     for machine in 1..=5 {
         assert_eq!(mounts(machine), "0", "m{machine}");
     }
     assert_eq!(groups(), "", "the frozen node was thawed and killed");
-    println!("every host was repaired {:.2} s after its agent was killed", killed.elapsed().as_secs_f64());
     controller.kill().unwrap();
     controller.wait().unwrap();
 }
 
 fn shared(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     let error = prepare(machines).cluster.start().unwrap_err().to_string();
     assert!(error.contains("another agent holds"), "{error}");
     assert_eq!(bench.write(1, 3), Outcome::Ok(Reply::Done), "the first run is not disturbed");
@@ -628,7 +588,7 @@ fn shared(machines: &Path) {
 }
 
 fn cleaning(machines: &Path) {
-    let mut bench = start_cluster(machines);
+    let mut bench = prepare(machines).started();
     let error = clean(&hosts(machines)[..1], &options(machines)).unwrap_err().to_string();
     assert!(error.contains("another agent holds"), "{error}");
     assert_eq!(bench.write(1, 4), Outcome::Ok(Reply::Done), "the run was not disturbed");

@@ -343,6 +343,13 @@ mod tests {
         Sample { bytes, records, ends }
     }
 
+    fn empty_log() -> (tempfile::TempDir, PathBuf, Wal) {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("wal");
+        let (wal, _) = Wal::open(&path).unwrap();
+        (directory, path, wal)
+    }
+
     fn recovered(bytes: &[u8]) -> Result<(Recovered, usize), WalError> {
         recover(Path::new("wal"), bytes)
     }
@@ -411,9 +418,7 @@ mod tests {
 
     #[test]
     fn a_rewritten_log_has_the_new_records_and_can_be_appended_to() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("wal");
-        let (mut wal, _) = Wal::open(&path).unwrap();
+        let (_directory, path, mut wal) = empty_log();
         wal.append(&[b"one".to_vec(), b"two".to_vec()]).unwrap();
         // A file left by an earlier attempt is overwritten.
         std::fs::write(replacement_path(&path), "incomplete").unwrap();
@@ -428,9 +433,7 @@ mod tests {
 
     #[test]
     fn any_damage_of_a_rewritten_log_is_an_error() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("wal");
-        let (mut wal, _) = Wal::open(&path).unwrap();
+        let (_directory, path, mut wal) = empty_log();
         wal.rewrite(&[b"all".to_vec(), b"there is".to_vec()]).unwrap();
         drop(wal);
         let good = std::fs::read(&path).unwrap();
@@ -445,9 +448,7 @@ mod tests {
 
     #[test]
     fn with_the_bug_rot_taken_for_torn_a_log_is_cut_at_the_damage() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("wal");
-        let (mut wal, _) = Wal::open(&path).unwrap();
+        let (_directory, path, mut wal) = empty_log();
         let records = [b"one", b"two", b"six"].map(|word| word.to_vec());
         for record in records.iter() {
             wal.append(std::slice::from_ref(record)).unwrap();
@@ -467,9 +468,7 @@ mod tests {
 
     #[test]
     fn a_log_that_cannot_be_rewritten_is_unchanged() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("wal");
-        let (mut wal, _) = Wal::open(&path).unwrap();
+        let (_directory, path, mut wal) = empty_log();
         wal.append(&[b"one".to_vec()]).unwrap();
         std::fs::create_dir(replacement_path(&path)).unwrap();
         let error = wal.rewrite(&[b"two".to_vec()]).unwrap_err().to_string();

@@ -62,11 +62,16 @@ impl TestDir {
         command
     }
 
-    fn start(&self, before: &str) -> Node {
+    /// Starts a node, and waits until it has announced its addresses.
+    fn spawn(&self, before: &str, args: &[&str]) -> Node {
         let _none = fs::remove_file(self.path("ready"));
-        let child = self.command(before, &[]).spawn().unwrap();
+        let child = self.command(before, args).spawn().unwrap();
         let addresses = wait_for(|| fs::read_to_string(self.path("ready")).ok()).parse().unwrap();
-        let node = Node { child, addresses };
+        Node { child, addresses }
+    }
+
+    fn start(&self, before: &str) -> Node {
+        let node = self.spawn(before, &[]);
         wait_for(|| node.report().filter(|report| report.leads));
         node
     }
@@ -257,9 +262,7 @@ fn the_node_listens_at_the_given_address_or_reports_an_error() {
     // Another address, because a child of another test may keep `taken` open after it is dropped.
     let dir = TestDir::new();
     let args = ["--listen", "127.0.0.3", "--ports", &format!("0,{port},0")];
-    let child = dir.command("", &args).spawn().unwrap();
-    let addresses = wait_for(|| fs::read_to_string(dir.path("ready")).ok()).parse().unwrap();
-    let node = Node { child, addresses };
+    let node = dir.spawn("", &args);
     assert_eq!(node.addresses.clients, SocketAddr::from(([127, 0, 0, 3], port)));
     wait_for(|| node.report().filter(|report| report.leads));
     assert_eq!(node.write(1).unwrap(), Outcome::Ok(Reply::Done));
@@ -269,7 +272,6 @@ fn the_node_listens_at_the_given_address_or_reports_an_error() {
 fn invalid_arguments_are_errors() {
     for (args, why) in [
         (&["--protocol", "chat"][..], "there is no protocol \"chat\""),
-        (&["--bug", "perfection"], "perfection"),
         (&["--bug", "perfection"], "perfection"),
         (&["--peer", "n1=127.0.0.1:9"], "n1 is named twice"),
     ] {
@@ -281,9 +283,7 @@ fn invalid_arguments_are_errors() {
 #[test]
 fn the_node_exits_when_its_lease_expires() {
     let dir = TestDir::new();
-    let child = dir.command("", &["--lease-ms", "400"]).spawn().unwrap();
-    let addresses = wait_for(|| fs::read_to_string(dir.path("ready")).ok()).parse().unwrap();
-    let node = Node { child, addresses };
+    let node = dir.spawn("", &["--lease-ms", "400"]);
     let mut renewed = Instant::now();
     for _ in 0..30 {
         let requested = Instant::now();

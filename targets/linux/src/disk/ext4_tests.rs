@@ -1,10 +1,11 @@
 //! Compares the model of ext4 with the real one, and tests what a lossy disk needs to stand in for it.
 
+use super::NameDurability;
 use super::durability::DiskModel;
+use super::tests::Bench;
 use super::whole_syncs::sync_handler;
-use super::{LossyDisk, NameDurability};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -89,22 +90,13 @@ fn output_of(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A lossy disk with the model of ext4, on which time stands still.
-struct Bench {
-    disk: LossyDisk,
-    data: PathBuf,
-    _place: TempDir,
-}
-
 impl Bench {
-    fn new() -> Bench {
-        let place = TempDir::new().unwrap();
-        let data = place.path().join("data");
-        fs::create_dir(&data).unwrap();
-        let disk = LossyDisk::mount(&data, &data, NameDurability::Journaled).unwrap();
-        disk.set_time(Duration::ZERO);
-        disk.set_model(DiskModel::Ext4).unwrap();
-        Bench { disk, data, _place: place }
+    /// Returns a lossy disk with the model of ext4, on which time stands still.
+    fn ext4() -> Bench {
+        let bench = Bench::new(NameDurability::Journaled);
+        bench.disk.set_time(Duration::ZERO);
+        bench.disk.set_model(DiskModel::Ext4).unwrap();
+        bench
     }
 
     /// Runs a program as a node would, and returns its output. Its files stay open until it ends.
@@ -118,7 +110,7 @@ impl Bench {
         std::thread::scope(|scope| scope.spawn(run).join().unwrap())
     }
 
-    fn content(&self, name: &str) -> Option<String> {
+    fn text(&self, name: &str) -> Option<String> {
         fs::read_to_string(self.data.join(name)).ok()
     }
 }
@@ -142,7 +134,7 @@ fn soak_a_power_cut_leaves_what_real_ext4_leaves() {
     let place = TempDir::new().unwrap();
     let mut differences = String::new();
     for program in PROGRAMS {
-        let bench = Bench::new();
+        let bench = Bench::ext4();
         bench.run(&format!("{BEFORE}\n{program}"));
         bench.disk.cut_power(None).unwrap();
         let model = bench.run(LIST);
@@ -158,11 +150,11 @@ fn soak_a_power_cut_leaves_what_real_ext4_leaves() {
 #[ignore = "real: needs root and FUSE"]
 fn names_are_durable_after_five_seconds_and_data_after_thirty() {
     for (seconds, expected) in [(4, None), (5, Some("")), (29, Some("")), (31, Some("text"))] {
-        let bench = Bench::new();
+        let bench = Bench::ext4();
         fs::write(bench.data.join("file"), "text").unwrap();
         bench.disk.set_time(Duration::from_secs(seconds));
         let cut = bench.disk.cut_power(None).unwrap();
-        assert_eq!(bench.content("file").as_deref(), expected, "after {seconds} s");
+        assert_eq!(bench.text("file").as_deref(), expected, "after {seconds} s");
         assert_eq!(cut.files == ["file"], seconds < 30, "{cut}");
     }
 }
@@ -171,14 +163,14 @@ fn names_are_durable_after_five_seconds_and_data_after_thirty() {
 #[ignore = "real: needs root and FUSE"]
 fn a_sync_of_everything_reaches_only_the_disk_of_its_caller() {
     for call in ["os.sync()", "syncfs()", "subprocess.run(['env', '-i', 'sync'], check=True)"] {
-        let bench = Bench::new();
-        let other = Bench::new();
+        let bench = Bench::ext4();
+        let other = Bench::ext4();
         fs::write(other.data.join("early"), "text").unwrap();
         bench.run(&format!("write('early', 'text'); {call}; write('late', 'text')"));
         assert!(
             bench.disk.cut_power(None).unwrap().sees_syncs && !other.disk.cut_power(None).unwrap().sees_syncs
         );
-        let found = [bench.content("early"), bench.content("late"), other.content("early")];
+        let found = [bench.text("early"), bench.text("late"), other.text("early")];
         assert_eq!(found, [Some("text".to_owned()), None, None], "{call}");
     }
 }
@@ -186,7 +178,7 @@ fn a_sync_of_everything_reaches_only_the_disk_of_its_caller() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_replaced_file_has_its_old_or_its_new_content_after_torn_writes() {
-    let bench = Bench::new();
+    let bench = Bench::ext4();
     let mut seen = std::collections::BTreeSet::new();
     let old = "o".repeat(9000);
     let new = "n".repeat(9000);
@@ -196,7 +188,7 @@ fn a_replaced_file_has_its_old_or_its_new_content_after_torn_writes() {
         fs::write(bench.data.join("new"), &new).unwrap();
         fs::rename(bench.data.join("new"), bench.data.join("state")).unwrap();
         bench.disk.cut_power(Some(seed)).unwrap();
-        seen.insert(bench.content("state").unwrap());
+        seen.insert(bench.text("state").unwrap());
     }
     assert!(seen == [new, old].into());
 }
@@ -204,7 +196,7 @@ fn a_replaced_file_has_its_old_or_its_new_content_after_torn_writes() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_disk_has_few_descriptors_however_many_files_it_has() {
-    let bench = Bench::new();
+    let bench = Bench::ext4();
     for number in 0..1000 {
         fs::create_dir(bench.data.join(format!("{number}"))).unwrap();
         fs::write(bench.data.join(format!("{number}/file")), "text").unwrap();

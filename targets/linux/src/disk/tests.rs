@@ -15,31 +15,23 @@ use tempfile::TempDir;
 use tiers::wait_until;
 
 /// A lossy disk over a new directory.
-struct Bench {
-    disk: Option<LossyDisk>,
+pub(super) struct Bench {
+    pub(super) disk: LossyDisk,
+    pub(super) data: PathBuf,
     place: TempDir,
 }
 
 impl Bench {
-    fn new(names: NameDurability) -> Bench {
+    pub(super) fn new(names: NameDurability) -> Bench {
         check_support().unwrap();
         let place = TempDir::new().unwrap();
-        fs::create_dir(place.path().join("data")).unwrap();
-        let mut bench = Bench { disk: None, place };
-        bench.disk = Some(LossyDisk::mount(&bench.data(), &bench.data(), names).unwrap());
-        bench
-    }
-
-    fn disk(&self) -> &LossyDisk {
-        self.disk.as_ref().unwrap()
-    }
-
-    fn data(&self) -> PathBuf {
-        self.place.path().join("data")
+        let data = place.path().join("data");
+        fs::create_dir(&data).unwrap();
+        Bench { disk: LossyDisk::mount(&data, &data, names).unwrap(), data, place }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.data().join(name)
+        self.data.join(name)
     }
 
     /// Writes and syncs a file.
@@ -56,7 +48,7 @@ impl Bench {
     }
 
     fn names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.data()).unwrap();
+        let entries = fs::read_dir(&self.data).unwrap();
         let mut names: Vec<String> =
             entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.sort();
@@ -64,13 +56,14 @@ impl Bench {
     }
 
     fn cut_power(&self) -> PowerCutLosses {
-        self.disk().cut_power(None).unwrap().losses
+        self.disk.cut_power(None).unwrap().losses
     }
 
     /// Unmounts, and checks that nothing is left behind.
     fn end(mut self) {
-        self.disk.take().unwrap().unmount().unwrap();
-        assert!(!mounted(&self.data()), "it is unmounted");
+        self.disk.unmount().unwrap();
+        drop(self.disk);
+        assert!(!mounted(&self.data), "it is unmounted");
         assert_eq!(fs::read_dir(self.place.path()).unwrap().count(), 1, "only the data is left");
     }
 }
@@ -100,7 +93,7 @@ fn unsynced_data_is_lost_and_synced_data_is_kept() {
     assert_eq!(fs::metadata(bench.path("appended")).unwrap().len(), 16384);
     drop((appended, overwritten, regrown));
 
-    let DiskCounters { unsynced_files, unsynced_bytes, .. } = bench.disk().counters();
+    let DiskCounters { unsynced_files, unsynced_bytes, .. } = bench.disk.counters();
     assert_eq!((unsynced_files, unsynced_bytes), (3, 12288 + 500), "closing a file syncs nothing");
     assert_eq!(bench.cut_power(), lost(3, 12288 + 500));
     assert_eq!(bench.content("appended"), [1; 4096]);
@@ -120,9 +113,9 @@ fn every_kind_of_sync_makes_data_durable() {
     for (name, flag) in [("by O_SYNC", libc::O_SYNC), ("by O_DSYNC", libc::O_DSYNC)] {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(false).custom_flags(flag).open(bench.path(name));
-        let before = bench.disk().counters().syncs;
+        let before = bench.disk.counters().syncs;
         file.unwrap().write_all(b"kept").unwrap();
-        assert_eq!(bench.disk().counters().syncs, before + 1, "{name}");
+        assert_eq!(bench.disk.counters().syncs, before + 1, "{name}");
     }
     let shortened = bench.write_synced("by fsync after truncation", b"kept and more");
     shortened.set_len(4).unwrap();
@@ -210,8 +203,8 @@ fn torn_writes_leave_synced_bytes_alone() {
             new.resize(new.len().max(offset + data.len()), 0);
             new[offset..offset + data.len()].copy_from_slice(&data);
         }
-        let before = bench.disk().counters().unsynced_bytes;
-        let torn = bench.disk().cut_power(Some(seed)).unwrap().losses;
+        let before = bench.disk.counters().unsynced_bytes;
+        let torn = bench.disk.cut_power(Some(seed)).unwrap().losses;
         let found = bench.content(&name);
         assert!((old.len()..=new.len()).contains(&found.len()), "seed {seed}");
         for (at, byte) in found.iter().enumerate() {
@@ -225,8 +218,7 @@ fn torn_writes_leave_synced_bytes_alone() {
             _ => some += 1,
         }
     }
-    println!("of 200 tears {nothing} kept nothing, {all} everything, {some} some of it");
-    assert!(nothing > 20 && all > 20 && some > 20);
+    assert!(nothing > 20 && all > 20 && some > 20, "{nothing} lost all, {all} none, {some} some");
     bench.end();
 }
 
@@ -234,7 +226,7 @@ fn torn_writes_leave_synced_bytes_alone() {
 #[ignore = "real: needs root and FUSE"]
 fn unsynced_changes_of_names_are_undone() {
     let bench = Bench::new(NameDurability::Journaled);
-    let sync_directory = || File::open(bench.data()).unwrap().sync_all().unwrap();
+    let sync_directory = || File::open(&bench.data).unwrap().sync_all().unwrap();
     bench.write_synced("old", b"old");
     bench.write_synced("other", b"other");
     fs::create_dir(bench.path("empty")).unwrap();
@@ -287,7 +279,7 @@ fn names_can_be_durable_at_once() {
 fn programs_get_the_errors_of_a_failing_disk() {
     let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", &[1; 5000]);
-    let set = |faults| bench.disk().set_faults(faults).unwrap();
+    let set = |faults| bench.disk.set_faults(faults).unwrap();
     let errno = |result: std::io::Result<()>| result.unwrap_err().raw_os_error().unwrap();
 
     set(DiskFaults { full: true, ..DiskFaults::default() });
@@ -310,7 +302,7 @@ fn programs_get_the_errors_of_a_failing_disk() {
     assert_eq!(errno(file.read_exact_at(&mut [0], 0)), libc::EIO);
     set(DiskFaults::default());
     assert_eq!(bench.content("file")[..8], *b"unsynced");
-    assert!(bench.disk().counters().errors >= 6, "{:?}", bench.disk().counters());
+    assert!(bench.disk.counters().errors >= 6, "{:?}", bench.disk.counters());
     bench.cut_power();
     drop(file);
     assert_eq!(bench.content("file"), [1; 5000], "data of a failed sync may be lost");
@@ -323,7 +315,7 @@ fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
     let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", b"old");
     let delay_syncs =
-        |sync_delay| bench.disk().set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
+        |sync_delay| bench.disk.set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
     let delay = Duration::from_millis(200);
     let begun = Instant::now();
     delay_syncs(delay);
@@ -335,7 +327,7 @@ fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
     file.write_all_at(b"!!!", 0).unwrap();
     std::thread::scope(|scope| {
         let slow = scope.spawn(|| file.sync_data());
-        wait_until(|| bench.disk().counters().delayed_syncs == 2);
+        wait_until(|| bench.disk.counters().delayed_syncs == 2);
         assert_eq!(bench.content("file"), b"!!!");
         fs::write(bench.path("other"), b"other").unwrap();
         assert!(!slow.is_finished(), "other requests did not wait for it");
@@ -344,7 +336,7 @@ fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
     });
     drop(file);
     assert_eq!(bench.content("file"), b"new");
-    assert_eq!(bench.disk().counters().delayed_syncs, 2);
+    assert_eq!(bench.disk.counters().delayed_syncs, 2);
     bench.end();
 }
 
@@ -355,12 +347,12 @@ fn a_sync_is_slow_only_until_the_disk_is_repaired() {
     let file = bench.write_synced("file", b"old");
     // If the repair did not end it, the runner's time limit would.
     let delay = Duration::from_secs(24 * 3600);
-    bench.disk().set_faults(DiskFaults { sync_delay: delay, ..DiskFaults::default() }).unwrap();
+    bench.disk.set_faults(DiskFaults { sync_delay: delay, ..DiskFaults::default() }).unwrap();
     file.write_all_at(b"new", 0).unwrap();
     std::thread::scope(|scope| {
         let slow = scope.spawn(|| file.sync_data());
-        wait_until(|| bench.disk().counters().delayed_syncs == 1);
-        bench.disk().set_faults(DiskFaults::default()).unwrap();
+        wait_until(|| bench.disk.counters().delayed_syncs == 1);
+        bench.disk.set_faults(DiskFaults::default()).unwrap();
         slow.join().unwrap().unwrap();
     });
     drop(file);
@@ -373,18 +365,18 @@ fn a_slow_sync_does_not_cover_what_happens_meanwhile() {
     let bench = Bench::new(NameDurability::Journaled);
     let file = bench.write_synced("file", b"old");
     let sync_delay = Duration::from_secs(24 * 3600);
-    bench.disk().set_time(Duration::ZERO);
-    bench.disk().set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
+    bench.disk.set_time(Duration::ZERO);
+    bench.disk.set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
     file.write_all_at(b"early", 0).unwrap();
 
     std::thread::scope(|scope| {
         // During a sync of one file, the kernel itself would hold back the writes to it.
         let slow = scope.spawn(|| super::whole_syncs::sync_lossy_disk(&bench.path("")));
-        wait_until(|| bench.disk().counters().delayed_syncs == 1);
+        wait_until(|| bench.disk.counters().delayed_syncs == 1);
         file.write_all_at(b"Y late", 4).unwrap();
         fs::rename(bench.path("file"), bench.path("renamed")).unwrap();
         assert_eq!(bench.content("renamed"), b"earlY late");
-        bench.disk().set_faults(DiskFaults::default()).unwrap();
+        bench.disk.set_faults(DiskFaults::default()).unwrap();
         slow.join().unwrap().unwrap();
     });
 
@@ -417,7 +409,7 @@ fn writers_do_not_disturb_one_another() {
     for writer in 0..8u8 {
         assert!(bench.content(&format!("writer {writer}")) == vec![writer; 70_000], "writer {writer}");
     }
-    let syncs = bench.disk().counters().syncs;
+    let syncs = bench.disk.counters().syncs;
     assert!(syncs >= 80, "{syncs}");
     bench.end();
 }
@@ -425,7 +417,7 @@ fn writers_do_not_disturb_one_another() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn ordinary_file_operations_work() {
-    let bench = Bench::new(NameDurability::Journaled);
+    let mut bench = Bench::new(NameDurability::Journaled);
     fs::create_dir_all(bench.path("a/b")).unwrap();
     fs::write(bench.path("a/b/file"), b"content").unwrap();
     fs::set_permissions(bench.path("a/b/file"), PermissionsExt::from_mode(0o640)).unwrap();
@@ -455,21 +447,18 @@ fn ordinary_file_operations_work() {
     fs::remove_dir_all(bench.path("a")).unwrap();
     assert_eq!(bench.names(), Vec::<String>::new());
     fs::write(bench.path("kept"), b"kept").unwrap();
-    let data = bench.data();
-    let place = bench.place.path().to_owned();
-    let Bench { disk, place: _place } = bench;
-    disk.unwrap().unmount().unwrap();
-    assert_eq!(fs::read(data.join("kept")).unwrap(), b"kept", "an unmount loses nothing");
-    assert_eq!(fs::read_dir(place).unwrap().count(), 1);
+    bench.disk.unmount().unwrap();
+    assert_eq!(bench.content("kept"), b"kept", "an unmount loses nothing");
+    bench.end();
 }
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_busy_disk_is_detached_at_once() {
-    let mut bench = Bench::new(NameDurability::Kept);
+    let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", b"open");
-    drop(bench.disk.take());
-    assert!(!mounted(&bench.data()));
+    drop(bench.disk);
+    assert!(!mounted(&bench.data));
     assert_eq!(fs::read_dir(bench.place.path()).unwrap().count(), 1);
     let mut buffer = [0; 4];
     file.read_exact_at(&mut buffer, 0).unwrap();
@@ -485,7 +474,7 @@ fn a_disk_that_could_not_be_unmounted_completely_is_unmounted_by_the_next_attemp
     // The directory for removed files cannot be deleted while it contains the file of another program.
     let attic = bench.place.path().join("data.removed");
     fs::write(attic.join("other"), "").unwrap();
-    let disk = bench.disk.as_mut().unwrap();
+    let disk = &mut bench.disk;
     let error = disk.unmount().unwrap_err().to_string();
     assert!(error.contains("write the unsynced data"), "{error}");
     assert!(disk.unmount().is_err(), "a second attempt does not report success");
@@ -530,7 +519,7 @@ fn mounts_of_a_killed_process_are_found_and_removed() {
     assert!(!found.expect("it does not wait for a stopped process").contains(&data));
     process.wait().unwrap();
     let found = leftovers().unwrap();
-    assert!(found.contains(&data) && !found.contains(&bench.data()), "{found:?}");
+    assert!(found.contains(&data) && !found.contains(&bench.data), "{found:?}");
     force_unmount(&data).unwrap();
     super::unmount_leftover(&data).expect("it is gone already");
     assert!(!leftovers().unwrap().contains(&data));

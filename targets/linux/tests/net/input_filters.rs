@@ -1,10 +1,11 @@
 //! Faults of the packets that one machine receives, in a network that was created by something else.
 
+use crate::machines::{connect, listen};
 use crate::wires::{PATIENCE, Wires};
 use history::LinkFault;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, TcpStream, UdpSocket};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -130,11 +131,8 @@ impl Bench {
 
 /// Returns how long a byte takes to come back over a TCP connection that is delayed in one direction.
 fn round_trip(network: &VirtualNetwork, to: IpAddr) -> Duration {
-    let inside = |place: usize| -> &Namespace { &network.machines()[place].network };
-    let listener = inside(1).inside(|| TcpListener::bind((to, 0)).unwrap()).unwrap();
-    let address = listener.local_addr().unwrap();
-    let mut stream = inside(0).inside(|| TcpStream::connect(address).unwrap()).unwrap();
-    let (mut peer, _) = listener.accept().unwrap();
+    let listener = listen(&network.machines()[1].network, to);
+    let (mut stream, mut peer) = connect(&network.machines()[0].network, &listener);
     let sent = Instant::now();
     stream.write_all(&[1]).unwrap();
     peer.read_exact(&mut [0]).unwrap();
@@ -225,7 +223,7 @@ pub fn a_filter_keeps_streams() {
     bench.impair(LinkFault { delay_ms: 2, loss: 10, duplicate: 20, reorder: 10, ..LinkFault::default() });
     let inside = |place: usize| -> &Namespace { &bench.wires.network.machines()[place].network };
     let four = bench.wires.network.machines()[1].ipv4;
-    let listener = inside(1).inside(|| TcpListener::bind(SocketAddr::from((four, 0))).unwrap()).unwrap();
+    let listener = listen(inside(1), four.into());
     let address = listener.local_addr().unwrap();
     let mut stream = inside(0).inside(|| TcpStream::connect(address).unwrap()).unwrap();
     let sent: Vec<u8> = (0..1_000_000u32).flat_map(|number| number.to_le_bytes()).collect();

@@ -9,12 +9,12 @@ use tribunal_linux::net::{ClientFilter, Namespace, Silence, VirtualNetwork};
 /// How long nothing must arrive. A closed socket has sent its FIN again by then.
 const QUIET: Duration = Duration::from_millis(700);
 
-fn listen(network: &Namespace, address: IpAddr) -> TcpListener {
+pub fn listen(network: &Namespace, address: IpAddr) -> TcpListener {
     network.inside(|| TcpListener::bind((address, 0)).unwrap()).unwrap()
 }
 
 /// Returns the client's and the server's end of a new connection.
-fn connect(from: &Namespace, to: &TcpListener) -> (TcpStream, TcpStream) {
+pub fn connect(from: &Namespace, to: &TcpListener) -> (TcpStream, TcpStream) {
     let address = to.local_addr().unwrap();
     let client = from.inside(|| TcpStream::connect_timeout(&address, PATIENCE).unwrap()).unwrap();
     (client, to.accept().unwrap().0)

@@ -1,7 +1,7 @@
 //! The tests.
 
 use crate::CONTROLLER;
-use crate::toy::{Bench, cut, installed, kill, link, nodes, pids, processes, scenarios, start};
+use crate::toy::{Bench, cut, halves, installed, kill, link, nodes, pids, processes, scenarios};
 use cluster::Cluster;
 use history::{Call, Fault, FaultKind, Key, LinkFault, NodeId, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeSet;
@@ -100,12 +100,7 @@ pub fn dropped() {
     let hold = LinkFault { hold: true, ..LinkFault::default() };
     bench.cluster.inject(cut(links.clone())).unwrap();
     bench.cluster.inject(Fault::Impair { links, trouble: hold }).unwrap();
-    bench.cluster.inject(Fault::Pause { nodes: nodes([1, 2]) }).unwrap();
-    bench.cluster.inject(kill(3)).unwrap();
-    bench.cluster.inject(start(3)).unwrap();
-    let Bench { cluster, directory, .. } = bench;
-    drop(cluster);
-    assert_eq!(processes(directory.path()), 0);
+    scenarios::dropped_during_faults(bench);
     assert_eq!(traces(), before);
 }
 
@@ -137,9 +132,7 @@ pub fn wait_to_be_killed(directory: &Path) -> ! {
 
 pub fn cut_and_mend() {
     let mut bench = five();
-    let halves: Vec<_> =
-        [1, 2].into_iter().flat_map(|a| [3, 4, 5].map(|b| [link(a, b), link(b, a)])).collect();
-    let evidence = installed(bench.inject(cut(halves.concat())));
+    let evidence = installed(bench.inject(cut(halves())));
     assert!(evidence.starts_with("12 of 12 links blocked") && evidence.ends_with("packets"), "{evidence}");
     assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done), "clients are not cut off");
     assert_eq!(bench.read(5), Outcome::Ok(Reply::Read(Some(Value(5)))), "from either side");

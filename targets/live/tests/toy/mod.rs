@@ -126,14 +126,19 @@ pub fn toy() -> PathBuf {
     toy
 }
 
+impl<G: Platform> Bench<LiveCluster<G>> {
+    /// Creates a cluster of this many nodes that run `program`, without starting it.
+    pub fn new(platform: G, program: PathBuf, nodes: u16, directory: TempDir) -> Bench<LiveCluster<G>> {
+        let run = directory.path().join("run");
+        let cluster = LiveCluster::with_platform(platform, Arc::new(Toy { program }), nodes, run, 7);
+        Bench { cluster, directory, process: 0 }
+    }
+}
+
 impl<G: Platform + Default> Bench<LiveCluster<G>> {
     /// Starts a cluster of this many nodes in a temporary directory.
     pub fn start(nodes: u16) -> Bench<LiveCluster<G>> {
-        let directory = TempDir::new().unwrap();
-        let mut cluster =
-            LiveCluster::new(Arc::new(Toy { program: toy() }), nodes, directory.path().join("run"), 7);
-        cluster.start().unwrap();
-        Bench::of(cluster, directory)
+        Bench::new(G::default(), toy(), nodes, TempDir::new().unwrap()).started()
     }
 
     /// Runs the controller that another test starts and kills.
@@ -150,8 +155,9 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
 }
 
 impl<C: Cluster> Bench<C> {
-    pub fn of(cluster: C, directory: TempDir) -> Bench<C> {
-        Bench { cluster, directory, process: 0 }
+    pub fn started(mut self) -> Bench<C> {
+        self.cluster.start().unwrap();
+        self
     }
 
     /// Waits for the next event of the cluster.
@@ -191,16 +197,11 @@ impl<C: Cluster> Bench<C> {
         self.process -= clients;
     }
 
-    /// Injects a fault and returns its result.
+    /// Injects a fault and returns its result, which must be the next event.
     pub fn inject(&mut self, fault: Fault) -> Injection {
         self.cluster.inject(fault.clone()).unwrap();
-        self.injected(&fault)
-    }
-
-    /// Waits for the result of this fault, which must be the next event.
-    pub fn injected(&mut self, expected: &Fault) -> Injection {
         match self.next_event() {
-            ClusterEvent::Injected { fault, result } if fault == *expected => result,
+            ClusterEvent::Injected { fault: done, result } if done == fault => result,
             other => panic!("{other:?}"),
         }
     }
@@ -245,6 +246,11 @@ pub fn nodes<const N: usize>(nodes: [u16; N]) -> Vec<NodeId> {
 
 pub fn link(from: u16, to: u16) -> Link {
     Link::between(NodeId(from), NodeId(to))
+}
+
+/// Returns the links between the first two and the other three of five nodes.
+pub fn halves() -> Vec<Link> {
+    [1, 2].into_iter().flat_map(|a| [3, 4, 5].map(|b| [link(a, b), link(b, a)])).flatten().collect()
 }
 
 pub fn kill(node: u16) -> Fault {

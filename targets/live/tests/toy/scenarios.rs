@@ -14,6 +14,14 @@ use tribunal_live::{LiveCluster, Platform};
 
 const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);
 
+pub fn dropped_during_faults(mut bench: Bench<impl Cluster>) {
+    bench.cluster.inject(Fault::Pause { nodes: nodes([1, 2]) }).unwrap();
+    bench.cluster.inject(kill(3)).unwrap();
+    bench.cluster.inject(start(3)).unwrap();
+    drop(bench.cluster);
+    assert_eq!(processes(bench.directory.path()), 0);
+}
+
 pub fn killed_node(bench: &mut Bench<impl Cluster>) {
     let all = bench.processes();
     assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done));

@@ -324,7 +324,6 @@ fn add_users(image: &mut Initramfs, definition: &Definition) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::archive;
     use std::fs;
     use std::os::unix::fs::symlink;
     use tempfile::{NamedTempFile, TempDir};
@@ -332,10 +331,9 @@ mod tests {
     #[test]
     fn container_images_with_an_empty_directory_for_programs_get_a_shell() {
         let mut image = Initramfs::default();
-        let machine = TempDir::new().unwrap();
         image.add_directory("/bin", 0o755);
         add_shell(&mut image).unwrap();
-        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let machine = image.unpacked();
         assert!(machine.path().join("bin/sh").is_symlink());
     }
 

@@ -151,11 +151,17 @@ fn add_named_files(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::archive;
     use std::fs::{self, Permissions};
     use std::os::unix::fs::PermissionsExt;
     use std::process::Command;
     use tempfile::TempDir;
+
+    /// Returns two empty directories, and their paths without links.
+    fn two_folders() -> ([TempDir; 2], [PathBuf; 2]) {
+        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
+        let paths = folders.each_ref().map(|folder| folder.path().canonicalize().unwrap());
+        (folders, paths)
+    }
 
     /// Creates a program that is a script with this text.
     fn write_program(path: &Path, text: &str) {
@@ -181,16 +187,13 @@ mod tests {
         let project = ProjectFiles::of_definition(&definition, Path::new(""), true).unwrap();
         project.add_to(&mut image).unwrap();
         add_programs(&mut image, &definition, Path::new(""), &project).unwrap();
-        let machine = TempDir::new().unwrap();
-        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
-        machine
+        image.unpacked()
     }
 
     /// Creates a program with this name beside a definition. Returns whether the machine has the program's
     /// interpreter, which is elsewhere, if nodes are started by this command.
     fn is_found(program: &str, start: &str) -> bool {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         let interpreter = other.join("interpreter");
         write_program(&interpreter, "#!/bin/sh\n");
         write_program(&home.join(program), &format!("#!{}\n", interpreter.display()));
@@ -233,8 +236,7 @@ mod tests {
 
     #[test]
     fn files_that_an_environment_variable_names_are_copied() {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         let library = other.join("faketime.so");
         fs::write(&library, "").unwrap();
         let start = format!("[\"sh\"]\nenv = {{ LD_PRELOAD = \"{}\" }}", library.display());
@@ -243,8 +245,7 @@ mod tests {
 
     #[test]
     fn programs_that_an_environment_variable_names_come_with_what_they_need() {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         write_program(&other.join("interpreter"), "#!/bin/sh\n");
         write_program(&other.join("tool"), &format!("#!{}/interpreter\n", other.display()));
         let start = format!("[\"sh\"]\nenv = {{ TOOL = \"{}/tool\" }}", other.display());
@@ -255,8 +256,7 @@ mod tests {
 
     #[test]
     fn a_directory_with_data_of_this_host_is_empty() {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         write_program(&other.join("data/log"), "");
         let machine = machine(&home, &format!(r#"["sh", "-c", "exec kv --data {}/data"]"#, other.display()));
         let data = machine.path().join(other.strip_prefix("/").unwrap()).join("data");
@@ -279,8 +279,7 @@ mod tests {
 
     #[test]
     fn a_script_of_the_project_counts_as_a_command() {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         write_program(&other.join("server"), "#!/bin/sh\n");
         write_program(&other.join("unused"), "#!/bin/sh\n");
         let text = format!("#!/bin/sh\n# {0}/unused\nprintf '{{%s}}'\nexec {0}/server\n", other.display());
@@ -308,8 +307,7 @@ mod tests {
 
     #[test]
     fn programs_that_a_script_starts_are_copied_but_not_those_that_it_mentions() {
-        let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-        let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
+        let (_folders, [home, other]) = two_folders();
         write_program(&other.join("server"), "#!/bin/sh\n");
         write_program(&other.join("unused"), "#!/bin/sh\n");
         let text = format!("#!/bin/sh\necho {0}/unused\nSERVER={0}/server\nexec $SERVER\n", other.display());

@@ -346,6 +346,16 @@ mod tests {
     use std::os::unix::fs::symlink;
     use tempfile::TempDir;
 
+    impl Initramfs {
+        /// Returns a directory with these files, as a machine has them.
+        pub(crate) fn unpacked(&self) -> TempDir {
+            let machine = TempDir::new().unwrap();
+            crate::transfer::archive::unpack(&self.write_to(Vec::<u8>::new()).unwrap()[..], machine.path())
+                .unwrap();
+            machine
+        }
+    }
+
     #[test]
     fn the_same_files_give_the_same_bytes() {
         let folder = TempDir::new().unwrap();

@@ -356,7 +356,6 @@ fn shim_target(program: &Path, directory: &Path) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::archive;
     use std::fs::File;
     use tempfile::TempDir;
 
@@ -376,7 +375,6 @@ mod tests {
     #[test]
     fn a_program_comes_with_its_installation_except_for_unused_files() {
         let folder = TempDir::new().unwrap();
-        let machine = TempDir::new().unwrap();
         let root = real_path(&folder);
         let program = write(&root, "tool/bin/server", "#!/bin/sh\n");
         let used = ["tool/lib/module.js", "tool/lib/include/a.js", "tool/share/data"];
@@ -390,7 +388,7 @@ mod tests {
         let packages = Packages::default();
         assert_eq!(installations.add(&mut image, &program, &packages).unwrap(), Some(program.clone()));
         assert_eq!(installations.add(&mut image, &program, &packages).unwrap(), None, "once is enough");
-        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let machine = image.unpacked();
         let exists = |name: &&str| machine.path().join(root.strip_prefix("/").unwrap()).join(name).exists();
         assert!(exists(&"tool/bin/server") && used.iter().all(exists));
         assert_eq!(unused.iter().find(|name| exists(name)), None);
@@ -399,7 +397,6 @@ mod tests {
     #[test]
     fn a_shim_is_replaced_by_the_program_that_it_starts() {
         let folder = TempDir::new().unwrap();
-        let machine = TempDir::new().unwrap();
         let root = real_path(&folder);
         // `env which sh` prints a path, as `pyenv which sh` does.
         let shim = write(&root, "shims/sh", "#!/bin/sh\nexec \"/usr/bin/env\" exec \"$program\" \"$@\"\n");
@@ -408,7 +405,7 @@ mod tests {
         let program = installations.add(&mut image, &shim, &Packages::default()).unwrap().unwrap();
         assert!(program.ends_with("bin/sh") && program != shim, "{program:?}");
         installations.add_launchers(&mut image);
-        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let machine = image.unpacked();
         let launcher = machine.path().join(shim.strip_prefix("/").unwrap());
         let text = fs::read_to_string(&launcher).unwrap();
         assert_eq!(text, format!("#!/bin/sh\nexec {} \"$@\"\n", program.display()));

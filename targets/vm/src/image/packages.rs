@@ -247,7 +247,6 @@ fn first_word(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::archive;
     use std::fs::{self, Permissions};
     use tempfile::TempDir;
 
@@ -283,7 +282,6 @@ mod tests {
     #[test]
     fn shell_scripts_come_with_the_basic_programs_that_they_name() {
         let folder = TempDir::new().unwrap();
-        let machine = TempDir::new().unwrap();
         fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
         let script = folder.path().canonicalize().unwrap().join("functions");
         fs::write(&script, "for tool in sed; do command -v $tool; done").unwrap();
@@ -296,7 +294,7 @@ mod tests {
         }
         let mut image = Initramfs::default();
         packages.add(&mut image, &script).unwrap();
-        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let machine = image.unpacked();
         assert!(machine.path().join(sed.strip_prefix("/").unwrap()).exists());
     }
 
