@@ -118,38 +118,18 @@ mod tests {
 
     const KEY: Key = Key(4);
 
-    /// Checks successive calls, each with its client and reply.
-    fn checked(calls: &[(u32, Call, Reply)]) -> Verdict {
-        let mut history = History::new();
-        for (process, call, reply) in calls {
-            let process = ProcessId(*process);
-            let invoke = Event::Invoke { process, node: NodeId(1), call: call.clone() };
-            let complete = Event::Complete { process, outcome: Outcome::Ok(reply.clone()) };
-            for event in [invoke, complete] {
-                history.push(Time(history.len() as u64), event).unwrap();
-            }
-        }
-        Linearizable::new(Fenced::default()).check(&history, &Budget::default()).verdict
-    }
-
     #[test]
     fn both_objects_are_checked() {
-        let acquire =
-            |process, token| (process, Call::Acquire { key: KEY, lease_ms: None }, Reply::Held(Some(token)));
-        let release = |process| (process, Call::Release { key: KEY }, Reply::Done);
-        let write = |process: u32, token| {
-            (process, Call::Guarded { key: KEY, value: Value(process.into()), token }, Reply::Done)
-        };
-        let read = |value| (9, Call::Read { key: KEY }, Reply::Read(Some(Value(value))));
-        let fine = [acquire(1, 1), write(1, 1), release(1), acquire(2, 2), write(2, 2), read(2)];
-        assert_eq!(checked(&fine), Verdict::Valid);
-        for wrong in [
-            [acquire(1, 1), acquire(2, 2), release(1), release(2), write(1, 1), read(1)],
-            [acquire(1, 2), release(1), acquire(2, 1), release(2), write(1, 1), read(1)],
-            [acquire(1, 1), release(1), acquire(2, 2), write(2, 2), write(1, 1), read(1)],
-            [acquire(1, 1), write(1, 1), release(1), acquire(2, 2), write(2, 2), read(1)],
+        use Verdict::{Invalid, Valid};
+        for (calls, expected) in [
+            ("A:acq@1; A:guardk0 1@1; A:rel; B:acq@2; B:guardk0 2@2; C:rk0 2", Valid),
+            ("A:acq@1; B:acq@2; A:rel; B:rel; A:guardk0 1@1; C:rk0 1", Invalid),
+            ("A:acq@2; A:rel; B:acq@1; B:rel; A:guardk0 1@1; C:rk0 1", Invalid),
+            ("A:acq@1; A:rel; B:acq@2; B:guardk0 2@2; A:guardk0 1@1; C:rk0 1", Invalid),
+            ("A:acq@1; A:guardk0 1@1; A:rel; B:acq@2; B:guardk0 2@2; C:rk0 1", Invalid),
         ] {
-            assert_eq!(checked(&wrong), Verdict::Invalid, "{wrong:?}");
+            let report = Linearizable::new(Fenced::default()).report(&history::text::parse(calls).unwrap());
+            assert_eq!(report.verdict, expected, "{calls}");
         }
     }
 

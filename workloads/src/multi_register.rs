@@ -167,43 +167,22 @@ impl Object for MultiRegister {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checkers::{Budget, Checker, Verdict};
-    use history::{Event, History, NodeId, Rng, Time, UnknownReason};
-
-    fn checked(txns: &[(Vec<Mop>, Option<Vec<MopResult>>)]) -> Verdict {
-        let mut history = History::new();
-        for (process, (mops, results)) in (0..).map(ProcessId).zip(txns) {
-            let invoke = Event::Invoke { process, node: NodeId(1), call: Call::Txn { mops: mops.clone() } };
-            let unknown = Outcome::Unknown(UnknownReason::Timeout);
-            let outcome = results.clone().map_or(unknown, |results| Outcome::Ok(Reply::Txn(results)));
-            for event in [invoke, Event::Complete { process, outcome }] {
-                history.push(Time(history.len() as u64), event).unwrap();
-            }
-        }
-        Linearizable::new(MultiRegister).check(&history, &Budget::default()).verdict
-    }
-
-    fn write(key: u64, value: i64) -> Mop {
-        Mop::Write { key: Key(key), value: Value(value) }
-    }
-
-    fn read_all() -> Vec<Mop> {
-        (0..2).map(|key| Mop::Read { key: Key(key) }).collect()
-    }
-
-    fn seen(values: [Option<i64>; 2]) -> Option<Vec<MopResult>> {
-        Some(values.map(|value| MopResult::Value(value.map(Value))).to_vec())
-    }
+    use checkers::{Checker, Verdict};
+    use history::{Event, NodeId, Rng, Time, UnknownReason};
 
     #[test]
     fn transactions_on_a_group_are_atomic() {
-        let both = || (vec![write(0, 1), write(1, 2)], Some(vec![MopResult::Done; 2]));
-        let perhaps = || (vec![write(0, 3), write(1, 4)], None);
-        assert_eq!(checked(&[both(), (read_all(), seen([Some(1), Some(2)]))]), Verdict::Valid);
-        assert_eq!(checked(&[both(), (read_all(), seen([Some(1), None]))]), Verdict::Invalid);
-        assert_eq!(checked(&[both(), perhaps(), (read_all(), seen([Some(3), Some(4)]))]), Verdict::Valid);
-        assert_eq!(checked(&[both(), perhaps(), (read_all(), seen([Some(1), Some(4)]))]), Verdict::Invalid);
-        assert_eq!(checked(&[(vec![write(0, 1), write(3, 1)], None)]), Verdict::Unknown, "two groups");
+        for (calls, expected) in [
+            ("A:[wx1 wy2]; B:[rx=1 ry=2]", Verdict::Valid),
+            ("A:[wx1 wy2]; B:[rx=1 ry=nil]", Verdict::Invalid),
+            ("A:[wx1 wy2]; B:[wx3 wy4][2,?]; C:[rx=3 ry=4]", Verdict::Valid),
+            ("A:[wx1 wy2]; B:[wx3 wy4][2,?]; C:[rx=1 ry=4]", Verdict::Invalid),
+            // These keys are of two groups.
+            ("A:[wx1 wk3=1][0,?]", Verdict::Unknown),
+        ] {
+            let report = Linearizable::new(MultiRegister).report(&history::text::parse(calls).unwrap());
+            assert_eq!(report.verdict, expected, "{calls}");
+        }
     }
 
     #[test]

@@ -270,12 +270,7 @@ fn a_guess_names_the_model_that_finds_what_it_allows() {
 }
 
 fn guessed(script: &str) -> Guess {
-    let mut guess = Guess::default();
-    let history = text::parse(script).unwrap_or_else(|error| panic!("{script}: {error}"));
-    for entry in history.entries().iter() {
-        guess.observe(&entry.event);
-    }
-    guess
+    crate::testing::guessed(&text::parse(script).expect(script))
 }
 
 #[test]

@@ -88,9 +88,9 @@ mod tests {
     use super::*;
     use crate::Verdict::{Invalid, Unknown};
     use crate::testing::script::script;
+    use crate::testing::{events_of, spaced};
     use crate::{Budget, CheckerSet, Converged, FinalSet, SetFull, TotalQueue, check_all};
     use Phase::{Done, Final, Heal, Main};
-    use history::Time;
     use std::time::Duration;
 
     /// Checks operations that follow these phases, at once and event by event. Only the phase `Done` comes
@@ -98,13 +98,11 @@ mod tests {
     fn checked(checker: &dyn Checker, phases: &[Phase], text: &str) -> Report {
         let phases =
             |is_last| phases.iter().filter(move |it| (**it == Done) == is_last).map(|it| Event::Phase(*it));
-        let operations = script(text).entries().iter().map(|entry| entry.event.clone()).collect::<Vec<_>>();
-
-        let mut history = History::new();
+        let events = phases(false).chain(events_of(&script(text))).chain(phases(true));
+        let history = spaced(1_000_000_000, events);
         let mut set = CheckerSet::new(&[checker], usize::MAX);
-        for (index, event) in phases(false).chain(operations).chain(phases(true)).enumerate() {
-            history.push(Time::from_secs(index as u64), event).unwrap();
-            set.observe(index, history.entries()[index].clone());
+        for (index, entry) in history.entries().iter().enumerate() {
+            set.observe(index, entry.clone());
         }
 
         let reports = check_all(&[checker], &history, &Budget::default());

@@ -225,21 +225,18 @@ impl Checker for EventualSet {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::{anomaly_names, events_of, script::script, spaced};
     use history::Time;
 
     /// Parses a history. Each `|` begins a final phase or ends it.
     fn history(text: &str) -> History {
-        let mut history = History::new();
+        let mut events = Vec::new();
         for (place, part) in text.split('|').enumerate() {
             let phase = if place % 2 == 1 { Phase::Final } else { Phase::Main };
-            let begin = (place > 0).then_some(Event::Phase(phase));
-            let events = script(part).entries().iter().map(|entry| entry.event.clone()).collect::<Vec<_>>();
-            for event in begin.into_iter().chain(events) {
-                history.push(Time(history.len() as u64), event).unwrap();
-            }
+            events.extend((place > 0).then_some(Event::Phase(phase)));
+            events.extend(events_of(&script(part)));
         }
-        history
+        spaced(1, events)
     }
 
     fn checked(checker: &dyn Checker, text: &str) -> (Verdict, String) {

@@ -142,7 +142,7 @@ fn order_violations(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::assert_checked;
 
     #[test]
     fn watchers_receive_every_change_once_and_in_order() {
@@ -158,8 +158,7 @@ mod tests {
             ("A watch 0 [1:99]", Verdict::Invalid, "unwritten value"),
             ("A watch 0 []", Verdict::Unknown, ""),
         ] {
-            let report = Watch.report(&script(&format!("{writes}{text}")));
-            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
+            assert_checked(&Watch, &format!("{writes}{text}"), verdict, name);
         }
     }
 }

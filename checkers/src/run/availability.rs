@@ -267,28 +267,19 @@ impl Checker for Availability {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::installed;
+    use crate::testing::{at_millis, installed};
     use history::{Call, FaultKind, Key, NodeId, ProcessId, Reply, UnknownReason};
 
-    fn read(history: &mut History, process: u32, at: u64) {
-        let call = Call::Read { key: Key(0) };
-        let event = Event::Invoke { process: ProcessId(process), node: NodeId(1), call };
-        history.push(Time::from_millis(at), event).unwrap();
+    fn read(process: u32) -> Event {
+        Event::Invoke { process: ProcessId(process), node: NodeId(1), call: Call::Read { key: Key(0) } }
     }
 
-    fn done(history: &mut History, process: u32, at: u64, outcome: Outcome) {
-        history
-            .push(Time::from_millis(at), Event::Complete { process: ProcessId(process), outcome })
-            .unwrap();
+    fn ok(process: u32) -> Event {
+        Event::Complete { process: ProcessId(process), outcome: Outcome::Ok(Reply::Read(None)) }
     }
 
-    fn ok() -> Outcome {
-        Outcome::Ok(Reply::Read(None))
-    }
-
-    fn injected(history: &mut History, at: u64, fault: Fault) {
-        let result = Box::new(installed());
-        history.push(Time::from_millis(at), Event::Injected { fault: Box::new(fault), result }).unwrap();
+    fn injected(fault: Fault) -> Event {
+        Event::Injected { fault: Box::new(fault), result: Box::new(installed()) }
     }
 
     fn measured(history: &History) -> BTreeMap<String, String> {
@@ -298,20 +289,23 @@ mod tests {
     /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that
     /// times out; a repair at 900 ms; and a successful call from 1000 to 1500 ms.
     fn outage() -> History {
-        let mut history = History::new();
-        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
-        read(&mut history, 0, 90);
-        done(&mut history, 0, 100, ok());
-        read(&mut history, 0, 190);
-        injected(&mut history, 200, Fault::Kill { nodes: vec![NodeId(1)] });
-        done(&mut history, 0, 210, ok());
-        read(&mut history, 0, 300);
-        done(&mut history, 0, 800, Outcome::Unknown(UnknownReason::Timeout));
-        injected(&mut history, 900, Fault::Repair { kind: FaultKind::Kill });
-        read(&mut history, 1, 1000);
-        done(&mut history, 1, 1500, ok());
-        history.push(Time::from_millis(2000), Event::Phase(Phase::Heal)).unwrap();
-        history
+        at_millis([
+            (0, Event::Phase(Phase::Main)),
+            (90, read(0)),
+            (100, ok(0)),
+            (190, read(0)),
+            (200, injected(Fault::Kill { nodes: vec![NodeId(1)] })),
+            (210, ok(0)),
+            (300, read(0)),
+            (
+                800,
+                Event::Complete { process: ProcessId(0), outcome: Outcome::Unknown(UnknownReason::Timeout) },
+            ),
+            (900, injected(Fault::Repair { kind: FaultKind::Kill })),
+            (1000, read(1)),
+            (1500, ok(1)),
+            (2000, Event::Phase(Phase::Heal)),
+        ])
     }
 
     #[test]
@@ -326,28 +320,30 @@ mod tests {
 
     #[test]
     fn a_fault_is_active_before_its_evidence_is_reported() {
-        let mut history = History::new();
-        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
         let fault = Fault::Kill { nodes: vec![NodeId(1)] };
-        history.push(Time::from_millis(100), Event::Inject(Box::new(fault.clone()))).unwrap();
-        read(&mut history, 0, 200);
-        done(&mut history, 0, 500, ok());
-        injected(&mut history, 550, fault);
-        history.push(Time::from_millis(600), Event::Phase(Phase::Heal)).unwrap();
+        let history = at_millis([
+            (0, Event::Phase(Phase::Main)),
+            (100, Event::Inject(Box::new(fault.clone()))),
+            (200, read(0)),
+            (500, ok(0)),
+            (550, injected(fault)),
+            (600, Event::Phase(Phase::Heal)),
+        ]);
         assert!(measured(&history)["longest outage"].ends_with("active faults: kill n1)"));
     }
 
     #[test]
     fn a_time_in_which_no_client_waits_is_no_outage() {
-        let mut history = History::new();
-        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
-        read(&mut history, 0, 3000);
-        read(&mut history, 1, 3010);
-        done(&mut history, 0, 3020, ok());
-        done(&mut history, 1, 3070, ok());
-        read(&mut history, 0, 6000);
-        done(&mut history, 0, 6010, ok());
-        history.push(Time::from_millis(9000), Event::Phase(Phase::Heal)).unwrap();
+        let history = at_millis([
+            (0, Event::Phase(Phase::Main)),
+            (3000, read(0)),
+            (3010, read(1)),
+            (3020, ok(0)),
+            (3070, ok(1)),
+            (6000, read(0)),
+            (6010, ok(0)),
+            (9000, Event::Phase(Phase::Heal)),
+        ]);
         assert_eq!(measured(&history)["longest outage"], "50.0 ms (from 3.020s to 3.070s; no active faults)");
     }
 
@@ -357,7 +353,8 @@ mod tests {
         assert_eq!(measures["recovery after kill"], "median 1.30 s, longest 1.30 s");
         assert_eq!(measures["recovery after repair of kill"], "median 600.0 ms, longest 600.0 ms");
         let mut history = outage();
-        injected(&mut history, 2100, Fault::Pause { nodes: vec![NodeId(2)] });
+        let pause = Fault::Pause { nodes: vec![NodeId(2)] };
+        history.push(Time::from_millis(2100), injected(pause)).unwrap();
         assert_eq!(measured(&history)["recovery after pause"], "no recovery after 1 of 1");
     }
 
@@ -366,10 +363,8 @@ mod tests {
         let verdict = |history: &History| Availability.report(history).verdict;
         assert_eq!(verdict(&outage()), Verdict::Valid);
         assert_eq!(verdict(&History::new()), Verdict::Unknown);
-        let mut history = History::new();
-        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
-        assert_eq!(verdict(&history), Verdict::Unknown);
-        read(&mut history, 0, 5);
-        assert_eq!(verdict(&history), Verdict::Valid);
+        let main = || (0, Event::Phase(Phase::Main));
+        assert_eq!(verdict(&at_millis([main()])), Verdict::Unknown);
+        assert_eq!(verdict(&at_millis([main(), (5, read(0))])), Verdict::Valid);
     }
 }

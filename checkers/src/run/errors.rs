@@ -109,11 +109,7 @@ mod tests {
 
     #[test]
     fn errors_that_differ_only_in_numbers_are_counted_together() {
-        let calls = script("A add 1 ok (; B add 2 ok (; C add 3 ok (; D add 4 ok (; E add 5 ok (");
-        let mut history = History::new();
-        for entry in calls.entries().iter() {
-            history.push(entry.time, entry.event.clone()).unwrap();
-        }
+        let mut history = script("A add 1 ok (; B add 2 ok (; C add 3 ok (; D add 4 ok (; E add 5 ok (");
         let reset = |port: &str| Outcome::Unknown(UnknownReason::Other(format!("reset by 10.0.0.1:{port}")));
         for (process, outcome) in [
             reset("7001"),

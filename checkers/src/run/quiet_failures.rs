@@ -95,40 +95,30 @@ pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::installed;
+    use crate::testing::{at_millis, fault_events, installed};
     use history::{Call, Fault, FileCorruption, Key, NodeId, ProcessId, Reply};
 
     /// Thirty operations, one per second, of which `unanswered` time out. A node has this fault, if any, from
     /// second 0 to 20.
     fn run(unanswered: usize, fault: Option<Fault>) -> History {
-        let mut history = History::new();
-        let mut push = |millis, event| history.push(Time::from_millis(millis), event).unwrap();
-        push(0, Event::Phase(Phase::Main));
-        let kind = fault.as_ref().map(Fault::kind);
-        let inject = |push: &mut dyn FnMut(u64, Event), millis, fault: Fault| {
-            push(millis, Event::Inject(Box::new(fault.clone())));
-            let result = Box::new(installed());
-            push(millis, Event::Injected { fault: Box::new(fault), result });
-        };
+        let mut events = vec![(0, Event::Phase(Phase::Main))];
         if let Some(fault) = fault {
-            inject(&mut push, 1, fault);
+            let repair = Fault::Repair { kind: fault.kind() };
+            events.extend(fault_events(fault, installed()).map(|event| (1, event)));
+            events.extend(fault_events(repair, installed()).map(|event| (20_000, event)));
         }
         for number in 0..30 {
-            if let Some(kind) = kind.filter(|_| number == 20) {
-                inject(&mut push, 20_000, Fault::Repair { kind });
-            }
             let process = ProcessId(number as u32);
-            push(
-                number * 1000 + 10,
-                Event::Invoke { process, node: NodeId(1), call: Call::Read { key: Key(0) } },
-            );
+            let call = Call::Read { key: Key(0) };
+            events.push((number * 1000 + 10, Event::Invoke { process, node: NodeId(1), call }));
             let outcome = match (number as usize) < unanswered {
                 true => Outcome::Unknown(UnknownReason::Timeout),
                 false => Outcome::Ok(Reply::Read(None)),
             };
-            push(number * 1000 + 500, Event::Complete { process, outcome });
+            events.push((number * 1000 + 500, Event::Complete { process, outcome }));
         }
-        history
+        events.sort_by_key(|(millis, _)| *millis);
+        at_millis(events)
     }
 
     #[test]
@@ -140,9 +130,8 @@ mod tests {
         let reason = |start: &Fault, ready_ms| {
             let mut events = vec![(0, Event::Phase(Phase::Main))];
             for (fault, requested, reported) in [(&kill, 1, 2), (start, 3, ready_ms), (&repair, 4, 5)] {
-                let result = Box::new(installed());
-                events.push((requested, Event::Inject(Box::new(fault.clone()))));
-                events.push((reported, Event::Injected { fault: Box::new(fault.clone()), result }));
+                let [request, result] = fault_events(fault.clone(), installed());
+                events.extend([(requested, request), (reported, result)]);
             }
             for number in 0..30 {
                 let process = ProcessId(number);
@@ -154,11 +143,7 @@ mod tests {
             }
 
             events.sort_by_key(|(millis, _)| *millis);
-            let mut history = History::new();
-            for (millis, event) in events {
-                history.push(Time::from_millis(millis), event).unwrap();
-            }
-            unknown_reason(&history)
+            unknown_reason(&at_millis(events))
         };
 
         for start in [&start, &repair] {

@@ -159,7 +159,7 @@ pub fn message_of_exit(explanation: &str) -> &str {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::installed;
+    use crate::testing::{fault_events, installed, spaced};
     use causes::NOTICE_DELAY;
     use history::{Fault, Time};
     use std::time::Duration;
@@ -197,13 +197,10 @@ mod tests {
     fn a_disk_that_was_made_to_fail_explains_exits_of_its_node_only() {
         use history::DiskFault;
         let checked = |illness, victim| {
-            let mut history = History::new();
-            history.push(Time(0), Event::Phase(Phase::Main)).unwrap();
-            let nodes = vec![NodeId(3)];
-            history.push(Time(1), Event::Inject(Box::new(Fault::Sicken { nodes, illness }))).unwrap();
+            let request = Event::Inject(Box::new(Fault::Sicken { nodes: vec![NodeId(3)], illness }));
             let how = "exit status: 74; last log line: cannot sync it".to_owned();
-            history.push(Time(2), Event::Died { node: NodeId(victim), how }).unwrap();
-            UnexpectedExits.report(&history).verdict
+            let events = [Event::Phase(Phase::Main), request, Event::Died { node: NodeId(victim), how }];
+            UnexpectedExits.report(&spaced(1, events)).verdict
         };
         assert_eq!(checked(DiskFault::SyncErrors, 3), Verdict::Valid);
         assert_eq!(checked(DiskFault::SyncErrors, 2), Verdict::Invalid);
@@ -222,15 +219,11 @@ mod tests {
         let memory = Fault::Press { nodes: nodes(), pressure: Pressure::Memory { spare_kib: 1 } };
         let cpu = Fault::Press { nodes: nodes(), pressure: Pressure::Cpu { permille: 1 } };
         let checked_after = |fault: &Fault, repaired: bool, how: &str, after: Duration| {
-            let mut history = History::new();
-            history.push(Time(0), Event::Phase(Phase::Main)).unwrap();
-            history.push(Time(1), Event::Inject(Box::new(fault.clone()))).unwrap();
+            let mut events = vec![Event::Phase(Phase::Main), Event::Inject(Box::new(fault.clone()))];
             if repaired {
-                let fault = Box::new(Fault::Repair { kind: fault.kind() });
-                history.push(Time(2), Event::Inject(fault.clone())).unwrap();
-                let result = Box::new(installed());
-                history.push(Time(3), Event::Injected { fault, result }).unwrap();
+                events.extend(fault_events(Fault::Repair { kind: fault.kind() }, installed()));
             }
+            let mut history = spaced(1, events);
             history.push(Time(4) + after, Event::Died { node: NodeId(3), how: how.to_owned() }).unwrap();
             UnexpectedExits.report(&history).verdict
         };
@@ -258,10 +251,8 @@ mod tests {
     #[test]
     fn a_node_that_rejects_damaged_data_is_named_with_its_log_tail() {
         use history::FileCorruption;
-        let mut history = History::new();
-        history.push(Time(0), Event::Phase(Phase::Main)).unwrap();
         let damage = Fault::Damage { nodes: vec![NodeId(3)], damage: FileCorruption::Rot { file: None } };
-        history.push(Time(1), Event::Inject(Box::new(damage))).unwrap();
+        let mut history = spaced(1, [Event::Phase(Phase::Main), Event::Inject(Box::new(damage))]);
         for time in [2, 3] {
             let how = "exit status: 65; last log line: damaged at byte 9".to_owned();
             history.push(Time(time), Event::Died { node: NodeId(3), how }).unwrap();

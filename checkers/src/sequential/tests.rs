@@ -4,7 +4,7 @@ use super::Sequential;
 use crate::objects::queue::Queue;
 use crate::objects::register::Register;
 use crate::testing::cases::cases;
-use crate::testing::shown;
+use crate::testing::{is_accepted, shown};
 use crate::{Budget, Checker, Object, Verdict};
 use history::{
     Call, Event, History, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, UnknownReason, Value, text,
@@ -81,11 +81,7 @@ fn history_of(processes: &[Vec<OracleOp>], queues: bool, rng: &mut Rng) -> Histo
 }
 
 fn is_valid<O: Object + Clone>(object: O, history: &History) -> bool {
-    let report = Sequential::new(object).report(history);
-    // A history without a certain effect is unknown, but no violation.
-    let vacuous = report.summary.starts_with("vacuous");
-    assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);
-    vacuous || report.verdict == Verdict::Valid
+    is_accepted(&Sequential::new(object).report(history))
 }
 
 #[test]

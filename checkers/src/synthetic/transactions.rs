@@ -246,15 +246,12 @@ impl DatabaseSimulation<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
+    use crate::testing::txn_checker;
+    use crate::{Isolation, Verdict};
 
     fn checked(database: Database, objects: Objects, planted: bool, promise: Isolation) -> Verdict {
         let history = simulate(Shape { txns: 1_500, objects, database, planted }, 3);
-        let checker: Box<dyn Checker> = match objects {
-            Objects::Lists => Box::new(ListAppend::new(promise)),
-            Objects::Registers => Box::new(RwRegister::new(promise)),
-        };
-        checker.report(&history).verdict
+        txn_checker(promise, matches!(objects, Objects::Lists)).report(&history).verdict
     }
 
     #[test]

@@ -320,71 +320,22 @@ impl Components {
 mod tests {
     use super::*;
     use history::Rng;
-    use petgraph::Direction;
     use petgraph::algo::kosaraju_scc;
-    use petgraph::visit::{
-        GraphBase, GraphRef, IntoNeighbors, IntoNeighborsDirected, IntoNodeIdentifiers, Visitable,
-    };
-    use std::collections::{BTreeSet, HashSet};
-    use std::ops::Range;
-    use std::time::Instant;
+    use petgraph::graph::DiGraph;
+    use std::collections::BTreeSet;
 
-    /// A graph and the same with reversed edges, for the algorithms of petgraph.
-    #[derive(Clone, Copy)]
-    struct Both<'g>(&'g Graph, &'g Graph);
-
-    impl GraphRef for Both<'_> {}
-
-    impl GraphBase for Both<'_> {
-        type NodeId = u32;
-        type EdgeId = u32;
-    }
-
-    impl<'g> IntoNeighbors for Both<'g> {
-        type Neighbors = Box<dyn Iterator<Item = u32> + 'g>;
-
-        fn neighbors(self, vertex: u32) -> Self::Neighbors {
-            self.neighbors_directed(vertex, Direction::Outgoing)
+    /// Returns a random graph, and the same one for the algorithms of petgraph.
+    fn random(vertices: u64, count: usize, rng: &mut Rng) -> (Graph, DiGraph<(), ()>) {
+        let mut oracle = DiGraph::new();
+        let nodes: Vec<_> = (0..vertices).map(|_| oracle.add_node(())).collect();
+        let mut edges = Vec::new();
+        for _ in 0..count {
+            let from = rng.below(vertices) as u32;
+            let to = rng.below(vertices) as u32;
+            edges.push(Edge::new(from, to, kind::WW));
+            oracle.add_edge(nodes[from as usize], nodes[to as usize], ());
         }
-    }
-
-    impl<'g> IntoNeighborsDirected for Both<'g> {
-        type NeighborsDirected = Box<dyn Iterator<Item = u32> + 'g>;
-
-        fn neighbors_directed(self, vertex: u32, direction: Direction) -> Self::NeighborsDirected {
-            let graph = if direction == Direction::Outgoing { self.0 } else { self.1 };
-            Box::new(graph.out(vertex).map(|(to, _)| to))
-        }
-    }
-
-    impl IntoNodeIdentifiers for Both<'_> {
-        type NodeIdentifiers = Range<u32>;
-
-        fn node_identifiers(self) -> Range<u32> {
-            0..self.0.len() as u32
-        }
-    }
-
-    impl Visitable for Both<'_> {
-        type Map = HashSet<u32>;
-
-        fn visit_map(&self) -> HashSet<u32> {
-            HashSet::new()
-        }
-
-        fn reset_map(&self, map: &mut HashSet<u32>) {
-            map.clear();
-        }
-    }
-
-    fn random(vertices: u64, edges: usize, rng: &mut Rng) -> [Graph; 2] {
-        let ends: Vec<(u32, u32)> =
-            (0..edges).map(|_| (rng.below(vertices) as u32, rng.below(vertices) as u32)).collect();
-        let edge = |(from, to): &(u32, u32)| Edge::new(*from, *to, kind::WW);
-        let reversed = |(from, to): &(u32, u32)| Edge::new(*to, *from, kind::WW);
-        let edges = ends.iter().map(edge).collect::<Vec<_>>();
-        let back = ends.iter().map(reversed).collect::<Vec<_>>();
-        [Graph::new(vertices as usize, &edges), Graph::new(vertices as usize, &back)]
+        (Graph::new(vertices as usize, &edges), oracle)
     }
 
     #[test]
@@ -393,15 +344,15 @@ mod tests {
             let mut rng = Rng::new(seed);
             let vertices = 1 + rng.below(20);
             let edges = rng.below(40) as usize;
-            let [graph, reversed] = random(vertices, edges, &mut rng);
+            let (graph, oracle) = random(vertices, edges, &mut rng);
             let components = graph.components(u32::MAX);
             let mut sets = vec![BTreeSet::new(); components.sizes.len()];
             for (vertex, component) in components.of.iter().enumerate() {
                 sets[*component as usize].insert(vertex as u32);
             }
-            let expected: BTreeSet<BTreeSet<u32>> = kosaraju_scc(Both(&graph, &reversed))
+            let expected: BTreeSet<BTreeSet<u32>> = kosaraju_scc(&oracle)
                 .into_iter()
-                .map(|one| one.into_iter().collect())
+                .map(|one| one.into_iter().map(|node| node.index() as u32).collect())
                 .collect();
             assert_eq!(sets.iter().cloned().collect::<BTreeSet<_>>(), expected, "seed {seed}");
             let downwards = |from: u32| {
@@ -411,19 +362,9 @@ mod tests {
         }
     }
 
-    /// `cargo test --release -p tribunal-checkers --lib -- --nocapture large_graphs` also prints the ratio of
-    /// times.
     #[test]
     fn large_graphs_have_as_many_components_as_petgraph_finds() {
-        let [graph, reversed] = random(200_000, 400_000, &mut Rng::new(1));
-        let begin = Instant::now();
-        let own = graph.components(u32::MAX).sizes.len();
-        let own_time = begin.elapsed();
-        let begin = Instant::now();
-        assert_eq!(kosaraju_scc(Both(&graph, &reversed)).len(), own);
-        println!(
-            "petgraph takes {:.1} times as long",
-            begin.elapsed().as_secs_f64() / own_time.as_secs_f64()
-        );
+        let (graph, oracle) = random(200_000, 400_000, &mut Rng::new(1));
+        assert_eq!(graph.components(u32::MAX).sizes.len(), kosaraju_scc(&oracle).len());
     }
 }

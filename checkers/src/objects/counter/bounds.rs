@@ -372,7 +372,7 @@ fn overlapping(key: Key, mut seen: Vec<Seen>, anomalies: &mut Vec<Anomaly>) {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::{assert_checked, failing_with, script::script};
 
     #[test]
     fn a_read_is_within_its_bounds_and_never_goes_back() {
@@ -399,28 +399,16 @@ mod tests {
             ("A inc 1 ok", Verdict::Unknown, ""),
             ("", Verdict::Unknown, ""),
         ] {
-            let report = CounterBounds.report(&script(text));
-            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
+            assert_checked(&CounterBounds, text, verdict, name);
         }
     }
 
     #[test]
     fn a_timeout_recorded_as_a_failure_gets_a_hint() {
-        use history::{Event, FailReason, Outcome};
         for (count, reason, has_hint) in
             [(1, "timeout", true), (1, "duplicate-key", false), (7, "timeout", false)]
         {
-            let mut history = History::new();
-            for entry in script(&format!("A inc 1 fail; B count {count}")).entries() {
-                let event = match &entry.event {
-                    Event::Complete { process, outcome: Outcome::Fail(_) } => Event::Complete {
-                        process: *process,
-                        outcome: Outcome::Fail(FailReason::Other(reason.to_owned())),
-                    },
-                    event => event.clone(),
-                };
-                history.push(entry.time, event).unwrap();
-            }
+            let history = failing_with(&script(&format!("A inc 1 fail; B count {count}")), reason);
             let report = CounterBounds.report(&history);
             assert_eq!(report.verdict, Verdict::Invalid);
             assert_eq!(report.anomalies[0].story.contains(":info (unknown)"), has_hint, "{count} {reason}");

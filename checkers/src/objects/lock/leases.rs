@@ -269,8 +269,7 @@ fn overlaps(key: Key, calls: &LockCalls) -> Vec<Overlap> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::installed;
-    use crate::testing::{cases::cases, script::script};
+    use crate::testing::{cases::cases, fault_events, installed, script::script, spaced};
     use history::{Event, FailReason, FaultKind, Injection, NodeId, Reply, Rng};
 
     const KEY: Key = Key(3);
@@ -294,8 +293,7 @@ mod tests {
     }
 
     fn fault(fault: Fault) -> [Event; 2] {
-        let result = Box::new(installed());
-        [Event::Inject(Box::new(fault.clone())), Event::Injected { fault: Box::new(fault), result }]
+        fault_events(fault, installed())
     }
 
     /// A history of events, each with its time in milliseconds.
@@ -349,10 +347,7 @@ mod tests {
     #[test]
     fn without_times_it_is_unknown_when_a_lease_ended() {
         for (lease, verdict) in [(Some(100), Verdict::Unknown), (None, Verdict::Invalid)] {
-            let mut history = History::new();
-            for event in [request(1, lease), acquired(1), request(2, lease), acquired(2)] {
-                history.push(Time::ZERO, event).unwrap();
-            }
+            let history = spaced(0, [request(1, lease), acquired(1), request(2, lease), acquired(2)]);
             assert_eq!(Leases.report(&history).verdict, verdict, "{lease:?}");
         }
     }
@@ -366,10 +361,7 @@ mod tests {
             ([first.clone(), end(1), second.clone(), end(2)], Verdict::Valid),
             ([first, second, end(1), end(2)], Verdict::Invalid),
         ] {
-            let mut history = History::new();
-            for event in events.into_iter().flatten() {
-                history.push(Time::ZERO, event).unwrap();
-            }
+            let history = spaced(0, events.into_iter().flatten());
             assert_eq!(verdict(&history), expected, "{history:#?}");
         }
     }
@@ -404,11 +396,7 @@ mod tests {
     #[test]
     fn an_overlap_is_excused_exactly_if_a_clock_was_wrong_while_the_first_lease_ran() {
         let skew = Fault::Skew { nodes: vec![NodeId(1)], jump_ms: 500, rate_ppm: 1_000_000 };
-        let result = Box::new(Injection::Skipped("no".to_owned()));
-        let skipped = [
-            Event::Inject(Box::new(skew.clone())),
-            Event::Injected { fault: Box::new(skew.clone()), result },
-        ];
+        let skipped = fault_events(skew.clone(), Injection::Skipped("no".to_owned()));
         let steps = [fault(skew.clone()), fault(skew.repair()), skipped];
 
         let orders = (0..4_usize.pow(6)).map(|it| [0, 2, 4, 6, 8, 10].map(|shift| it >> shift & 3));

@@ -240,7 +240,7 @@ fn follow<'h>(ops: &[Op<'h>]) -> QueueCalls<'h> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::{assert_checked, measure, script::script};
 
     #[test]
     fn a_loss_has_the_events_of_its_enqueue_and_of_the_empty_queue() {
@@ -269,12 +269,7 @@ mod tests {
             ("A enq 1 ok; B drain [1]; A enq 2 ok", true, Verdict::Valid, ""),
             ("A enq 1 ok", true, Verdict::Unknown, ""),
         ] {
-            let report = TotalQueue { exactly_once: once }.report(&script(text));
-            assert_eq!(
-                (report.verdict, anomaly_names(&report).as_str()),
-                (verdict, name),
-                "{text}: {report}"
-            );
+            assert_checked(&TotalQueue { exactly_once: once }, text, verdict, name);
         }
     }
 
@@ -290,8 +285,7 @@ mod tests {
             ("A enq 1 ok; A enq 2 ok; B deq 1", "1"),
         ] {
             let report = TotalQueue::default().report(&script(text));
-            let measure = report.measures.iter().find(|(name, _)| name == "values unaccounted for");
-            assert_eq!(measure.map(|(_, count)| count.as_str()), Some(unaccounted), "{text}");
+            assert_eq!(measure(&report, "values unaccounted for"), Some(unaccounted), "{text}");
             let told = report.summary.contains(&format!(", {unaccounted} missing but not provably lost"));
             assert_eq!(
                 told,

@@ -269,7 +269,7 @@ impl Checker for UnorderedQueue {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::{assert_checked, script::script};
     use history::Rng;
 
     #[test]
@@ -294,8 +294,7 @@ mod tests {
             ("B drain [1] (; A enq 2 ok; C deq 2; A enq 1 ok; B )", Valid, ""),
             ("A enq 1 ok", Unknown, ""),
         ] {
-            let report = UnorderedQueue.report(&script(text));
-            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
+            assert_checked(&UnorderedQueue, text, verdict, name);
         }
     }
 

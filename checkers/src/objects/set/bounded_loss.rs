@@ -70,7 +70,7 @@ fn running_time(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::installed;
+    use crate::testing::{at_millis, fault_events, installed};
     use history::{Call, Event, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value};
 
     /// Returns the history in which an element is added, these steps follow, and a last read lacks it. The
@@ -84,10 +84,7 @@ mod tests {
         let op = |call, reply| {
             [Event::Invoke { process, node, call }, Event::Complete { process, outcome: Outcome::Ok(reply) }]
         };
-        let fault = |it: Fault| {
-            let result = Box::new(installed());
-            [Event::Inject(it.clone().into()), Event::Injected { fault: it.into(), result }]
-        };
+        let fault = |fault| fault_events(fault, installed());
         let mut history = History::new();
         let mut now = Time::ZERO;
         let mut add = |seconds, events: &[Event]| {
@@ -156,11 +153,7 @@ mod tests {
             ];
             events.sort_by_key(|(time, _)| *time);
 
-            let mut history = History::new();
-            for (time, event) in events {
-                history.push(Time::from_millis(time), event).unwrap();
-            }
-            BoundedLoss(Duration::from_secs(1)).report(&history).verdict
+            BoundedLoss(Duration::from_secs(1)).report(&at_millis(events)).verdict
         };
 
         let is_valid = [990, 998, 1_050, 2_100, 2_101].map(|at| verdict(at, installed()) == Verdict::Valid);

@@ -168,48 +168,39 @@ fn check(
 mod tests {
     use super::*;
     use crate::Verdict;
+    use crate::testing::assert_checked;
     use crate::testing::script::script;
     use history::{Event, Phase};
-
-    fn checked(text: &str) -> (Verdict, Vec<String>) {
-        let report = FinalSet.report(&script(text));
-        (report.verdict, report.anomalies.iter().map(|anomaly| anomaly.name.clone()).collect())
-    }
 
     #[test]
     fn the_last_read_contains_exactly_the_acknowledged_elements() {
         for (text, verdict, names) in [
-            ("A add 1 ok; A add 2 ok; B elements [1 2]", Verdict::Valid, vec![]),
-            ("A add 1 ok; B elements []", Verdict::Invalid, vec!["lost element"]),
-            ("A add 1 ?; B elements []", Verdict::Valid, vec![]),
-            ("A add 1 ?; B elements [1]", Verdict::Valid, vec![]),
+            ("A add 1 ok; A add 2 ok; B elements [1 2]", Verdict::Valid, ""),
+            ("A add 1 ok; B elements []", Verdict::Invalid, "lost element"),
+            ("A add 1 ?; B elements []", Verdict::Valid, ""),
+            ("A add 1 ?; B elements [1]", Verdict::Valid, ""),
             // Jepsen's checker treats a failed addition like one of unknown outcome.
-            ("A add 3 fail; B elements [3]", Verdict::Invalid, vec!["aborted read"]),
-            ("A add 1 ok; B elements [1 9]", Verdict::Invalid, vec!["unexpected element"]),
-            ("A add 0 ok; B elements [0 0]", Verdict::Invalid, vec!["duplicate element"]),
-            ("A add 1 ok; B elements [1]; A add 2 ok", Verdict::Valid, vec![]),
-            ("A add 1 ok; B elements []; B elements [1]", Verdict::Valid, vec![]),
-            ("A add 1 ok", Verdict::Unknown, vec![]),
-            ("A add 1 ok; B elements fail", Verdict::Unknown, vec![]),
-            ("", Verdict::Unknown, vec![]),
-            ("A add 1 ok; A remove 1 ok; B elements []", Verdict::Unknown, vec![]),
-            ("A add 1 fail; A add 1 ok; B elements [1]", Verdict::Valid, vec![]),
+            ("A add 3 fail; B elements [3]", Verdict::Invalid, "aborted read"),
+            ("A add 1 ok; B elements [1 9]", Verdict::Invalid, "unexpected element"),
+            ("A add 0 ok; B elements [0 0]", Verdict::Invalid, "duplicate element"),
+            ("A add 1 ok; B elements [1]; A add 2 ok", Verdict::Valid, ""),
+            ("A add 1 ok; B elements []; B elements [1]", Verdict::Valid, ""),
+            ("A add 1 ok", Verdict::Unknown, ""),
+            ("A add 1 ok; B elements fail", Verdict::Unknown, ""),
+            ("", Verdict::Unknown, ""),
+            ("A add 1 ok; A remove 1 ok; B elements []", Verdict::Unknown, ""),
+            ("A add 1 fail; A add 1 ok; B elements [1]", Verdict::Valid, ""),
             // Impossible results count in every read, not only in the last.
-            (
-                "A add 1 fail; B elements [1]; A add 1 ok; B elements [1]",
-                Verdict::Invalid,
-                vec!["aborted read"],
-            ),
-            ("B elements [1]; A add 1 ok; B elements [1]", Verdict::Invalid, vec!["future read"]),
+            ("A add 1 fail; B elements [1]; A add 1 ok; B elements [1]", Verdict::Invalid, "aborted read"),
+            ("B elements [1]; A add 1 ok; B elements [1]", Verdict::Invalid, "future read"),
             (
                 "A add 1 ok; B elements [1 9]; B elements [1 9]; B elements [1]",
                 Verdict::Invalid,
-                vec!["unexpected element"],
+                "unexpected element",
             ),
-            ("A add 1 ok; B elements [1 1]; B elements [1]", Verdict::Invalid, vec!["duplicate element"]),
+            ("A add 1 ok; B elements [1 1]; B elements [1]", Verdict::Invalid, "duplicate element"),
         ] {
-            let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-            assert_eq!(checked(text), (verdict, names), "{text}");
+            assert_checked(&FinalSet, text, verdict, names);
         }
     }
 
@@ -237,11 +228,12 @@ mod tests {
         assert_eq!(checked_run(&[(4, lacking), (9, whole)]).verdict, Verdict::Valid, "too early");
         let caught_up = [(8, lacking), (9, "B#2 elements [1]"), (9, whole)];
         assert_eq!(checked_run(&caught_up).verdict, Verdict::Valid);
-        assert_eq!(checked("A#1 add 1 ok; B#2 elements []; C#3 elements [1]").0, Verdict::Valid, "no phases");
+        // This history has no phases.
+        assert_checked(&FinalSet, "A#1 add 1 ok; B#2 elements []; C#3 elements [1]", Verdict::Valid, "");
     }
 
     #[test]
     fn an_addition_that_overlaps_the_last_read_may_be_missing() {
-        assert_eq!(checked("A add 1 ok (; B elements []; A )").0, Verdict::Valid);
+        assert_checked(&FinalSet, "A add 1 ok (; B elements []; A )", Verdict::Valid, "");
     }
 }

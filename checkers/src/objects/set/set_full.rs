@@ -285,12 +285,7 @@ impl SetFull {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::testing::{observed, script::script};
-
-    fn checked(text: &str, linearizable: bool) -> (Verdict, Vec<String>) {
-        let report = SetFull { linearizable }.report(&script(text));
-        (report.verdict, report.anomalies.iter().map(|anomaly| anomaly.name.clone()).collect())
-    }
+    use crate::testing::{assert_checked, observed, script::script};
 
     #[test]
     fn elements_are_stable_or_lost_or_never_read() {
@@ -314,16 +309,15 @@ mod tests {
             // Reads before the addition do not count.
             ("B elements []; A add 1 ok; B elements [1]", Verdict::Valid, ""),
         ] {
-            let names: Vec<String> = (!name.is_empty()).then(|| name.to_owned()).into_iter().collect();
-            assert_eq!(checked(text, true), (verdict, names), "{text}");
+            assert_checked(&SetFull { linearizable: true }, text, verdict, name);
         }
     }
 
     #[test]
     fn stale_elements_are_an_anomaly_only_of_a_linearizable_set() {
         let text = "A add 1 ok; B elements []; B elements [1]";
-        assert_eq!(checked(text, false), (Verdict::Valid, vec![]));
-        assert_eq!(checked(text, true), (Verdict::Invalid, vec!["stale element".to_owned()]));
+        assert_checked(&SetFull { linearizable: false }, text, Verdict::Valid, "");
+        assert_checked(&SetFull { linearizable: true }, text, Verdict::Invalid, "stale element");
         let report = SetFull::default().report(&script(text));
         let latency = report.measures.iter().find(|(name, _)| name.starts_with("time to stability")).unwrap();
         // Known at event 1, missed until event 3, an event each millisecond.

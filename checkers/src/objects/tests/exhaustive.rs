@@ -4,7 +4,8 @@ use super::oracle::{explains, oracle_ops};
 use super::{shown, verdicts};
 use crate::consistency::linearizable::shapes::{indexes, label, shapes};
 use crate::synthetic::objects::Kind;
-use history::{Call, Event, History, Key, NodeId, Outcome, ProcessId, Reply, Time, UnknownReason, Value};
+use crate::testing::spaced;
+use history::{Call, Event, Key, NodeId, Outcome, ProcessId, Reply, UnknownReason, Value};
 use rayon::prelude::*;
 
 /// An operation with its result; `None` if its outcome is unknown.
@@ -14,6 +15,10 @@ fn labels(kind: Kind) -> Vec<Label> {
     let key = Key(0);
     let enqueue = |v| Call::Enqueue { key, value: Value(v) };
     let done = Some(Reply::Done);
+    let saw = |all: &[i64]| {
+        let all = all.iter().map(|v| Value(*v)).collect();
+        (Call::Elements { key }, Some(Reply::List(all)))
+    };
     match kind {
         Kind::Fifo | Kind::Stack | Kind::PriorityQueue => {
             let took = |value| (Call::Dequeue { key }, Some(Reply::Read(value)));
@@ -33,10 +38,6 @@ fn labels(kind: Kind) -> Vec<Label> {
             vec![(inc.clone(), done), saw(0), saw(1), saw(2), (inc, None)]
         }
         Kind::Text => {
-            let saw = |all: &[i64]| {
-                let all = all.iter().map(|v| Value(*v)).collect();
-                (Call::Elements { key }, Some(Reply::List(all)))
-            };
             let put = Call::Write { key, value: Value(1) };
             let append = |v| Call::Append { key, value: Value(v) };
             vec![
@@ -52,10 +53,6 @@ fn labels(kind: Kind) -> Vec<Label> {
             ]
         }
         _ => {
-            let saw = |all: &[i64]| {
-                let all = all.iter().map(|v| Value(*v)).collect();
-                (Call::Elements { key }, Some(Reply::List(all)))
-            };
             let put = |v| match kind {
                 Kind::List => Call::Append { key, value: Value(v) },
                 _ => Call::Add { key, value: Value(v) },
@@ -92,10 +89,7 @@ fn check_all_objects(kind: Kind, most: usize) -> (u64, u64) {
                 events[*from] = Some(Event::Invoke { process, node: NodeId(1), call });
                 events[*to] = Some(Event::Complete { process, outcome });
             }
-            let mut history = History::new();
-            for event in events.into_iter().flatten() {
-                history.push(Time(history.len() as u64), event).unwrap();
-            }
+            let history = spaced(1, events.into_iter().flatten());
             let expected = explains(kind, &oracle_ops(kind, &history));
             assert_eq!(verdicts(kind, &history).valid, expected, "{kind:?}: {}", shown(&history));
             *(if expected { &mut count.0 } else { &mut count.1 }) += 1;

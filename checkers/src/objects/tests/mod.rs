@@ -15,7 +15,7 @@ use crate::objects::queue::Queue;
 use crate::objects::set::Set;
 use crate::objects::text::Text;
 use crate::synthetic::objects::Kind;
-use crate::testing::shown;
+use crate::testing::{is_accepted, shown};
 use crate::{Budget, Checker, FastPath, Linearizable, Object, Sequential, Verdict};
 use history::History;
 
@@ -90,13 +90,10 @@ fn checked<O: Object>(object: O, history: &History) -> AlgorithmVerdicts {
         };
     }
     let report = Linearizable::new(object).report(history);
-    // A history without a certain effect is unknown, but no violation.
-    let vacuous = report.summary.starts_with("vacuous");
-    assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);
     for anomaly in &report.anomalies {
         assert!(!anomaly.events.is_empty() && anomaly.events.is_sorted(), "{anomaly:?}");
     }
-    AlgorithmVerdicts { valid: vacuous || report.verdict == Verdict::Valid, quick }
+    AlgorithmVerdicts { valid: is_accepted(&report), quick }
 }
 
 /// Returns whether the fast algorithms alone decide that the history is valid.

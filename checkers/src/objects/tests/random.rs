@@ -4,13 +4,14 @@ use super::oracle::{explains, oracle_ops};
 use super::{shown, verdicts};
 use crate::synthetic::objects::{Kind, Shape, simulate};
 use crate::testing::cases::cases;
+use crate::testing::{edited, events_of};
 use history::{Call, Event, FailReason, History, Outcome, ProcessId, Reply, Rng, Value};
 use rayon::prelude::*;
 
 /// Returns the history with some random changes: to results, or to the order of events of different
 /// processes.
 pub(super) fn corrupted(history: &History, rng: &mut Rng) -> History {
-    let mut events: Vec<Event> = history.entries().iter().map(|entry| entry.event.clone()).collect();
+    let mut events = events_of(history);
     let is_known =
         |at: &usize| matches!(&events[*at], Event::Complete { outcome, .. } if !outcome.is_unknown());
     let answers: Vec<usize> = (0..events.len()).filter(is_known).collect();
@@ -26,11 +27,7 @@ pub(super) fn corrupted(history: &History, rng: &mut Rng) -> History {
             events.swap(at, at + 1);
         }
     }
-    let mut corrupted = History::new();
-    for (at, event) in events.into_iter().enumerate() {
-        corrupted.push(history.entries()[at].time, event).expect("each process keeps its order");
-    }
-    corrupted
+    edited(history, |at, event| event.clone_from(&events[at]))
 }
 
 fn process(event: &Event) -> Option<ProcessId> {
@@ -162,23 +159,17 @@ fn verdicts_on_locks_with_leases_agree_with_brute_force() {
 
 /// Returns the history of a text with only `count` different pieces.
 fn with_few_pieces(history: &History, count: i64) -> History {
-    let mut changed = History::new();
-    for entry in history.entries() {
-        let mut event = entry.event.clone();
-        match &mut event {
-            Event::Invoke { call: Call::Write { value, .. } | Call::Append { value, .. }, .. } => {
-                value.0 %= count
-            }
-            Event::Complete { outcome: Outcome::Ok(Reply::List(all)), .. } => {
-                for value in all.iter_mut() {
-                    value.0 %= count;
-                }
-            }
-            _ => {}
+    edited(history, |_, event| match event {
+        Event::Invoke { call: Call::Write { value, .. } | Call::Append { value, .. }, .. } => {
+            value.0 %= count
         }
-        changed.push(entry.time, event).expect("the processes are the same");
-    }
-    changed
+        Event::Complete { outcome: Outcome::Ok(Reply::List(all)), .. } => {
+            for value in all.iter_mut() {
+                value.0 %= count;
+            }
+        }
+        _ => {}
+    })
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::oracle::{explains, explains_sequentially, oracle_ops};
 use super::{is_sequential, verdicts};
 use crate::synthetic::objects::Kind;
+use crate::testing::table_rows;
 use crate::{Checker, Linearizable, Verdict};
 use history::{Value, text};
 
@@ -10,14 +11,8 @@ use history::{Value, text};
 fn every_named_history_has_the_verdict_of_the_table() {
     let mut failures = Vec::new();
     let mut count = 0;
-    for line in include_str!("../../../testscripts/objects.txt").lines() {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let fields: Vec<&str> = line.split(" | ").collect();
-        let [id, model, script, expected, sequential, _why] = fields[..] else {
-            panic!("not six fields: {line}")
-        };
+    for fields in table_rows(include_str!("../../../testscripts/objects.txt")) {
+        let [id, model, script, expected, sequential, _why] = fields[..] else { panic!("{fields:?}") };
         let kind = match model {
             "queue" => Kind::Fifo,
             "stack" => Kind::Stack,
@@ -31,7 +26,7 @@ fn every_named_history_has_the_verdict_of_the_table() {
             "text" => Kind::Text,
             model => panic!("unknown model {model}"),
         };
-        let history = text::parse(script).expect(line);
+        let history = text::parse(script).expect(id);
         let oracle_ops = oracle_ops(kind, &history);
         for (what, found, expected) in [
             ("linearizable", verdicts(kind, &history).valid, expected),

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Verdict;
-use crate::testing::{anomaly_names, script::script};
+use crate::testing::{anomaly_names, events_of, fault_events, installed, script::script, spaced};
 use history::{DiskFault, Fault, Injection, Phase};
 
 /// Parses `1:began(2,3) 2:yes 1:heard2 2:commit` into records of transaction 7.
@@ -101,14 +101,8 @@ fn a_coordinator_that_is_down_blocks_and_violates_nothing() {
 
 #[test]
 fn an_abort_under_a_fault_is_no_violation() {
-    let mut history = History::new();
-    let fault = || Box::new(Fault::Kill { nodes: vec![NodeId(1)] });
-    history.push(Time(0), Event::Inject(fault())).unwrap();
-    let result = Box::new(Injection::Skipped(String::new()));
-    history.push(Time(1), Event::Injected { fault: fault(), result }).unwrap();
-    for (place, entry) in script("A txn w1=7 !").entries().iter().enumerate() {
-        history.push(Time(place as u64 + 2), entry.event.clone()).unwrap();
-    }
+    let skipped = fault_events(Fault::Kill { nodes: vec![NodeId(1)] }, Injection::Skipped(String::new()));
+    let history = spaced(1, skipped.into_iter().chain(events_of(&script("A txn w1=7 !"))));
     let log = records("1:began(2) 2:yes 1:abort 2:abort");
     let checker = Atomicity { records: log, ..Atomicity::default() };
     assert_eq!(checker.report(&history).anomalies, []);
@@ -121,23 +115,21 @@ fn an_abort_soon_after_a_repair_is_no_violation_and_a_later_one_is() {
     let names = |after: Duration| {
         let mut history = History::new();
         for (at, fault) in [(1, &slow), (2, &repair)] {
-            let result = Box::new(Injection::Installed(history::Evidence::from("seen".to_owned())));
-            let fault = Box::new(fault.clone());
-            history.push(Time::from_secs(at), Event::Inject(fault.clone())).unwrap();
-            history.push(Time::from_secs(at), Event::Injected { fault, result }).unwrap();
+            for event in fault_events(fault.clone(), installed()) {
+                history.push(Time::from_secs(at), event).unwrap();
+            }
         }
         for entry in script("A txn w1=7 !").entries() {
             history.push(Time::from_secs(2) + after, entry.event.clone()).unwrap();
         }
         let checker =
             Atomicity { records: records("1:began(2) 2:yes 1:abort 2:abort"), ..Atomicity::default() };
-        let report = checker.report(&history);
-        report.anomalies.into_iter().map(|anomaly| anomaly.name).collect::<Vec<_>>()
+        anomaly_names(&checker.report(&history))
     };
     // A sync that had begun takes the disk's delay, and then the nodes need time as after any fault.
-    assert_eq!(names(Duration::from_millis(10)), [""; 0]);
-    assert_eq!(names(SETTLING + Duration::from_millis(900)), [""; 0]);
-    assert_eq!(names(SETTLING + Duration::from_millis(1_100)), ["AC4"]);
+    assert_eq!(names(Duration::from_millis(10)), "");
+    assert_eq!(names(SETTLING + Duration::from_millis(900)), "");
+    assert_eq!(names(SETTLING + Duration::from_millis(1_100)), "AC4");
 }
 
 /// Returns a history in which a transaction is acknowledged, and then the ledger of every node is read.
@@ -209,8 +201,7 @@ fn attempts_at_one_transaction_are_distinguished() {
     ] {
         let history = with_ledgers("A txn w1=7", &log, &[1, 2, 3], &[]);
         let report = Atomicity::default().report(&history);
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        assert_eq!(names.join(","), name, "{report:?}");
+        assert_eq!(anomaly_names(&report), name, "{report:?}");
     }
 }
 

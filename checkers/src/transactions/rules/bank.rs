@@ -283,7 +283,7 @@ mod tests {
 
     use super::*;
     use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
+    use crate::testing::{assert_checked, script::script};
 
     #[test]
     fn money_is_neither_created_nor_lost() {
@@ -312,12 +312,7 @@ mod tests {
             ("A balances [1:5 2:5]; B balances [1:5 2:0 2:5]", false, Verdict::Invalid, "unexpected account"),
             ("A transfer 1 2 3 ok", false, Verdict::Unknown, ""),
         ] {
-            let report = Bank { overdraft, ..Bank::default() }.report(&script(text));
-            assert_eq!(
-                (report.verdict, anomaly_names(&report).as_str()),
-                (verdict, name),
-                "{text}: {report}"
-            );
+            assert_checked(&Bank { overdraft, ..Bank::default() }, text, verdict, name);
         }
     }
 

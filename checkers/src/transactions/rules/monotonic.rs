@@ -187,8 +187,8 @@ fn out_of_order(sorted: &[Row]) -> Vec<[Row; 2]> {
 mod tests {
     use super::*;
     use crate::Verdict;
+    use crate::testing::assert_checked;
     use crate::testing::cases::cases;
-    use crate::testing::{anomaly_names, script::script};
     use history::{Event, NodeId, ProcessId, Reply, Rng, Time, UnknownReason};
 
     #[test]
@@ -224,8 +224,7 @@ mod tests {
             ("A add 1 ok; A remove 1 ok; B watch 0 []", Verdict::Unknown, ""),
             ("A add 1 ok", Verdict::Unknown, ""),
         ] {
-            let report = Monotonic.report(&script(text));
-            assert_eq!((report.verdict, anomaly_names(&report).as_str()), (verdict, name), "{text}");
+            assert_checked(&Monotonic, text, verdict, name);
         }
     }
 

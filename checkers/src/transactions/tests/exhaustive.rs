@@ -2,7 +2,8 @@
 
 use super::oracle::{Respect, causally, prefixes, serializable, snapshot};
 use super::txn::{End, OracleMop, Txn, history};
-use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
+use crate::testing::txn_checker;
+use crate::{Isolation, Verdict};
 use rayon::prelude::*;
 
 /// Two transactions in one session and a concurrent one; or three concurrent ones.
@@ -132,11 +133,7 @@ fn check(shape: Shape, txns: &[Txn], lists: bool) -> [u64; 4] {
     use Isolation::*;
     let history = history(txns);
     let verdict_of = |expect: Isolation| {
-        let checker: Box<dyn Checker> = match lists {
-            true => Box::new(ListAppend::new(expect)),
-            false => Box::new(RwRegister::new(expect)),
-        };
-        let report = checker.report(&history);
+        let report = txn_checker(expect, lists).report(&history);
         (report.verdict, report.summary)
     };
     // Concurrent transactions have no order; the two in a session are ordered by time as well.

@@ -1,7 +1,8 @@
 //! The explanations of anomalies of transactions, word for word: `testscripts/explanations.txt`. After an
 //! intended change, `just renew` writes the new texts; read them before you commit.
 
-use history::{History, Time, text};
+use crate::testing::{events_of, spaced, txn_checker};
+use history::text;
 use std::fmt::Write;
 
 const EXPECTED: &str = include_str!("../../../testscripts/explanations.txt");
@@ -16,16 +17,8 @@ fn cases() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
 
 /// Returns the explanations of all anomalies, with a tenth of a second between events.
 fn explanations(model: &str, expect: &str, text: &str) -> String {
-    let mut slow = History::new();
-    for (at, entry) in text::parse(text).expect(text).entries().iter().enumerate() {
-        slow.push(Time::from_millis(100 * at as u64), entry.event.clone()).unwrap();
-    }
-    let expect = expect.parse().unwrap();
-    let checker: Box<dyn crate::Checker> = match model {
-        "list-append" => Box::new(crate::ListAppend::new(expect)),
-        _ => Box::new(crate::RwRegister::new(expect)),
-    };
-    let report = checker.report(&slow);
+    let slow = spaced(100_000_000, events_of(&text::parse(text).expect(text)));
+    let report = txn_checker(expect.parse().unwrap(), model == "list-append").report(&slow);
     let mut page = String::new();
     for anomaly in &report.anomalies {
         let _ = writeln!(page, "{}\n{}", anomaly.name, anomaly.story.replace(". ", ".\n"));

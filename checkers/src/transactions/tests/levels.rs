@@ -6,14 +6,14 @@ use super::txn::{self, Txn};
 use super::{cases, random, replicas, tally};
 use crate::synthetic::replicated::{self, Lag};
 use crate::synthetic::transactions::{Database, Objects, Shape, simulate};
-use crate::{Checker, Isolation, ListAppend, Report, RwRegister, Verdict};
+use crate::testing::txn_checker;
+use crate::{Checker, Isolation, ListAppend, Report, Verdict};
 use history::{History, text};
 
 const LEVELS: usize = Isolation::ALL.len();
 
 fn check(level: Isolation, lists: bool, history: &History) -> Report {
-    let report =
-        if lists { ListAppend::new(level).report(history) } else { RwRegister::new(level).report(history) };
+    let report = txn_checker(level, lists).report(history);
     for anomaly in &report.anomalies {
         let is_explained = !anomaly.story.contains("the data show it") && anomaly.rule().is_some();
         assert!(is_explained && !anomaly.events.is_empty(), "{level}: {anomaly:?}");

@@ -5,6 +5,7 @@ use super::random::histories;
 use super::txn::history;
 use super::{cases, tally};
 use crate::testing::script::script;
+use crate::testing::{anomaly_names, measure};
 use crate::{Checker, Isolation, ListAppend, Verdict};
 use history::text;
 
@@ -47,8 +48,7 @@ fn every_read_of_a_transaction_is_checked_for_read_committed() {
     ] {
         let checker = ListAppend::new(Isolation::ReadCommitted);
         let report = checker.report(&text::parse(text).unwrap());
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        assert_eq!(names.join(", "), expected, "{text}: {}", report.summary);
+        assert_eq!(anomaly_names(&report), expected, "{text}: {}", report.summary);
         assert!(report.anomalies.iter().all(|anomaly| !anomaly.story.contains("the data show it")), "{text}");
     }
 }
@@ -57,8 +57,7 @@ fn every_read_of_a_transaction_is_checked_for_read_committed() {
 fn appends_that_were_never_read_are_counted_one_by_one() {
     for (text, count) in [("A:[ax1 ax2 ay1]; B:[rx]; C:[ax3]!", "3"), ("A:[ax1 ax2]; B:[rx1,2]", "0")] {
         let report = ListAppend::default().report(&text::parse(text).unwrap());
-        let measure = report.measures.iter().find(|(name, _)| name == "committed appends never read");
-        assert_eq!(measure.map(|(_, value)| value.as_str()), Some(count), "{text}");
+        assert_eq!(measure(&report, "committed appends never read"), Some(count), "{text}");
     }
 }
 

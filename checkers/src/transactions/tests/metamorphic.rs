@@ -3,22 +3,16 @@
 use super::cases;
 use super::random::histories;
 use super::txn::{End, OracleMop, Txn, history};
-use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
+use crate::testing::{edited, txn_checker};
+use crate::{Isolation, Verdict};
 use history::{Call, Event, History, Mop, MopResult, Outcome, Reply, Rng};
-
-fn checker(expect: Isolation, lists: bool) -> Box<dyn Checker> {
-    match lists {
-        true => Box::new(ListAppend::new(expect)),
-        false => Box::new(RwRegister::new(expect)),
-    }
-}
 
 /// Returns the summary for each model that is violated, or an empty one unless `names` is set; `None` for the
 /// others.
 fn summaries(txns: &[Txn], lists: bool, names: bool) -> Vec<Option<String>> {
     let history = history(txns);
     let summary_of = |expect: Isolation| {
-        let report = checker(expect, lists).report(&history);
+        let report = txn_checker(expect, lists).report(&history);
         let summary = if names { report.summary } else { String::new() };
         if report.verdict == Verdict::Invalid { Some(summary) } else { None }
     };
@@ -76,17 +70,6 @@ fn transactions_on_other_objects_do_not_matter() {
     }
 }
 
-/// Returns a copy of the history in which `edit` has changed each event, given its index.
-fn edited(history: &History, edit: impl Fn(usize, &mut Event)) -> History {
-    let mut copy = History::new();
-    for (index, entry) in history.entries().iter().enumerate() {
-        let mut event = entry.event.clone();
-        edit(index, &mut event);
-        copy.push(entry.time, event).unwrap();
-    }
-    copy
-}
-
 #[test]
 fn a_read_of_unknown_result_is_equivalent_to_none() {
     let rng = Rng::new(7);
@@ -117,7 +100,7 @@ fn a_read_of_unknown_result_is_equivalent_to_none() {
                 _ => {}
             });
             for expect in Isolation::ALL {
-                let verdict = |history: &History| checker(expect, lists).report(history).verdict;
+                let verdict = |history: &History| txn_checker(expect, lists).report(history).verdict;
                 assert_eq!(verdict(&unknown), verdict(&without), "case {case}, {expect}: {history:#?}");
             }
         }

@@ -3,10 +3,11 @@
 use super::random::histories;
 use super::txn::history;
 use crate::testing::cases::cases;
-use crate::{Budget, Checker, Isolation, ListAppend, RwRegister, Verdict, online};
+use crate::testing::{events_of, txn_checker};
+use crate::{Budget, Checker, Isolation, ListAppend, Verdict, online};
 use history::{
     Call, Event, FailReason, History, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Rng, Time,
-    Value,
+    Value, text,
 };
 
 /// Returns the event after which this checker reports a violation, if it does.
@@ -28,8 +29,7 @@ fn agree(lists: bool, count: u64) -> (usize, usize) {
         let txns = histories(&mut rng, lists);
         let history = history(&txns);
         let expect = Isolation::ALL[rng.below(Isolation::ALL.len() as u64) as usize];
-        let checker: Box<dyn Checker> =
-            if lists { Box::new(ListAppend::new(expect)) } else { Box::new(RwRegister::new(expect)) };
+        let checker = txn_checker(expect, lists);
         let at = reported_at(&*checker, &history);
         let report = checker.report(&history);
         invalid += usize::from(report.verdict == Verdict::Invalid);
@@ -57,7 +57,7 @@ fn a_violation_reported_online_always_means_invalid_in_the_end() {
 
 /// Returns consecutive transactions, some of them aborted or of unknown outcome, with the transactions of
 /// `violating` inserted after number `at`; and the number of events up to their end.
-fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, usize) {
+fn run(count: usize, at: usize, violating: &History) -> (History, usize) {
     let mut history = History::new();
     let mut held = vec![Vec::new(); 5];
     let mut end = 0;
@@ -69,7 +69,7 @@ fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, 
     };
     let mut process = 0;
     for number in 0..count {
-        let key = Key(number as u64 % 5);
+        let key = Key(100 + number as u64 % 5);
         let list: &mut Vec<Value> = &mut held[number % 5];
         let value = Value(number as i64 + 1);
         let call = Call::Txn { mops: vec![Mop::Read { key }, Mop::Append { key, value }] };
@@ -86,10 +86,8 @@ fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, 
         push(Event::Complete { process: ProcessId(process), outcome });
         process += u32::from(unknown);
         if number == at {
-            for (place, (mops, outcome)) in violating.iter().enumerate() {
-                let process = ProcessId(10_000 + place as u32);
-                push(Event::Invoke { process, node: NodeId(1), call: Call::Txn { mops: mops.clone() } });
-                end = push(Event::Complete { process, outcome: outcome.clone() });
+            for event in events_of(violating) {
+                end = push(event);
             }
         }
     }
@@ -98,48 +96,17 @@ fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, 
 
 #[test]
 fn a_violation_is_reported_as_soon_as_it_is_visible() {
-    let x = Key(100);
-    let y = Key(101);
-    let append = |key, value| Mop::Append { key, value: Value(value) };
-    let read = |key| Mop::Read { key };
-    let ok = |results: &[Option<&[i64]>]| {
-        let got = |got: &Option<&[i64]>| {
-            got.map_or(MopResult::Done, |list| MopResult::List(list.iter().copied().map(Value).collect()))
-        };
-        Outcome::Ok(Reply::Txn(results.iter().map(got).collect()))
-    };
-    let fail = || Outcome::Fail(FailReason::Aborted);
     for (name, violating) in [
-        ("G1a", vec![(vec![append(x, 1)], fail()), (vec![read(x)], ok(&[Some(&[1])]))]),
-        (
-            "duplicate-elements",
-            vec![(vec![append(x, 1)], ok(&[None])), (vec![read(x)], ok(&[Some(&[1, 1])]))],
-        ),
-        (
-            "incompatible-order",
-            vec![
-                (vec![append(x, 1)], ok(&[None])),
-                (vec![append(x, 2)], ok(&[None])),
-                (vec![read(x)], ok(&[Some(&[1, 2])])),
-                (vec![read(x)], ok(&[Some(&[2, 1])])),
-            ],
-        ),
-        ("internal", vec![(vec![append(x, 1), read(x)], ok(&[None, Some(&[])]))]),
-        (
-            "G1b",
-            vec![(vec![append(x, 1), append(x, 2)], ok(&[None, None])), (vec![read(x)], ok(&[Some(&[1])]))],
-        ),
-        (
-            "G-single",
-            vec![
-                (vec![append(x, 1), append(y, 1)], ok(&[None, None])),
-                (vec![read(x), read(y)], ok(&[Some(&[1]), Some(&[])])),
-            ],
-        ),
-        ("G-single-realtime", vec![(vec![append(x, 1)], ok(&[None])), (vec![read(x)], ok(&[Some(&[])]))]),
-        ("garbage-read", vec![(vec![read(x)], ok(&[Some(&[7])]))]),
+        ("G1a", "T1: ax1 [0,1]!; T2: rx1 [2,3]"),
+        ("duplicate-elements", "T1: ax1 [0,1]; T2: rx1,1 [2,3]"),
+        ("incompatible-order", "T1: ax1 [0,1]; T2: ax2 [2,3]; T3: rx1,2 [4,5]; T4: rx2,1 [6,7]"),
+        ("internal", "T1: ax1 rx [0,1]"),
+        ("G1b", "T1: ax1 ax2 [0,1]; T2: rx1 [2,3]"),
+        ("G-single", "T1: ax1 ay1 [0,1]; T2: rx1 ry [2,3]"),
+        ("G-single-realtime", "T1: ax1 [0,1]; T2: rx [2,3]"),
+        ("garbage-read", "T1: rx7 [0,1]"),
     ] {
-        let (history, end) = run(400, 200, &violating);
+        let (history, end) = run(400, 200, &text::parse(violating).unwrap());
         let checker = ListAppend::default();
         let mut running = online(&checker);
         let mut violation = None;
@@ -154,6 +121,6 @@ fn a_violation_is_reported_as_soon_as_it_is_visible() {
         assert_eq!(index, end - 1, "{name}: {why}");
         assert!(why.contains(name), "{name}: {why}");
         assert_eq!(running.finish(&Budget::default()).verdict, Verdict::Invalid, "{name}");
-        assert_eq!(reported_at(&checker, &run(60, usize::MAX, &[]).0), None, "a valid run");
+        assert_eq!(reported_at(&checker, &run(60, usize::MAX, &History::new()).0), None, "a valid run");
     }
 }

@@ -5,6 +5,7 @@ use super::random::histories;
 use super::txn::{End, OracleMop, Txn, history, txns};
 use super::{cases, tally};
 use crate::synthetic::transactions::{Database, Objects, Shape, simulate, simulate_clients};
+use crate::testing::{anomaly_names, table_rows};
 use crate::transactions::phenomenon::Order;
 use crate::transactions::register::runs;
 use crate::{Budget, Checker, Isolation, RwRegister, Verdict};
@@ -44,8 +45,7 @@ fn reads_after_own_writes_are_checked_for_read_committed() {
     ] {
         let checker = RwRegister::new(Isolation::ReadCommitted);
         let report = checker.report(&text::parse(text).unwrap());
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        assert_eq!(names.join(", "), expected, "{text}: {}", report.summary);
+        assert_eq!(anomaly_names(&report), expected, "{text}: {}", report.summary);
     }
 }
 
@@ -61,31 +61,22 @@ fn histories_of_registers_have_the_verdicts_of_the_table() {
         StrongSessionSerializable,
     ];
     let mut count = 0;
-    let table = include_str!("../../../testscripts/isolation.txt");
-    for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let fields: Vec<&str> = line.split(" | ").collect();
+    let word = |holds| if holds { "ok" } else { "no" };
+    for fields in table_rows(include_str!("../../../testscripts/isolation.txt")) {
         let [id, text, rc, ra, cc, pc, si, ser, _why] = fields[..] else { panic!("{fields:?}") };
         let history = text::parse(text).expect(text);
         let txns = txns(&history);
         for (model, expected) in models.into_iter().zip([rc, ra, cc, pc, si, ser]) {
             let (verdict, summary) = verdict_of(&history, model);
-            assert_eq!(
-                if verdict == Verdict::Valid { "ok" } else { "no" },
-                expected,
-                "{id}, {model}: {summary}"
-            );
+            assert_eq!(word(verdict == Verdict::Valid), expected, "{id}, {model}: {summary}");
             assert_ne!(verdict, Verdict::Unknown, "{id}, {model}: {summary}");
         }
         for (rule, expected) in [rc, ra, cc].into_iter().enumerate() {
-            assert_eq!(if causally(&txns, rule) { "ok" } else { "no" }, expected, "{id}, oracle {rule}");
+            assert_eq!(word(causally(&txns, rule)), expected, "{id}, oracle {rule}");
         }
-        assert_eq!(if prefixes(&txns) { "ok" } else { "no" }, pc, "{id}, oracle of prefixes");
-        assert_eq!(if snapshot(&txns, Respect::Sessions) { "ok" } else { "no" }, si, "{id}, oracle of SI");
-        assert_eq!(
-            if serializable(&txns, Respect::Sessions) { "ok" } else { "no" },
-            ser,
-            "{id}, oracle of SER"
-        );
+        assert_eq!(word(prefixes(&txns)), pc, "{id}, oracle of prefixes");
+        assert_eq!(word(snapshot(&txns, Respect::Sessions)), si, "{id}, oracle of SI");
+        assert_eq!(word(serializable(&txns, Respect::Sessions)), ser, "{id}, oracle of SER");
         count += 1;
     }
     assert_eq!(count, 17);

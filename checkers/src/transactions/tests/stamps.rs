@@ -4,7 +4,8 @@ use super::oracle::{RESPECTS, serializable, snapshot};
 use super::random::histories;
 use super::txn::history;
 use super::{cases, tally};
-use crate::{Checker, Isolation, ListAppend, Report, RwRegister, Verdict};
+use crate::testing::{measure, txn_checker};
+use crate::{Isolation, Verdict};
 use history::{Event, History, ProcessId, Rng, Stamp, text};
 use std::collections::BTreeMap;
 
@@ -23,20 +24,14 @@ fn stamped(history: &History, mut stamps: impl Iterator<Item = Option<Stamp>>) -
     stamped
 }
 
-fn timestamps_measure(report: &Report) -> Option<&str> {
-    report.measures.iter().find(|(name, _)| name == "timestamps").map(|(_, value)| value.as_str())
-}
-
 const PROOF: &str = "their order explains everything";
 
 fn checked(text: &str, stamps: &[(Option<u64>, u64)], expect: Isolation) -> (Verdict, String) {
     let lists = text.contains('a');
     let stamps = stamps.iter().map(|(start, commit)| Some(Stamp { start: *start, commit: *commit }));
     let history = stamped(&text::parse(text).expect(text), stamps);
-    let checker: Box<dyn Checker> =
-        if lists { Box::new(ListAppend::new(expect)) } else { Box::new(RwRegister::new(expect)) };
-    let report = checker.report(&history);
-    (report.verdict, timestamps_measure(&report).unwrap_or_default().to_owned())
+    let report = txn_checker(expect, lists).report(&history);
+    (report.verdict, measure(&report, "timestamps").unwrap_or_default().to_owned())
 }
 
 #[test]
@@ -148,12 +143,11 @@ fn timestamps_change_no_verdict_except_from_unknown_to_valid() {
         let plain = history(&txns);
         let with_stamps = stamped(&plain, times(&plain, rng).into_iter());
         for (model, respect) in serial.into_iter().chain(snapshots).zip(RESPECTS.into_iter().cycle()) {
-            let checker: Box<dyn Checker> =
-                if lists { Box::new(ListAppend::new(model)) } else { Box::new(RwRegister::new(model)) };
+            let checker = txn_checker(model, lists);
             let without = checker.report(&plain);
             let with = checker.report(&with_stamps);
-            let context = || format!("case {case}, {model}: {:?} {txns:#?}", timestamps_measure(&with));
-            let proof = timestamps_measure(&with) == Some(PROOF);
+            let context = || format!("case {case}, {model}: {:?} {txns:#?}", measure(&with, "timestamps"));
+            let proof = measure(&with, "timestamps") == Some(PROOF);
             let helped = proof && without.verdict == Verdict::Unknown && with.verdict == Verdict::Valid;
             assert!(with.verdict == without.verdict || helped, "{}", context());
             if proof {
@@ -163,7 +157,7 @@ fn timestamps_change_no_verdict_except_from_unknown_to_valid() {
                 };
                 assert!(possible && with.verdict != Verdict::Invalid, "{}", context());
             }
-            let rejected = timestamps_measure(&with)
+            let rejected = measure(&with, "timestamps")
                 .is_some_and(|value| value.starts_with("they are not the order of commits"));
             counts[0] += u64::from(proof && serial.contains(&model));
             counts[1] += u64::from(proof && snapshots.contains(&model));

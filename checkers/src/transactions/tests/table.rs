@@ -2,13 +2,9 @@
 
 use super::oracle::{Respect, serializable, snapshot};
 use super::txn::txns;
+use crate::testing::table_rows;
 use crate::{Checker, Isolation, ListAppend, Verdict};
 use history::{History, text};
-
-fn lines(table: &'static str) -> impl Iterator<Item = Vec<&'static str>> {
-    let lines = table.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| line.split(" | ").collect())
-}
 
 /// Returns the verdict on a model: `ok`, `no`, or why it is unknown.
 fn verdict_of(history: &History, expect: Isolation) -> String {
@@ -45,7 +41,7 @@ fn histories_of_lists_have_the_verdicts_of_the_table() {
     ];
     let mut wrong = Vec::new();
     let mut count = 0;
-    for fields in lines(include_str!("../../../testscripts/append.txt")) {
+    for fields in table_rows(include_str!("../../../testscripts/append.txt")) {
         let [id, text, expected, verdicts @ .., _why] = &fields[..] else { panic!("{fields:?}") };
         let history = text::parse(text).expect(text);
         let mut named: Vec<&str> = expected.split(", ").collect();
@@ -69,7 +65,7 @@ fn histories_of_lists_have_the_verdicts_of_the_table() {
 
 #[test]
 fn the_oracles_agree_with_the_table_of_lists() {
-    for fields in lines(include_str!("../../../testscripts/append.txt")) {
+    for fields in table_rows(include_str!("../../../testscripts/append.txt")) {
         let [id, text, _, si, strong_si, ser, session, strict, _why] = fields[..] else {
             panic!("{fields:?}")
         };

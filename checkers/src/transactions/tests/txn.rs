@@ -1,7 +1,8 @@
 //! Transactions as the oracles use them.
 
+use crate::testing::spaced;
 use history::{
-    Call, Event, FailReason, History, Key, Mop, MopResult, NodeId, Op, Outcome, ProcessId, Reply, Time, Value,
+    Call, Event, FailReason, History, Key, Mop, MopResult, NodeId, Op, Outcome, ProcessId, Reply, Value,
 };
 use std::collections::BTreeMap;
 
@@ -68,11 +69,7 @@ pub(super) fn history(txns: &[Txn]) -> History {
             events.insert(txn.completed, Event::Complete { process, outcome });
         }
     }
-    let mut history = History::new();
-    for (at, (_, event)) in events.into_iter().enumerate() {
-        history.push(Time::from_millis(100 * at as u64), event).unwrap();
-    }
-    history
+    spaced(100_000_000, events.into_values())
 }
 
 /// Returns the transactions of a history. A read whose result is unknown becomes a read of `None`.

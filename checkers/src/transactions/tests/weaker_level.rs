@@ -3,7 +3,8 @@
 use super::oracle::{self, Respect};
 use super::{cases, random, tally, txn};
 use crate::testing::script::script;
-use crate::{Checker, Isolation, ListAppend, RwRegister, Verdict};
+use crate::testing::txn_checker;
+use crate::{Checker, Isolation, RwRegister, Verdict};
 
 #[test]
 fn the_level_that_is_said_to_hold_is_the_strongest_that_brute_force_finds() {
@@ -11,10 +12,7 @@ fn the_level_that_is_said_to_hold_is_the_strongest_that_brute_force_finds() {
         let lists = case % 2 == 0;
         let txns = random::histories(rng, lists);
         let history = txn::history(&txns);
-        let check = |level| match lists {
-            true => ListAppend::new(level).report(&history),
-            false => RwRegister::new(level).report(&history),
-        };
+        let check = |level| txn_checker(level, lists).report(&history);
         let report = check(Isolation::StrictSerializable);
         let named = report.summary.strip_suffix(" holds").and_then(|rest| rest.rsplit(' ').next());
         let named: Option<Isolation> = named.map(|name| name.parse().unwrap());

@@ -4,10 +4,9 @@ use super::oracle::{OracleOp, explains};
 use super::shapes::{Interval, indexes, label, shapes};
 use super::{check_all, is_valid};
 use crate::objects::register::Action;
+use crate::testing::spaced;
 use crate::{Item, NEVER};
-use history::{
-    Call, Event, FailReason, History, Key, NodeId, Outcome, ProcessId, Reply, Time, UnknownReason, Value,
-};
+use history::{Call, Event, FailReason, Key, NodeId, Outcome, ProcessId, Reply, UnknownReason, Value};
 use rayon::prelude::*;
 
 /// The number of histories, of valid ones, and of valid and invalid ones that the algorithm for unique values
@@ -201,10 +200,7 @@ fn verdicts_agree_with_brute_force_for_every_call_and_outcome_in_a_few_operation
                 events[*from] = Some(Event::Invoke { process, node: NodeId(1), call });
                 events[*to] = Some(Event::Complete { process, outcome });
             }
-            let mut history = History::new();
-            for event in events.into_iter().flatten() {
-                history.push(Time(history.len() as u64), event).unwrap();
-            }
+            let history = spaced(1, events.into_iter().flatten());
             let expected = operations.is_ok_and(|operations| explains(&operations, 0));
             assert_eq!(is_valid(&history), expected, "{}", super::shown(&history));
             *(if expected { &mut yes } else { &mut no }) += 1;

@@ -1,14 +1,12 @@
 //! Tests of the exact text of explanations.
 
+use crate::testing::{events_of, failing_with, spaced};
 use crate::{Checker, Linearizable};
-use history::{Event, FailReason, History, Outcome, Time, text};
+use history::text;
 
 /// Returns the explanation of the only anomaly, with a tenth of a second between events.
 fn explanation(script: &str) -> String {
-    let mut history = History::new();
-    for (i, entry) in text::parse(script).unwrap().entries().iter().enumerate() {
-        history.push(Time::from_millis(100 * i as u64), entry.event.clone()).unwrap();
-    }
+    let history = spaced(100_000_000, events_of(&text::parse(script).unwrap()));
     let report = Linearizable::default().report(&history);
     assert_eq!(report.anomalies.len(), 1, "{}", report.summary);
     format!("{}. {}", report.anomalies[0].name, report.anomalies[0].story)
@@ -86,17 +84,7 @@ fn a_hint_is_added_if_the_history_may_be_recorded_or_read_with_wrong_settings() 
     ] {
         assert_eq!(explanation(script).contains(initial), has_hint, "{script}: {}", explanation(script));
     }
-    let mut history = History::new();
-    for entry in text::parse("A:w1[0,1]!; B:r1[2,3]").unwrap().entries() {
-        let event = match &entry.event {
-            Event::Complete { process, outcome: Outcome::Fail(_) } => Event::Complete {
-                process: *process,
-                outcome: Outcome::Fail(FailReason::Other("timeout".to_owned())),
-            },
-            event => event.clone(),
-        };
-        history.push(entry.time, event).unwrap();
-    }
+    let history = failing_with(&text::parse("A:w1[0,1]!; B:r1[2,3]").unwrap(), "timeout");
     let report = Linearizable::default().report(&history);
     assert!(report.anomalies[0].story.contains("record an operation as :info (unknown)"), "{report:?}");
 }

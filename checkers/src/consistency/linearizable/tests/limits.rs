@@ -1,6 +1,8 @@
 //! Tests of large, unusual and infeasible histories.
 
-use crate::synthetic::registers::{NEVER_ROTATE, Shape, simulate};
+use super::ONE_KEY;
+use crate::synthetic::registers::{Shape, simulate};
+use crate::testing::{edited, measure};
 use crate::{Budget, Checker, Linearizable, Report, Verdict};
 use history::{
     Call, Event, Fault, FaultKind, History, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, Value, text,
@@ -11,8 +13,13 @@ fn check(history: &History, budget: &Budget) -> Report {
     Linearizable::default().check(history, budget)
 }
 
-fn measure<'r>(report: &'r Report, name: &str) -> &'r str {
-    &report.measures.iter().find(|(measure, _)| measure == name).unwrap().1
+/// Adds a read of k9 that returns a value which was never written.
+fn with_phantom_read(mut history: History) -> History {
+    let end = history.entries().last().unwrap().time;
+    for entry in text::parse("p1000000:r k9 4").unwrap().entries() {
+        history.push(end, entry.event.clone()).unwrap();
+    }
+    history
 }
 
 /// Thirty clients with five values are far beyond any search.
@@ -21,11 +28,10 @@ fn many_operations_on_one_key_end_within_the_budget() {
     let shape = Shape {
         ops: tiers::scaled(10_000, 100_000),
         clients: 30,
-        keys: 1,
-        rotate: NEVER_ROTATE,
         values: Some(5),
         unknown: 5,
         mix: [2, 1, 1],
+        ..ONE_KEY
     };
     let history = simulate(shape, 11);
     let report = check(&history, &Budget::new(Duration::from_millis(tiers::scaled(200, 2_000)), 64 << 20));
@@ -37,15 +43,7 @@ fn many_operations_on_one_key_end_within_the_budget() {
 /// Clients that lose every third response leave hundreds of writes that may take effect at any time.
 #[test]
 fn hundreds_of_unknown_outcomes_are_decided() {
-    let shape = Shape {
-        ops: 3_000,
-        clients: 5,
-        keys: 1,
-        rotate: NEVER_ROTATE,
-        values: Some(5),
-        unknown: 300,
-        mix: [1, 1, 1],
-    };
+    let shape = Shape { ops: 3_000, clients: 5, values: Some(5), unknown: 300, ..ONE_KEY };
     for seed in 1..=2 {
         let report = check(&simulate(shape, seed), &Budget::new(Duration::from_secs(60), 256 << 20));
         assert_eq!(report.verdict, Verdict::Valid, "seed {seed}: {}", report.summary);
@@ -54,15 +52,7 @@ fn hundreds_of_unknown_outcomes_are_decided() {
 
 #[test]
 fn a_used_up_budget_is_reported_and_nothing_is_guessed() {
-    let shape = Shape {
-        ops: 5_000,
-        clients: 20,
-        keys: 2,
-        rotate: NEVER_ROTATE,
-        values: Some(3),
-        unknown: 20,
-        mix: [1, 1, 1],
-    };
+    let shape = Shape { ops: 5_000, clients: 20, keys: 2, values: Some(3), unknown: 20, ..ONE_KEY };
     let history = simulate(shape, 1);
     let report = check(&history, &Budget::new(Duration::ZERO, 1 << 30));
     assert_eq!(report.verdict, Verdict::Unknown);
@@ -83,23 +73,8 @@ fn a_used_up_budget_is_reported_and_nothing_is_guessed() {
 
 #[test]
 fn an_undecided_key_does_not_hide_a_violation_on_another() {
-    let shape = Shape {
-        ops: 5_000,
-        clients: 20,
-        keys: 1,
-        rotate: NEVER_ROTATE,
-        values: Some(3),
-        unknown: 20,
-        mix: [1, 1, 1],
-    };
-    let mut history = simulate(shape, 1);
-    let process = ProcessId(1_000_000);
-    let node = NodeId(1);
-    let key = Key(9);
-    let end = history.entries().last().unwrap().time;
-    history.push(end, Event::Invoke { process, node, call: Call::Read { key } }).unwrap();
-    let outcome = Outcome::Ok(Reply::Read(Some(Value(4))));
-    history.push(end, Event::Complete { process, outcome }).unwrap();
+    let shape = Shape { ops: 5_000, clients: 20, values: Some(3), unknown: 20, ..ONE_KEY };
+    let history = with_phantom_read(simulate(shape, 1));
     let report = check(&history, &Budget::new(Duration::ZERO, 1 << 30));
     assert_eq!((report.verdict, report.anomalies[0].name.as_str()), (Verdict::Invalid, "phantom value"));
     assert!(report.summary.contains("phantom value, on 1 of 2 keys; k0 was explored"), "{}", report.summary);
@@ -107,24 +82,8 @@ fn an_undecided_key_does_not_hide_a_violation_on_another() {
 
 #[test]
 fn a_long_search_is_cut_short_if_another_key_has_a_violation() {
-    let shape = Shape {
-        ops: 2_000,
-        clients: 60,
-        keys: 1,
-        rotate: NEVER_ROTATE,
-        values: Some(30),
-        unknown: 20,
-        mix: [1, 1, 1],
-    };
-    let mut history = simulate(shape, 1);
-    let process = ProcessId(1_000_000);
-    let node = NodeId(1);
-    let key = Key(9);
-    let end = history.entries().last().unwrap().time;
-    history.push(end, Event::Invoke { process, node, call: Call::Read { key } }).unwrap();
-    history
-        .push(end, Event::Complete { process, outcome: Outcome::Ok(Reply::Read(Some(Value(4)))) })
-        .unwrap();
+    let shape = Shape { ops: 2_000, clients: 60, values: Some(30), unknown: 20, ..ONE_KEY };
+    let history = with_phantom_read(simulate(shape, 1));
     let report = check(&history, &Budget::new(Duration::from_secs(600), 1 << 30));
     assert!(report.summary.ends_with("the violation of another key was found"), "{}", report.summary);
 }
@@ -143,13 +102,13 @@ fn the_measures_show_what_was_checked_and_how() {
     let overlapping = "F:wz1[8,10]; G:wz1[9,12]; H:wz2[11,13]; I:rz1[14,15]";
     let history = text::parse(&format!("{one}; {two}; {overlapping}")).unwrap();
     let report = check(&history, &Budget::default());
-    assert_eq!(measure(&report, "operations"), "9");
-    assert_eq!(measure(&report, "unknown outcomes"), "2 (22.2 %)");
-    assert_eq!(measure(&report, "keys"), "3");
-    assert_eq!(measure(&report, "largest key"), "k2, 4 operations");
-    assert_eq!(measure(&report, "decided by unique values"), "1");
-    assert_eq!(measure(&report, "decided by greedy order"), "1");
-    assert_eq!(measure(&report, "decided by search"), "1");
+    assert_eq!(measure(&report, "operations"), Some("9"));
+    assert_eq!(measure(&report, "unknown outcomes"), Some("2 (22.2 %)"));
+    assert_eq!(measure(&report, "keys"), Some("3"));
+    assert_eq!(measure(&report, "largest key"), Some("k2, 4 operations"));
+    assert_eq!(measure(&report, "decided by unique values"), Some("1"));
+    assert_eq!(measure(&report, "decided by greedy order"), Some("1"));
+    assert_eq!(measure(&report, "decided by search"), Some("1"));
 }
 
 /// Only the order of the events counts, not their times; and other events have no influence.
@@ -193,7 +152,7 @@ fn every_key_with_a_violation_is_counted_and_the_first_twenty_are_explained() {
     let report = check(&history, &Budget::default());
     assert_eq!(report.anomalies.len(), 20);
     assert_eq!(report.summary, "stale read, on 30 of 30 keys");
-    assert_eq!(measure(&report, "anomalies"), "30");
+    assert_eq!(measure(&report, "anomalies"), Some("30"));
     let keys: Vec<Key> = report.anomalies.iter().filter_map(|anomaly| anomaly.key).collect();
     assert_eq!(keys, (0..20).map(Key).collect::<Vec<_>>());
 }
@@ -204,15 +163,7 @@ fn every_key_with_a_violation_is_counted_and_the_first_twenty_are_explained() {
 fn an_explanation_from_a_search_is_short() {
     let mut found = 0;
     for seed in 0..20 {
-        let shape = Shape {
-            ops: 400,
-            clients: 4,
-            keys: 1,
-            rotate: NEVER_ROTATE,
-            values: Some(20),
-            unknown: 0,
-            mix: [2, 1, 1],
-        };
+        let shape = Shape { ops: 400, clients: 4, values: Some(20), mix: [2, 1, 1], ..ONE_KEY };
         let history = simulate(shape, seed);
         let mut rng = Rng::new(seed);
         let reads: Vec<usize> = (0..history.len())
@@ -224,16 +175,13 @@ fn an_explanation_from_a_search_is_short() {
             })
             .collect();
         let chosen = *rng.pick(&reads).unwrap();
-        let mut invalid = History::new();
-        for (i, entry) in history.entries().iter().enumerate() {
-            let mut event = entry.event.clone();
-            if let (Event::Complete { outcome: Outcome::Ok(Reply::Read(value)), .. }, true) =
-                (&mut event, i == chosen)
+        let invalid = edited(&history, |index, event| {
+            if let Event::Complete { outcome, .. } = event
+                && index == chosen
             {
-                *value = Some(Value(rng.below(20) as i64));
+                *outcome = Outcome::Ok(Reply::Read(Some(Value(rng.below(20) as i64))));
             }
-            invalid.push(entry.time, event).unwrap();
-        }
+        });
         let report = check(&invalid, &Budget::default());
         if report.verdict == Verdict::Invalid {
             found += 1;

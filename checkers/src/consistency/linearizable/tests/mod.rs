@@ -15,9 +15,14 @@ use crate::Item;
 use crate::objects::prune::prune_register;
 use crate::objects::register::{Action, Register};
 use crate::objects::register::{sources, unique};
-use crate::testing::shown;
-use crate::{Budget, Checker, Verdict};
+use crate::synthetic::registers::{NEVER_ROTATE, Shape};
+use crate::testing::{is_accepted, shown};
+use crate::{Budget, Checker};
 use history::{History, Value};
+
+/// One register, with equal shares of reads, writes and compare-and-sets. Each value is written once.
+const ONE_KEY: Shape =
+    Shape { ops: 1, clients: 1, keys: 1, rotate: NEVER_ROTATE, values: None, unknown: 0, mix: [1, 1, 1] };
 
 /// Checks these items with every algorithm that applies; all must return `expected`. Returns whether the
 /// values were unique.
@@ -59,9 +64,5 @@ fn check_all(initial: Option<Value>, items: &[Item<Action>], expected: bool) -> 
 
 /// Returns whether the whole checker finds the history valid.
 fn is_valid(history: &History) -> bool {
-    let report = Linearizable::default().report(history);
-    // A history without a certain effect is unknown, but no violation.
-    let vacuous = report.summary.starts_with("vacuous");
-    assert!(vacuous || report.verdict != Verdict::Unknown, "{}", report.summary);
-    vacuous || report.verdict == Verdict::Valid
+    is_accepted(&Linearizable::default().report(history))
 }

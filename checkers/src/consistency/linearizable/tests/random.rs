@@ -1,5 +1,6 @@
 //! Random histories: small ones are compared with brute force, and longer ones between the algorithms.
 
+use super::ONE_KEY;
 use super::oracle::{OracleOp, explains};
 use super::{check_all, is_valid, shown};
 use crate::Budget;
@@ -11,6 +12,7 @@ use crate::objects::register::unique;
 use crate::objects::register::{Action, Register};
 use crate::synthetic::registers::{NEVER_ROTATE, Shape, simulate};
 use crate::testing::cases::cases;
+use crate::testing::edited;
 use crate::{Checker, Item, Linearizable, NEVER};
 use history::{Call, Event, FailReason, History, Key, Op, Outcome, Reply, Rng, Value};
 
@@ -23,23 +25,15 @@ fn changed(history: &History, rng: &mut Rng) -> History {
     let answers: Vec<usize> =
         (0..history.len()).filter(|i| is_result(&history.entries()[*i].event)).collect();
     let chosen = rng.pick(&answers).copied();
-    let mut changed = History::new();
-    for (i, entry) in history.entries().iter().enumerate() {
-        let mut event = entry.event.clone();
+    edited(history, |index, event| {
         let other = Some(Value(rng.below(6) as i64)).filter(|value| value.0 < 5);
-        if let Event::Complete { outcome: Outcome::Ok(Reply::Read(value)), .. } = &mut event
-            && chosen == Some(i)
-        {
-            *value = other;
-        }
-        if let Event::Complete { outcome: Outcome::Fail(FailReason::Mismatch { found }), .. } = &mut event
-            && chosen == Some(i)
+        if let Event::Complete { outcome, .. } = event
+            && let Outcome::Ok(Reply::Read(found)) | Outcome::Fail(FailReason::Mismatch { found }) = outcome
+            && chosen == Some(index)
         {
             *found = other;
         }
-        changed.push(entry.time, event).unwrap();
-    }
-    changed
+    })
 }
 
 /// Returns whether brute force finds every key of a history valid.
@@ -157,15 +151,7 @@ fn both_algorithms_agree_on_long_histories_of_unique_values() {
     let mut no = 0;
     let seeds = tiers::scaled(100, 2_000);
     for seed in 0..seeds {
-        let shape = Shape {
-            ops: 150,
-            clients: 5,
-            keys: 1,
-            rotate: NEVER_ROTATE,
-            values: None,
-            unknown: 50,
-            mix: [4, 3, 3],
-        };
+        let shape = Shape { ops: 150, clients: 5, unknown: 50, mix: [4, 3, 3], ..ONE_KEY };
         let history = simulate(shape, seed);
         let prepared = Prepared::of(&Register::default(), &history).unwrap();
         let mut items = prepared.items(0);
@@ -217,15 +203,7 @@ fn relaxing_a_history_never_makes_it_invalid() {
     let mut healed = 0;
     for seed in 0..tiers::scaled(300, 3_000) {
         let values = if seed % 2 == 0 { Some(3) } else { None };
-        let shape = Shape {
-            ops: 25,
-            clients: 4,
-            keys: 1,
-            rotate: NEVER_ROTATE,
-            values,
-            unknown: 100,
-            mix: [4, 3, 3],
-        };
+        let shape = Shape { ops: 25, clients: 4, values, unknown: 100, mix: [4, 3, 3], ..ONE_KEY };
         let history = simulate(shape, seed);
         // Double every index, so that a return can move between two others and never to the same index.
         let double = |item: &Item<Action>| Item {

@@ -3,6 +3,7 @@
 use super::{check_all, shown};
 use crate::consistency::linearizable::prepare::Prepared;
 use crate::objects::register::Register;
+use crate::testing::table_rows;
 use crate::{Checker, Linearizable, Report, Verdict};
 use history::{Value, text};
 
@@ -16,14 +17,12 @@ struct Case<'t> {
 
 fn cases() -> Vec<Case<'static>> {
     let table = include_str!("../../../../testscripts/linearizable.txt");
-    let lines = table.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let case = |line: &'static str| {
-        let fields: Vec<&str> = line.split(" | ").collect();
-        let [id, initial, history, expected, _why] = fields[..] else { panic!("not five fields: {line}") };
-        let initial = if initial != "nil" { Some(Value(initial.parse().expect(line))) } else { None };
-        Case { id, initial, history: text::parse(history).expect(line), expected }
+    let case = |fields: Vec<&'static str>| {
+        let [id, initial, history, expected, _why] = fields[..] else { panic!("{fields:?}") };
+        let initial = if initial != "nil" { Some(Value(initial.parse().expect(id))) } else { None };
+        Case { id, initial, history: text::parse(history).expect(id), expected }
     };
-    lines.map(case).collect()
+    table_rows(table).map(case).collect()
 }
 
 fn report(case: &Case<'_>) -> Report {

@@ -3,6 +3,7 @@ mod oracle;
 
 use super::*;
 use crate::Verdict;
+use crate::testing::anomaly_names;
 use crate::testing::cases::cases;
 use crate::testing::script::script;
 use history::{Event, Outcome, Resume, Rng, TimedEvent};
@@ -150,8 +151,7 @@ fn rebalances_crashes_and_unknown_sends_are_allowed() {
         ("D txn s1=30@3; B txn p1@0=10,1@1=20,1@2=30,1@3=30", Verdict::Invalid, "duplicate"),
     ] {
         let report = Log.report(&script(&format!("{sent}{text}")));
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        let found = names.join(",");
+        let found = anomaly_names(&report);
         assert_eq!(report.verdict, verdict, "{text}: {found} {}", report.summary);
         assert!(name.split(',').all(|name| found.contains(name)), "{text}: {found}");
     }
@@ -182,9 +182,8 @@ fn messages_keep_their_offset_and_are_read_in_order() {
         ("B txn s1=7 ?; C txn p1@0=10,1@1=20,1@2=30,1@3=7", Verdict::Valid, ""),
     ] {
         let report = Log.report(&script(&format!("{sent}{text}")));
-        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
         let wanted = if verdict == Verdict::Invalid { name } else { "" };
-        let found = names.join(",");
+        let found = anomaly_names(&report);
         assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
         assert!(wanted.split(',').all(|name| found.contains(name)), "{text}: {found}");
     }
