@@ -14,7 +14,7 @@ use history::{
 };
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tiers::wait_until;
@@ -187,8 +187,8 @@ fn trust(machines: &Path) {
     let why = probe_error(host, strange.clone());
     assert!(why.contains("is not in") && why.contains("--accept-new-hosts"), "{why}");
     let welcome = SshOptions { accept_new_hosts: true, ..strange.clone() };
-    assert!(probe(std::slice::from_ref(host), &welcome).unwrap().iter().any(|row| row.able.is_ok()));
-    assert!(probe(std::slice::from_ref(host), &strange).unwrap().iter().any(|row| row.able.is_ok()));
+    sshd::logs_in(host, &welcome);
+    sshd::logs_in(host, &strange);
 
     let others = fs::read_to_string(machines.join("known_hosts")).unwrap();
     let second = others.lines().nth(1).unwrap().replacen("10.55.0.2", "10.55.0.1", 1);
@@ -211,10 +211,7 @@ fn keys(machines: &Path) {
     let scratch = TempDir::new().unwrap();
     for (kind, phrase) in [("rsa", ""), ("ecdsa", ""), ("ed25519", "open sesame"), ("rsa", "open sesame")] {
         let key = scratch.path().join(format!("{kind}{}", phrase.len()));
-        let mut make = Command::new("ssh-keygen");
-        assert!(make.args(["-q", "-t", kind, "-N", phrase, "-f"]).arg(&key).status().unwrap().success());
-        let public = fs::read_to_string(key.with_extension("pub")).unwrap();
-        on(1, &format!("echo '{}' >> /etc/ssh/tribunal_users", public.trim()));
+        sshd::make_authorized_key(&key, kind, phrase);
         let passphrase = if !phrase.is_empty() { Some(phrase.to_owned()) } else { None };
         let key = SshOptions { key: Some(key), passphrase, ..options(machines) };
         let rows = probe(&hosts(machines)[..1], &key).unwrap();
@@ -226,21 +223,16 @@ fn other_logins(machines: &Path) {
     let scratch = TempDir::new().unwrap();
     let one = &hosts(machines)[..1];
     let usual = options(machines);
-    let socket = scratch.path().join("agent");
-    let mut keeper = Command::new("ssh-agent");
-    let mut keeper = keeper.arg("-D").arg("-a").arg(&socket).stdout(Stdio::null()).spawn().unwrap();
-    wait_until(|| socket.exists());
+    let keyring = sshd::Keyring::start(scratch.path());
     let probe_with_agent = || {
         let mut copy = Command::new(std::env::current_exe().unwrap());
-        copy.env(AGENT, machines).env("HOME", scratch.path()).env("SSH_AUTH_SOCK", &socket);
+        copy.env(AGENT, machines).env("HOME", scratch.path()).env("SSH_AUTH_SOCK", &keyring.1);
         copy.status().unwrap().success()
     };
     assert!(!probe_with_agent(), "it has no key yet");
-    let added =
-        Command::new("ssh-add").arg("-q").arg(machines.join("key")).env("SSH_AUTH_SOCK", &socket).status();
-    assert!(added.unwrap().success() && probe_with_agent());
-    keeper.kill().unwrap();
-    keeper.wait().unwrap();
+    keyring.add(&machines.join("key"));
+    assert!(probe_with_agent());
+    drop(keyring);
 
     on(1, "useradd --create-home worker; echo worker:sesame | chpasswd");
     let worker = SshOptions {

@@ -37,7 +37,7 @@ fn scan(kind: &str) -> String {
     run("ssh-keyscan", &["-t", kind, "-p", "2222", HOST])
 }
 
-fn logs_in(host: &HostLine, options: &SshOptions) {
+pub fn logs_in(host: &HostLine, options: &SshOptions) {
     let rows = probe(std::slice::from_ref(host), options).unwrap();
     assert!(rows.iter().any(|row| row.able.is_ok()), "{rows:?}");
 }
@@ -135,7 +135,7 @@ pub fn new_hosts(machines: &Path) {
 }
 
 /// An ssh-agent that runs until the end of a test.
-struct Keyring(Child, PathBuf);
+pub struct Keyring(Child, pub PathBuf);
 
 impl Drop for Keyring {
     fn drop(&mut self) {
@@ -144,7 +144,7 @@ impl Drop for Keyring {
 }
 
 impl Keyring {
-    fn start(directory: &Path) -> Keyring {
+    pub fn start(directory: &Path) -> Keyring {
         let socket = directory.join("agent");
         let mut agent = Command::new("ssh-agent");
         let agent = agent.arg("-D").arg("-a").arg(&socket).stdout(Stdio::null()).spawn().unwrap();
@@ -152,7 +152,7 @@ impl Keyring {
         Keyring(agent, socket)
     }
 
-    fn add(&self, key: &Path) {
+    pub fn add(&self, key: &Path) {
         let added = Command::new("ssh-add").arg("-q").arg(key).env("SSH_AUTH_SOCK", &self.1).status();
         assert!(added.unwrap().success());
     }
@@ -160,6 +160,13 @@ impl Keyring {
 
 fn make_key(path: &Path, kind: &str, phrase: &str) {
     run("ssh-keygen", &["-q", "-t", kind, "-N", phrase, "-f", path.to_str().unwrap()]);
+}
+
+/// Makes a key that the first host accepts.
+pub fn make_authorized_key(path: &Path, kind: &str, phrase: &str) {
+    make_key(path, kind, phrase);
+    let public = fs::read_to_string(path.with_extension("pub")).unwrap();
+    on(1, &format!("echo '{}' >> /etc/ssh/tribunal_users", public.trim()));
 }
 
 /// The server closes the connection after six unknown keys; the right one is the agent's last.
@@ -184,7 +191,7 @@ pub fn many_keys(machines: &Path) {
     let only = format!("IdentityAgent {}\nIdentitiesOnly yes\n", keyring.1.display());
     fs::write(&config, format!("{only}IdentityFile {}\n", scratch.path().join("key0.pub").display()))
         .unwrap();
-    let why = probe_error(&HostLine { port: Some(PORT), ..start(machines) }, with_agent);
+    let why = probe_error(&start(machines), with_agent);
     assert!(!why.contains("key1") && !why.contains("the ssh-agent's key root"), "{why}");
 }
 
@@ -242,9 +249,7 @@ pub fn passphrases(machines: &Path) {
     let scratch = TempDir::new().unwrap();
     let key = scratch.path().join("key");
     let program = scratch.path().join("askpass");
-    make_key(&key, "ed25519", "open sesame");
-    let public = fs::read_to_string(key.with_extension("pub")).unwrap();
-    on(1, &format!("echo '{}' >> /etc/ssh/tribunal_users", public.trim()));
+    make_authorized_key(&key, "ed25519", "open sesame");
     let host = &hosts(machines)[0];
     let config = scratch.path().join("config");
     fs::write(&config, "BatchMode yes\n").unwrap();
