@@ -1,6 +1,6 @@
 //! What remains after agents were killed. They run as on SSH hosts, but are started on this machine.
 
-use crate::test_program::{install_script, wait_until};
+use crate::test_program::{install_script, send, wait_until};
 use agent::protocol::{AgentMessage, Answer, Command as Line, Hello, NumberedRequest, Request};
 use linux::cgroup::{self, Limit};
 use linux::process::Process;
@@ -101,11 +101,6 @@ impl TestAgent {
     }
 }
 
-fn kill(pid: u32) {
-    let killed = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
-    assert!(killed.expect("there is kill").success());
-}
-
 /// Kills a descendant of a node, which may have been killed with that node and reaped since.
 fn kill_if_running(process: Process) {
     let _gone = process.signal(Signal::SIGKILL as i32);
@@ -121,7 +116,7 @@ fn a_killed_agent_is_cleaned_up() {
     let press = Request::LimitResources { pid: processes[0].pid, limit: Limit::Freeze };
     assert!(matches!(test_agent.request(press), Ok(Answer::Pressure(reading)) if reading.frozen));
     assert!(test_agent.is_mounted() && test_agent.groups().len() == 1);
-    kill(test_agent.agent);
+    send(test_agent.agent, Signal::SIGKILL);
     test_agent.wait_until_clean(&processes);
     let mut errors = String::new();
     let log = fs::read_to_string(test_agent.home.join("node.log"));
@@ -140,7 +135,7 @@ fn a_killed_agent_is_cleaned_up() {
     let guard = Process::of(test_agent.guard.id()).expect("it runs");
     guard.signal(Signal::SIGSTOP as i32).expect("it is our child");
     for pid in [test_agent.agent, guard.pid] {
-        kill(pid);
+        send(pid, Signal::SIGKILL);
     }
     test_agent.guard.wait().expect("it is our child");
     let mut next = TestAgent::begin(place.path());
@@ -160,7 +155,7 @@ fn an_agent_without_its_guard_repairs_everything_and_ends() {
     assert_eq!(test_agent.request(Request::Mount), Ok(Answer::Done));
     let [node, child] = test_agent.start();
     let agent = Process::of(test_agent.agent).expect("it runs");
-    kill(test_agent.guard.id());
+    send(test_agent.guard.id(), Signal::SIGKILL);
     test_agent.wait_until_clean(&[node, agent]);
     kill_if_running(child);
 }
@@ -195,7 +190,7 @@ fn a_service_that_is_starting_is_stopped_with_its_node() {
         assert!(matches!(test_agent.request(Request::Start(line)), Ok(Answer::Started(_))));
         wait_until("systemd is to start it", || calls().ends_with("\nstart kv.service\n"));
         if kills_agent {
-            kill(test_agent.agent);
+            send(test_agent.agent, Signal::SIGKILL);
             test_agent.guard.wait().expect("it is our child");
         } else {
             assert!(test_agent.request(Request::Kill).is_ok());

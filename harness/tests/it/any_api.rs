@@ -1,11 +1,11 @@
 //! The workload for any API, on real servers.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 const BOARD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/board");
 
 fn board() -> Project {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell(&format!("cp '{BOARD}'/* ."));
     project
 }
@@ -137,7 +137,7 @@ fn soak_each_planted_bug_is_found() {
 }
 
 fn tickets() -> Project {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell(&format!("cp '{BOARD}'/../tickets/tickets.* ."));
     project
 }
@@ -190,12 +190,7 @@ fn soak_a_race_has_a_script_and_becomes_a_known_finding_and_a_regression_test() 
         found.lines().skip_while(|it| !it.contains("space=")).take_while(|it| it.starts_with("    "));
     project.write("race.sh", &format!("node=$TRIBUNAL_HOST_N1:8000\n{}", Vec::from_iter(script).join("\n")));
     project.shell("sed -i s/0.005/2/ board.py");
-    assert!(
-        project
-            .expect(0, "up board.toml --on local -- bash race.sh")
-            .transcript()
-            .contains("\"watching\": -1")
-    );
+    project.run("up board.toml --on local -- bash race.sh").assert_transcript(0, &["\"watching\": -1"]);
 
     project.shell("sed -i 's/window(\"unwatch\")/pass/' board.py");
     assert!(project.expect(0, "replay bug.tribunal --trust").out.contains("FIXED"));
@@ -204,7 +199,7 @@ fn soak_a_race_has_a_script_and_becomes_a_known_finding_and_a_regression_test() 
 #[test]
 #[ignore = "real: needs ptrace, namespaces, Python and Redis"]
 fn a_request_that_meets_a_database_error_must_be_all_or_nothing() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell(&format!("cp '{BOARD}'/../ledger/* ."));
     let test = "test ledger.toml --on sim --seed 1 --rate 100 --time-limit 8s";
     assert!(project.expect(0, test).out.contains("requests with a database error"));

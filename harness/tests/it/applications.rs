@@ -6,18 +6,13 @@ mod no_harm;
 mod untested;
 
 use crate::containers::static_program;
+use crate::project::Project;
 use crate::ssh_hosts::SshHosts;
 use crate::system_targets::PythonImage;
-use crate::test_program::{
-    ProgramResult, json_file, latest_digest, processes_with, run, tribunal, wait_until,
-};
+use crate::test_program::{json_file, latest_digest, processes_with, wait_until};
 use crate::vm::kernel;
-use serde_json::Value;
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use tempfile::TempDir;
+use std::process::Stdio;
 
 pub const VOTES: &str = include_str!("applications/votes.toml");
 const CHECKS: [&str; 6] = [
@@ -32,22 +27,7 @@ const CHECKS: [&str; 6] = [
 pub const QUIET: &str =
     "--on local --nemesis none --time-limit 2s --rate 40 --timeout 30s --seed 5 --fail-fast=false";
 
-/// A directory with an application and its runs.
-pub struct Project(pub TempDir);
-
 impl Project {
-    pub fn empty() -> Project {
-        // SSH hosts have the files of this machine, except those in /tmp.
-        Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"))
-    }
-
-    /// Returns an empty project in which the user of a server may run its commands.
-    pub fn open_to_all() -> Project {
-        let project = Project::empty();
-        project.shell("chmod 755 .");
-        project
-    }
-
     pub fn votes(definition: &str) -> Project {
         let project = Project::empty();
         project.write("app.toml", definition);
@@ -56,60 +36,9 @@ impl Project {
     }
 
     fn shop() -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
+        let project = Project::with(&[]);
         project.expect(0, "init . --example shop");
         project
-    }
-
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    pub fn write(&self, name: &str, text: &str) {
-        fs::write(self.path(name), text).expect("the directory is ours");
-    }
-
-    pub fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.path(name)).unwrap_or_else(|why| panic!("{name}: {why}"))
-    }
-
-    /// Replaces each `old` in a file, which must have one.
-    pub fn replace(&self, name: &str, old: &str, new: &str) {
-        let text = self.read(name);
-        assert!(text.contains(old), "{name} lacks {old}");
-        self.write(name, &text.replace(old, new));
-    }
-
-    /// Runs a line that must succeed, and returns its output. `$0` is the program.
-    #[track_caller]
-    pub fn shell(&self, line: &str) -> String {
-        let mut shell = Command::new("bash");
-        shell.args(["-ec", line, env!("CARGO_BIN_EXE_tribunal")]).current_dir(self.path(""));
-        let ended = ProgramResult::of(shell.output().expect("there is a shell"));
-        assert_eq!(ended.code, Some(0), "{line}: {}", ended.transcript());
-        ended.out
-    }
-
-    pub fn command(&self, line: &str) -> Command {
-        let mut command = tribunal(&line.split(' ').collect::<Vec<_>>(), &self.path("store"));
-        command.current_dir(self.0.path());
-        command
-    }
-
-    #[track_caller]
-    pub fn expect(&self, code: i32, line: &str) -> ProgramResult {
-        let ended = ProgramResult::of(self.command(line).output().expect("the program starts"));
-        assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
-        ended
-    }
-
-    /// Returns the reports of the latest run by their checkers.
-    pub fn reports(&self) -> BTreeMap<String, Value> {
-        let verdict = json_file(&self.path("store/latest/verdict.json"));
-        let reports = verdict["reports"].as_array().into_iter().flatten();
-        reports
-            .map(|report| (report["checker"].as_str().unwrap_or_default().to_owned(), report.clone()))
-            .collect()
     }
 
     /// Returns the events of the first anomaly of a checker, in words.
@@ -151,12 +80,8 @@ fn mistakes_in_roles_and_rules_are_refused_before_anything_starts() {
             .expect(254, &format!("test app.toml --on local{options}"));
         assert!(ended.err.contains(expected), "{new}{options}: {}", ended.err);
     }
-    let store = TempDir::new().unwrap();
-    assert!(
-        run(&["test", "raft", "--on", "sim", "--", "true"], store.path())
-            .err
-            .contains("a system with a definition")
-    );
+    let refusal = Project::empty().run("test raft --on sim -- true").err;
+    assert!(refusal.contains("a system with a definition"), "{refusal}");
 }
 
 #[test]
@@ -165,17 +90,13 @@ fn a_sound_application_passes_every_kind_of_check() {
     let project = Project::votes(VOTES);
     project.expect(0, &format!("test app.toml {QUIET} --nodes web=3"));
     assert!(CHECKS.iter().all(|check| project.reports()[*check]["verdict"] == "valid"));
-    let history = fs::read_to_string(project.path("store/latest/history.jsonl")).unwrap();
+    let history = project.read("store/latest/history.jsonl");
     assert_eq!(
         [1, 2, 3, 4].map(|node| history.contains(&format!("\"node\":{node},\"call\":{{\"own\""))),
         [false, true, true, true]
     );
     assert!(!history.contains("\"fail\""), "clients follow redirects");
-    assert!(
-        fs::read_to_string(project.path("store/latest/nodes/n2/client.log"))
-            .unwrap()
-            .contains("setup polls 5")
-    );
+    assert!(project.read("store/latest/nodes/n2/client.log").contains("setup polls 5"));
     let doctor = project.expect(0, "doctor app.toml --on local").out;
     assert!(
         ["no vote counts twice: holds", "each poll is a counter: holds", "vote {", "count {"]
@@ -183,12 +104,7 @@ fn a_sound_application_passes_every_kind_of_check() {
             .all(|step| doctor.contains(step)),
         "{doctor}"
     );
-    assert!(
-        project
-            .expect(254, "check store/latest --model register")
-            .err
-            .contains("check the whole run directory")
-    );
+    project.run("check store/latest --model register").assert_err(254, &["check the whole run directory"]);
 
     // A rule that is added later is checked, too.
     project.write("app.toml", &format!("{VOTES}\n[[check]]\nname = \"silence\"\nlog = \"voted\"\n"));
@@ -212,14 +128,7 @@ fn every_kind_of_check_finds_a_planted_bug_and_a_copied_run_starts_no_command() 
     assert_eq!(project.reports()["assertions"]["anomalies"][0]["name"], "one row");
     project.expect(1, "replay store/latest --json");
 
-    assert!(
-        Command::new("cp")
-            .args(["-rL", "store/latest", "copy"])
-            .current_dir(project.0.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    project.shell("cp -rL store/latest copy");
     project.write("votes.py", "open('started', 'w')");
     assert!(project.expect(1, "check copy").err.contains("--trust") && !project.path("started").exists());
     project.expect(1, "check copy --trust");

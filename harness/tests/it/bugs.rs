@@ -1,6 +1,7 @@
 //! Every planted bug of the protocols is found, and the runs are valid without it.
 
-use crate::simulated::{TestOptions, each_seed, stress_test, tolerated_except};
+use crate::simulated::{TestOptions, each_seed, require_valid, stress_test, tolerated_except};
+use crate::test_program::run_line;
 use checkers::Verdict;
 use parking_lot::Mutex;
 use protocols::Bug;
@@ -279,8 +280,7 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
             find_bug(bug, protocol).ok_or(format!("{bug} of {protocol} not found in {SEEDS} seeds"))?;
         let line = format!("{protocol:12}  {:26}  {seed:4}  {anomaly}", bug.name());
         table.lock().insert(number, line);
-        let test = test_for_bug_in(bug, protocol, seed).bug(None);
-        let result = test.simulated();
+        let result = test_for_bug_in(bug, protocol, seed).bug(None).simulated();
         let not_valid = result.reports.iter().filter(|report| report.verdict != Verdict::Valid);
         let not_valid: Vec<_> = not_valid.map(|report| (&report.checker, &report.summary)).collect();
         match result.verdict {
@@ -298,7 +298,7 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
 fn a_run_has_a_verdict_also_if_a_bug_has_removed_stable_entries() {
     let store = tempfile::TempDir::new().unwrap();
     let line = "test primary-backup --on sim --bug backup-forgets-epoch --swarm --black-box --seed 7004";
-    let ended = crate::test_program::run(&line.split(' ').collect::<Vec<_>>(), store.path());
+    let ended = run_line(line, store.path());
     assert!(matches!(ended.code, Some(0..=2)), "{}", ended.transcript());
 }
 
@@ -307,8 +307,6 @@ fn lease_reads_are_valid_with_accurate_clocks() {
     each_seed(1..=tiers::scaled(1, 30), |seed| {
         let test = stress_test("raft", seed).bug(Some(Bug::LeaseReads)).seconds(tiers::scaled(10, 60));
         // A drift of up to 5 % is allowed.
-        let test = isolated_leaders_with_clock(test, None);
-        let result = test.simulated();
-        if result.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{:#?}", result.reports)) }
+        require_valid(&isolated_leaders_with_clock(test, None).simulated())
     });
 }

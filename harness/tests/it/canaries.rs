@@ -8,7 +8,7 @@ mod project;
 mod search;
 
 use crate::system_targets::PythonImage;
-use crate::test_program::{terminate, wait_until};
+use crate::test_program::{history_so_far, terminate, wait_until};
 use project::{Project, with_canaries};
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
@@ -224,8 +224,7 @@ fn a_cluster_that_is_up_leaks_no_canary() {
     );
     let up = up.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
     wait_until("the server has refused a write", || {
-        fs::read_to_string(project.path("store/latest/history.jsonl"))
-            .is_ok_and(|text| text.contains("status 500"))
+        history_so_far(&project.path("store")).contains("status 500")
     });
 
     let mut outputs = project.pages();

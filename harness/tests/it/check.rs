@@ -1,10 +1,11 @@
 //! `tribunal check` on histories of other tools.
 
+use crate::test_program::{Finish, json_lines, tribunal};
 use serde_json::Value;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 use tempfile::TempDir;
 
 const STALE: &str = "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n\
@@ -12,15 +13,8 @@ const STALE: &str = "{:process 0, :type :invoke, :f :write, :value 1}\n{:process
 const FINE: &str = "A:w1[0,1]; B:r1[2,3]";
 
 fn check(directory: &Path, args: &[&str]) -> (Option<i32>, String, String) {
-    let program = env!("CARGO_BIN_EXE_tribunal");
-    let output: Output = Command::new(program)
-        .arg("check")
-        .args(args)
-        .current_dir(directory)
-        .output()
-        .expect("the program was built");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+    let ended = tribunal(&["check"], Path::new("store")).args(args).current_dir(directory).result();
+    (ended.code, ended.out, ended.err)
 }
 
 #[test]
@@ -167,8 +161,7 @@ fn results_are_printed_as_json_and_explained_in_files() {
     let (code, out, _) =
         check(directory.path(), &["stale.edn", "gone.edn", "--json", "--explain", "explanations/all"]);
     assert_eq!(code, Some(1), "{out}");
-    let lines: Vec<Value> = out.lines().map(|line| serde_json::from_str(line).expect("it is JSON")).collect();
-    let [stale, gone] = &lines[..] else { panic!("{out}") };
+    let [stale, gone] = &json_lines(&out)[..] else { panic!("{out}") };
     assert_eq!(
         (&stale["verdict"], &stale["format"], &stale["guessed"]),
         (&"invalid".into(), &"edn".into(), &true.into())
@@ -256,15 +249,10 @@ fn malformed_files_are_refused_with_a_reason() {
 
 /// Checks a history from a pipe.
 fn check_pipe(directory: &Path, args: &[&str], bytes: &[u8]) -> (Option<i32>, String) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_tribunal"))
-        .arg("check")
-        .args(args)
-        .current_dir(directory)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program was built");
+    let mut command = tribunal(&["check"], Path::new("store"));
+    command.args(args).current_dir(directory).stdin(Stdio::piped());
+    let mut child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
     // The program may have exited before it has read everything.
     let _ = child.stdin.take().expect("it is piped").write_all(bytes);
     let output = child.wait_with_output().expect("it is ours");

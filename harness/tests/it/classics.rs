@@ -1,14 +1,11 @@
 //! The classic scenarios all together: in `test --scenario classic`, and in sweeps and searches.
 
-use crate::applications::Project;
+use crate::project::Project;
+use crate::test_program::json_lines;
 use serde_json::Value;
 
 /// The scenario that shows the planted bug `reads-without-quorum`.
 const OLD_LEADER: &str = "old-leader-reads";
-
-fn json_lines(text: &str) -> Vec<Value> {
-    text.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect()
-}
 
 fn result_of<'r>(results: &'r [Value], scenario: &str) -> &'r Value {
     results.iter().find(|result| result["scenario"] == scenario).expect("each scenario has a result")
@@ -96,11 +93,7 @@ fn a_sweep_begins_with_the_scenarios_and_its_seeds_keep_their_tests() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and a C compiler"]
 fn a_search_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
-    let project = Project::empty();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/mistakes");
-    project.shell(&format!(
-        "cp {examples}/raft/raft.toml . && cc {examples}/raft/*.c {examples}/runtime/*.c -o server"
-    ));
+    let project = Project::raft_in_c();
     let said = project
         .expect(1, "search raft.toml --set mistake=read-without-quorum --fail-fast --no-shrink --jobs 1")
         .out;

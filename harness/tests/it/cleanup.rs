@@ -3,7 +3,8 @@
 use crate::containers::static_program;
 use crate::inventory::{Inventory, are_gone, processes_in_namespaces};
 use crate::ssh_hosts::SshHosts;
-use crate::test_program::{ProgramResult, run, tribunal, wait_until};
+use crate::test_program::{ProgramResult, history_so_far, run_line, send, tribunal, wait_until};
+use nix::sys::signal::Signal;
 use runner::store::clocks::ClockRecord;
 use std::collections::BTreeSet;
 use std::fs;
@@ -55,17 +56,13 @@ fn run_with_faults(on: &str, more: &[&str], kinds: &[&str], inventory: Inventory
 }
 
 impl FaultyRun {
-    fn history(&self) -> String {
-        fs::read_to_string(self.store.path().join("latest/history.jsonl")).unwrap_or_default()
-    }
-
     /// Returns whether a fault of this kind was injected. The effect of a clock or disk fault is awaited for
     /// only two seconds. If the nodes stall for that long, the fault is doubtful, but still has to be
     /// removed.
     fn is_in_force(&self, kind: &str) -> bool {
         let made = format!(r#""injected":{{"fault":{{"{kind}""#);
         let counts = |line: &str| line.contains("installed") || kind != "cut" && line.contains("doubtful");
-        self.history().lines().any(|line| line.contains(&made) && counts(line))
+        history_so_far(self.store.path()).lines().any(|line| line.contains(&made) && counts(line))
     }
 
     /// Returns whether a node has reported the clock offset that was injected.
@@ -102,10 +99,8 @@ impl FaultyRun {
 
     /// Ends the controller with a signal. It must repair all faults, check the history and leave nothing
     /// behind.
-    fn terminate(self, signal: &str) {
-        let pid = self.child.id().to_string();
-        let sent = std::process::Command::new("kill").args([signal, &pid]).status().expect("there is kill");
-        assert!(sent.success());
+    fn terminate(self, signal: Signal) {
+        send(self.child.id(), signal);
         let FaultyRun { child, inventory, before, store } = self;
         let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
         assert_eq!(ended.code, Some(2), "{signal}: {}", ended.transcript());
@@ -158,17 +153,16 @@ fn ssh_hosts_are_cleaned_up_after_the_controller_is_killed() {
     let machines = SshHosts::up(directory.path());
     let remote_dir = format!("/var/tmp/tribunal-promise-{}", std::process::id());
     let mut args = machines.args();
-    args.extend(["--remote-dir".to_owned(), remote_dir.clone()]);
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    args.extend(["--remote-dir", &remote_dir]);
     let networks = (1..=5).map(|number| format!("/run/netns/tribssh{number}").into()).collect();
-    let inventory = Inventory { names: vec![remote_dir], networks, ..no_resources() };
+    let inventory = Inventory { names: vec![remote_dir.clone()], networks, ..no_resources() };
     run_with_faults("ssh", &args, &["cut", "skew", "sicken"], inventory).kill_controller();
 }
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn ctrl_c_and_sigterm_repair_all_faults() {
-    for signal in ["-INT", "-TERM"] {
+    for signal in [Signal::SIGINT, Signal::SIGTERM] {
         run_with_faults("local", &[], &["cut", "skew", "sicken"], no_resources()).terminate(signal);
     }
 }
@@ -214,23 +208,12 @@ fn a_panic_leaves_nothing_behind() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn the_next_run_or_clean_removes_the_mounts_of_a_run_without_a_warden() {
-    remove_mounts_with(&[
-        "test",
-        "raft",
-        "--on",
-        "local",
-        "--nodes",
-        "1",
-        "--time-limit",
-        "1s",
-        "--nemesis",
-        "none",
-    ]);
-    remove_mounts_with(&["clean"]);
+    remove_mounts_with("test raft --on local --nodes 1 --time-limit 1s --nemesis none");
+    remove_mounts_with("clean");
 }
 
 /// Kills a run and its warden, and checks that this command removes the mounts.
-fn remove_mounts_with(command: &[&str]) {
+fn remove_mounts_with(command: &str) {
     let FaultyRun { mut child, inventory, before, store } =
         run_with_faults("local", &[], &["sicken"], no_resources());
     let wardens: Vec<u32> = inventory
@@ -241,15 +224,14 @@ fn remove_mounts_with(command: &[&str]) {
         .collect();
     assert_eq!(wardens.len(), 1, "{wardens:?}");
     for victim in [wardens[0], child.id()] {
-        let killed = std::process::Command::new("kill").args(["-KILL", &victim.to_string()]).status();
-        assert!(killed.expect("there is kill").success());
+        send(victim, Signal::SIGKILL);
     }
     child.wait().expect("it is our child");
     let mounts = || inventory.take().iter().filter(|thing| thing.starts_with("mount")).count();
     wait_until("every node is gone", || inventory.take().len() == mounts());
     assert_eq!(mounts(), 5);
     let next = TempDir::new().expect("there is a temporary directory");
-    let ended = run(command, next.path());
+    let ended = run_line(command, next.path());
     assert!(matches!(ended.code, Some(0 | 2)), "{}", ended.transcript());
     assert_eq!(inventory.take(), before, "{}", store.path().display());
 }
@@ -316,9 +298,7 @@ fn soak_controllers_that_are_killed_at_random_moments_leave_nothing() {
     }
     println!("everything was gone after at most {longest:?}");
     let store = TempDir::new().expect("there is a temporary directory");
-    let next =
-        run(&["test", "raft", "--nodes", "1", "--time-limit", "3s", "--nemesis", "none"], store.path());
-    assert_eq!(next.code, Some(0), "{}", next.transcript());
+    run_line("test raft --nodes 1 --time-limit 3s --nemesis none", store.path()).assert_code(0);
 }
 
 #[test]

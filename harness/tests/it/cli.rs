@@ -1,7 +1,7 @@
 //! Invalid arguments and files give one clear message and the right exit code, without a panic.
 
 use crate::stale_read;
-use crate::test_program::{ProgramResult, json_file, latest_digest, run, tribunal};
+use crate::test_program::{Finish, json_file, latest_digest, run, run_line, tribunal};
 use history::FaultKind;
 use std::fs;
 use std::process::Command;
@@ -69,10 +69,8 @@ fn a_full_disk_is_reported_and_the_recorded_events_are_checked() {
     let program = env!("CARGO_BIN_EXE_tribunal");
     let script =
         format!("trap '' XFSZ; ulimit -f 256; exec {program} test raft --on sim --seed 1 --nemesis none");
-    let output = Command::new("bash").args(["-c", &script]).env("TRIBUNAL_STORE", store.path()).output();
-    let ended = ProgramResult::of(output.expect("there is bash"));
-    assert_eq!(ended.code, Some(255), "{}", ended.transcript());
-    assert!(ended.err.contains("cannot write the history"), "{}", ended.transcript());
+    let ended = Command::new("bash").args(["-c", &script]).env("TRIBUNAL_STORE", store.path()).result();
+    ended.assert_err(255, &["cannot write the history"]);
     assert!(
         ended.out.contains("was cut off") && ended.out.contains("linearizable"),
         "{}",
@@ -87,8 +85,7 @@ fn a_full_disk_is_reported_and_the_recorded_events_are_checked() {
 fn a_malformed_history_is_reported_with_its_line() {
     let directory = TempDir::new().unwrap();
     let run_directory = directory.path().join("run");
-    let ended = run(&["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "3"], &run_directory);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    run(&["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "3"], &run_directory).assert_code(0);
     let history = fs::read(run_directory.join("latest/history.jsonl")).unwrap();
     let file = directory.path().join("history.jsonl");
     let path = file.to_str().unwrap();
@@ -124,7 +121,7 @@ fn a_malformed_history_is_reported_with_its_line() {
 fn the_doctor_finds_every_kind_of_fault_in_the_simulator() {
     let store = TempDir::new().unwrap();
     let doctor = run(&["doctor", "--on", "sim"], store.path());
-    assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
+    doctor.assert_code(0);
     for kind in FaultKind::BASIC {
         let row = doctor.out.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let mut row = row.filter(|cells| cells.first() == Some(&"sim") && cells.get(1) == Some(&kind.name()));
@@ -137,7 +134,7 @@ fn the_doctor_finds_every_kind_of_fault_in_the_simulator() {
 fn a_violation_is_explained_and_can_be_reproduced() {
     let store = TempDir::new().unwrap();
     let ended = run(&stale_read::test(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    ended.assert_code(1);
     for what in ["stale read on k", "\nINVALID\n", "reproduce:  tribunal test raft --on sim"] {
         assert!(ended.out.contains(what), "no {what:?}: {}", ended.transcript());
     }
@@ -163,8 +160,7 @@ fn the_expected_level_is_checked_and_stored() {
         ["test", "raft", "--on", "sim", "--seed", "1", "--bug", "stale-local-reads", "--time-limit", "10s"];
     let options = ["--workload", "append", "--keys", "5", "--key-dist", "zipf", "--txn-length", "2-3"];
     let strict = run(&[&args[..], &options].concat(), store.path());
-    assert_eq!(strict.code, Some(1), "{}", strict.transcript());
-    assert!(strict.out.contains("strict-serializable"), "{}", strict.transcript());
+    strict.assert_out(1, &["strict-serializable"]);
     for (option, value) in [("--keys", "5"), ("--key-dist", "zipf"), ("--txn-length", "2-3")] {
         assert!(
             strict.out.contains(&format!("{option} {value}")),
@@ -174,13 +170,11 @@ fn the_expected_level_is_checked_and_stored() {
     }
     // Every node applies the same log in order, so stale reads are still reads of a snapshot.
     let weak = run(&[&args[..], &options, &["--expect", "snapshot-isolation"]].concat(), store.path());
-    assert_eq!(weak.code, Some(0), "{}", weak.transcript());
-    assert!(weak.out.contains("--expect snapshot-isolation"), "{}", weak.transcript());
+    weak.assert_out(0, &["--expect snapshot-isolation"]);
     let latest = store.path().join("latest");
     let path = latest.to_str().unwrap();
     assert_eq!(run(&["check", path], store.path()).code, Some(0), "what was expected is expected again");
-    let again = run(&["check", path, "--workload", "append"], store.path());
-    assert_eq!(again.code, Some(1), "{}", again.transcript());
+    run(&["check", path, "--workload", "append"], store.path()).assert_code(1);
 }
 
 #[test]
@@ -252,8 +246,7 @@ fn a_hidden_password_is_taken_from_the_environment() {
     let args = ["test", "raft", "--on", "sim", "--client-option", "password=…"];
     refused(&args, 254, "set the environment variable TRIBUNAL_CLIENT_PASSWORD");
     let store = TempDir::new().unwrap();
-    let output = tribunal(&args, store.path()).env("TRIBUNAL_CLIENT_PASSWORD", "sesame").output();
-    let ended = ProgramResult::of(output.unwrap());
+    let ended = tribunal(&args, store.path()).env("TRIBUNAL_CLIENT_PASSWORD", "sesame").result();
     assert!(ended.err.starts_with("tribunal: cannot set password: protocols"), "{}", ended.transcript());
 }
 
@@ -262,14 +255,13 @@ fn harmless_options_without_effect_cause_a_warning() {
     let store = TempDir::new().unwrap();
     let args = ["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"];
     let ended = run(&[&args[..], &["--keep-data", "--static-binary", "/bin/true"]].concat(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    ended.assert_code(0);
     for flag in ["--keep-data", "--static-binary"] {
         let warning = format!("{flag} has no effect with --on sim: ");
         assert!(ended.err.contains(&warning), "{}", ended.transcript());
     }
     // The variable is set for all runs, whether they need the program or not.
-    let output = tribunal(&args, store.path()).env("TRIBUNAL_STATIC", "/bin/true").output();
-    let ended = ProgramResult::of(output.unwrap());
+    let ended = tribunal(&args, store.path()).env("TRIBUNAL_STATIC", "/bin/true").result();
     assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.transcript());
     assert!(!ended.out.contains("--static-binary"), "{}", ended.transcript());
 }
@@ -277,13 +269,12 @@ fn harmless_options_without_effect_cause_a_warning() {
 #[test]
 fn empty_environment_variables_count_as_unset() {
     let directory = TempDir::new().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_tribunal"))
+    let ended = Command::new(env!("CARGO_BIN_EXE_tribunal"))
         .args(["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"])
         .envs([("TRIBUNAL_STORE", ""), ("TRIBUNAL_STATIC", ""), ("CI", "false")])
         .current_dir(directory.path())
-        .output();
-    let ended = ProgramResult::of(output.unwrap());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        .result();
+    ended.assert_code(0);
     assert!(directory.path().join("store/latest/verdict.json").exists());
 }
 
@@ -320,9 +311,8 @@ fn checking_another_level_does_not_change_the_stored_verdict() {
 fn a_directory_named_latest_is_reported_and_not_replaced() {
     let store = TempDir::new().unwrap();
     fs::create_dir(store.path().join("latest")).unwrap();
-    let ended = run(&["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "1s"], store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert!(ended.err.contains("it is not a link but a file or directory"), "{}", ended.transcript());
+    let ended = run_line("test raft --on sim --seed 1 --time-limit 1s", store.path());
+    ended.assert_err(0, &["it is not a link but a file or directory"]);
 }
 
 #[test]
@@ -332,12 +322,12 @@ fn the_command_that_reproduces_a_run_uses_the_copy_of_its_plan() {
     fs::write(&plan, "[[1, {\"kill\": \"all\"}], [2, {\"repair\": \"kill\"}]]").unwrap();
     let args = ["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "4s", "--plan"];
     let ended = run(&[&args[..], &[plan.to_str().unwrap()]].concat(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    ended.assert_code(0);
     let again = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal ")).unwrap();
     assert!(again.contains("plan.json"), "{again}");
     fs::remove_file(plan).unwrap();
     let digest = latest_digest(store.path());
-    let repeated = run(&again.split_whitespace().collect::<Vec<_>>(), store.path());
+    let repeated = run_line(again, store.path());
     assert_eq!((repeated.code, latest_digest(store.path())), (Some(0), digest), "{}", repeated.transcript());
 }
 
@@ -346,11 +336,10 @@ fn a_failed_write_of_the_result_is_an_error() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("fine.txt"), "A:w1[0,1]; B:r1[2,3]").unwrap();
     let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_tribunal"))
+    let ended = Command::new(env!("CARGO_BIN_EXE_tribunal"))
         .args(["check", "fine.txt", "--json"])
         .current_dir(directory.path())
         .stdout(full)
-        .output();
-    let ended = ProgramResult::of(output.unwrap());
-    assert!(ended.code == Some(255) && ended.err.contains("standard output"), "{}", ended.transcript());
+        .result();
+    ended.assert_err(255, &["standard output"]);
 }

@@ -1,5 +1,6 @@
 //! Atomic commitment: which faults each protocol tolerates.
 
+use crate::project::Project;
 use crate::simulated::{TestOptions, each_seed, stress_test};
 use checkers::{Report, Verdict};
 use history::{FailReason, Outcome};
@@ -23,6 +24,15 @@ fn check_atomicity(test: Test) -> Result<(Report, Verdict), String> {
     Ok((atomicity.ok_or("there is no report on atomicity")?.clone(), result.verdict))
 }
 
+/// Runs a test that must be valid, and must have a report on atomicity.
+fn require_atomic(test: Test) -> Result<(), String> {
+    let protocol = test.spec.system.clone();
+    match check_atomicity(test)? {
+        (_, Verdict::Valid) => Ok(()),
+        (report, _) => Err(format!("{protocol}: {report:?}")),
+    }
+}
+
 fn measured(report: &Report, name: &str) -> String {
     let measure = report.measures.iter().find(|(measure, _)| measure.starts_with(name));
     measure.unwrap_or_else(|| panic!("{name} is measured: {report:?}")).1.clone()
@@ -43,12 +53,9 @@ fn long_outages(protocol: &str, seed: u64) -> Test {
 /// Fewer clients than nodes: participants then are nodes that no client contacts.
 #[test]
 fn one_client_is_enough_to_check_atomic_commitment() {
-    let store = tempfile::TempDir::new().expect("there is a temporary directory");
     for protocol in ["two-phase", "three-phase", "paxos-commit"] {
-        let args =
-            ["test", protocol, "--on", "sim", "--seed", "1", "--concurrency", "1", "--time-limit", "10s"];
-        let ended = crate::test_program::run(&args, store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        Project::empty()
+            .expect(0, &format!("test {protocol} --on sim --seed 1 --concurrency 1 --time-limit 10s"));
     }
 }
 
@@ -121,12 +128,7 @@ fn soak_three_phase_commit_loses_atomicity_in_a_partition() {
 fn three_phase_commit_is_valid_if_nodes_only_crash() {
     each_seed(1..=tiers::scaled(2, 40), |seed| {
         let interval = if seed % 2 == 0 { 500 } else { 3_000 };
-        let test = commits("three-phase", seed).nemesis("kill").interval_ms(interval);
-        let (report, verdict) = check_atomicity(test)?;
-        match verdict {
-            Verdict::Valid => Ok(()),
-            _ => Err(format!("{report:?}")),
-        }
+        require_atomic(commits("three-phase", seed).nemesis("kill").interval_ms(interval))
     });
 }
 
@@ -142,13 +144,7 @@ fn slow_disks(protocol: &str, seed: u64) -> Test {
 #[test]
 fn an_abort_caused_by_a_recently_repaired_fault_is_allowed() {
     for protocol in ["two-phase", "three-phase", "paxos-commit"] {
-        each_seed(1..=tiers::scaled(1, 20), |seed| {
-            let (report, verdict) = check_atomicity(slow_disks(protocol, seed))?;
-            match verdict {
-                Verdict::Valid => Ok(()),
-                _ => Err(format!("{protocol}: {report:?}")),
-            }
-        });
+        each_seed(1..=tiers::scaled(1, 20), |seed| require_atomic(slow_disks(protocol, seed)));
     }
 }
 
@@ -168,12 +164,7 @@ fn an_unjustified_abort_is_found_under_faults() {
 fn other_protocols_stay_atomic_in_a_partition() {
     for protocol in ["two-phase", "paxos-commit"] {
         each_seed(1..=tiers::scaled(1, 20), |seed| {
-            let test = commits(protocol, seed).nemesis("partition").interval_ms(3_000);
-            let (report, verdict) = check_atomicity(test)?;
-            match verdict {
-                Verdict::Valid => Ok(()),
-                _ => Err(format!("{protocol}: {report:?}")),
-            }
+            require_atomic(commits(protocol, seed).nemesis("partition").interval_ms(3_000))
         });
     }
 }

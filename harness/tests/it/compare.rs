@@ -2,7 +2,7 @@
 //! shows them.
 
 use crate::page::opened;
-use crate::test_program::{json_file, run};
+use crate::test_program::{ProgramResult, json_file, run, run_line};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -13,8 +13,7 @@ const WHOLE_FAULT: f64 = 7500.0;
 
 /// Runs a comparison, and returns the cells of each row.
 pub fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
-    let ended = run(&["compare"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>(), store);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    run_line(&format!("compare {arguments}"), store).assert_code(0);
     let data = json_file(&store.join("compare.json"));
     data["scenarios"]
         .as_array()
@@ -22,6 +21,13 @@ pub fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
         .iter()
         .map(|row| row["cells"].as_array().expect("it has cells").clone())
         .collect()
+}
+
+/// Compares Raft with a baseline.
+fn with_baseline(before: &Value, store: &Path) -> ProgramResult {
+    let baseline = store.join("before.json");
+    fs::write(&baseline, before.to_string()).expect("the store is ours");
+    run(&["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().expect("it is text")], store)
 }
 
 /// Returns for each cell whether a metric covers the whole fault in most of its runs.
@@ -63,7 +69,7 @@ fn three_phase_commit_can_lose_atomicity_in_a_partition() {
 
     let repeated =
         run(&cell["command"].as_str().unwrap().split(' ').skip(1).collect::<Vec<_>>(), store.path());
-    assert_eq!(repeated.code, Some(1), "{}", repeated.transcript());
+    repeated.assert_code(1);
 }
 
 /// The authors of Omni-Paxos. PreVote keeps a follower loyal to a leader without a quorum, unless CheckQuorum
@@ -113,29 +119,11 @@ fn a_fault_without_effect_is_not_survived() {
 fn the_leader_of_a_commit_protocol_is_one_node() {
     let store = TempDir::new().unwrap();
     for fault in ["kill:leader", "kill:primaries"] {
-        let ended = run(
-            &[
-                "run",
-                "2PC",
-                "-w",
-                "atomicity",
-                "--on=sim",
-                "--seed=1",
-                "--rate=20",
-                "--time-limit=3s",
-                "--faults",
-                fault,
-            ],
-            store.path(),
-        );
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-        assert_eq!(
-            json_file(&store.path().join("latest/verdict.json"))["faults"][0]["victims"]
-                .as_array()
-                .unwrap()
-                .len(),
-            1
-        );
+        let line =
+            format!("run 2PC -w atomicity --on=sim --seed=1 --rate=20 --time-limit=3s --faults {fault}");
+        run_line(&line, store.path()).assert_code(0);
+        let verdict = json_file(&store.path().join("latest/verdict.json"));
+        assert_eq!(verdict["faults"][0]["victims"].as_array().unwrap().len(), 1);
     }
 }
 
@@ -147,7 +135,7 @@ fn a_hint_names_the_meant_word_and_no_internal_command() {
         ("test raft --on sim --nemesis skew", "mean \"clock\""),
         ("compare raft --scenario chain", "mean \"chained\""),
     ] {
-        assert!(run(&Vec::from_iter(words.split(' ')), store.path()).err.contains(hint), "{words}");
+        assert!(run_line(words, store.path()).err.contains(hint), "{words}");
     }
     assert!(!run(&["nodes"], store.path()).err.contains("'node'"));
 }
@@ -156,19 +144,14 @@ fn a_hint_names_the_meant_word_and_no_internal_command() {
 fn a_baseline_of_417a6f0d_brings_its_options_and_its_way_of_counting() {
     let store = TempDir::new().unwrap();
     let mut before: Value = serde_json::from_str(include_str!("../released/417a6f0d/compare.json")).unwrap();
-    let baseline = store.path().join("before.json");
-    let compared = |before: &Value| {
-        fs::write(&baseline, before.to_string()).unwrap();
-        run(&["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().unwrap()], store.path())
-    };
 
-    let same = compared(&before);
+    let same = with_baseline(&before, store.path());
     assert_eq!((same.code, &*same.err), (Some(0), ""), "{}", same.transcript());
 
     // Answered compare-and-sets would make up for this much.
     let share = &mut before["systems"][0]["values"]["ok_percent"][0];
     *share = json!(1.1 * share.as_f64().unwrap());
-    assert_eq!(compared(&before).code, Some(1));
+    assert_eq!(with_baseline(&before, store.path()).code, Some(1));
 }
 
 #[test]
@@ -260,9 +243,7 @@ fn a_failure_that_does_not_come_about_is_not_tested() {
         ("2pc --scenarios crash-after-votes -w register", "the leader got no write to coordinate"),
     ] {
         let words = format!("compare {arguments} --runs 1 --rate 10");
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
-        assert_eq!(ended.code, Some(2), "{}", ended.transcript());
-        assert!(ended.out.contains("is not tested: ") && ended.out.contains(why), "{}", ended.transcript());
+        run_line(&words, store.path()).assert_out(2, &["is not tested: ", why]);
     }
 }
 
@@ -290,7 +271,7 @@ fn a_row_can_be_a_plan_or_a_scenario_with_load() {
 
     let refused =
         run(&["compare", "raft", "--scenarios", &file("calls.scenario", "n1: write x")], store.path());
-    assert!(refused.code == Some(254) && refused.err.contains("no line `load`"), "{}", refused.transcript());
+    refused.assert_err(254, &["no line `load`"]);
 }
 
 #[test]
@@ -299,16 +280,10 @@ fn a_baseline_does_not_count_for_a_scenario_whose_failure_has_changed() {
     compare("raft --scenarios clock-skew --runs 1 --rate 20", store.path());
     let mut before = json_file(&store.path().join("compare.json"));
     before["scenarios"][0]["cells"][0]["values"]["served_percent"] = json!([200.0]);
-    let baseline = store.path().join("before.json");
-    let compared = |before: &Value| {
-        fs::write(&baseline, before.to_string()).unwrap();
-        run(&["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().unwrap()], store.path())
-    };
-    assert_eq!(compared(&before).code, Some(1));
+    assert_eq!(with_baseline(&before, store.path()).code, Some(1));
 
     before["scenarios"][0]["title"] = json!("The leader's clock is skewed");
-    let ended = compared(&before);
-    assert!(ended.code == Some(0) && ended.err.contains("another failure"), "{}", ended.transcript());
+    with_baseline(&before, store.path()).assert_err(0, &["another failure"]);
 }
 
 #[test]

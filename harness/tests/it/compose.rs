@@ -1,6 +1,6 @@
 //! Containers that Docker Compose has started, as a mock container engine reports them.
 
-use crate::test_program::{ProgramResult, install_script, tribunal};
+use crate::test_program::{Finish, ProgramResult, install_script, tribunal};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ impl MockEngine {
         let mut command = tribunal(args, self.place.path());
         command.arg("--docker-command").arg(self.command()).arg("--compose").arg(self.file());
         command.env("COMPOSE_PROJECT_NAME", project);
-        ProgramResult::of(command.output().expect("the program starts"))
+        command.result()
     }
 }
 
@@ -64,14 +64,8 @@ fn the_project_is_chosen_as_by_compose() {
         ),
         ("other", format!("in the project other; `{command} compose -p other -f {file} up -d` starts them")),
     ] {
-        let refused = mock.run(&["test", "raft", "--on", "docker"], project);
-        assert!(
-            refused.code == Some(254) && refused.err.contains(&reason),
-            "{reason}: {}",
-            refused.transcript()
-        );
-        let doctor = mock.run(&["doctor", "--on", "docker"], project);
-        assert!(doctor.code == Some(2) && doctor.out.contains(&reason), "{reason}: {}", doctor.transcript());
+        mock.run(&["test", "raft", "--on", "docker"], project).assert_err(254, &[&reason]);
+        mock.run(&["doctor", "--on", "docker"], project).assert_out(2, &[&reason]);
     }
 }
 
@@ -80,5 +74,5 @@ fn each_container_has_one_node() {
     let mock = MockEngine::new(&[("ours", "n1", true), ("ours", "n2", true)]);
     let refused = mock.run(&["test", "raft", "--on", "docker", "--nodes", "3"], "");
     let reason = "cannot use --nodes 3: there are 2 containers";
-    assert!(refused.code == Some(254) && refused.err.contains(reason), "{}", refused.transcript());
+    refused.assert_err(254, &[reason]);
 }

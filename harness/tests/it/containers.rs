@@ -2,7 +2,7 @@
 
 use crate::fault_plan::one_at_a_time;
 use crate::ssh_hosts::{check_both_power_cuts, check_valid, installed, run_membership_changes};
-use crate::test_program::{run, tribunal, wait_until};
+use crate::test_program::{command_lines, history_so_far, run, tribunal, wait_until};
 use linux::clock::Skew;
 use linux::process::Process;
 use std::collections::BTreeMap;
@@ -146,17 +146,9 @@ fn soak_containers_of_a_user_are_repaired_and_left_running() {
     assert_eq!(containers.running(), 5, "{}", again.transcript());
 
     let data = run(&[&args[..6], &["--nemesis", "crash"]].concat(), store.path());
-    assert!(
-        data.code == Some(254) && data.err.contains("data faults are not injected into existing containers"),
-        "{}",
-        data.transcript()
-    );
+    data.assert_err(254, &["data faults are not injected into existing containers"]);
     let members = run(&[&args[..6], &["--nemesis", "members"]].concat(), store.path());
-    assert!(
-        members.code == Some(254) && members.err.contains("fixed by their configuration"),
-        "{}",
-        members.transcript()
-    );
+    members.assert_err(254, &["fixed by their configuration"]);
     let missing =
         ["test", "raft", "--on", "docker", "--containers", "no-such-container", "--nemesis", "none"];
     let missing = run(&missing, store.path());
@@ -179,10 +171,7 @@ fn soak_containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
     let args = ["test", "raft", "--on", "docker", "--containers", &names, "--nemesis", "none"];
     let mut command = tribunal(&[&args[..], &["--time-limit", "10m"]].concat(), store.path());
     let mut controller = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    wait_until("operations are invoked", || {
-        let history = fs::read_to_string(store.path().join("latest/history.jsonl"));
-        history.is_ok_and(|history| history.contains(r#""invoke""#))
-    });
+    wait_until("operations are invoked", || history_so_far(store.path()).contains(r#""invoke""#));
     // As systemd stops a service.
     for process in linux::process::tree(controller.id()) {
         let _ended = process.signal(nix::sys::signal::Signal::SIGTERM as i32);
@@ -298,11 +287,7 @@ fn containers_without_a_node_are_refused_with_instructions() {
     let refused = run(&["test", "raft", "--on", "docker", "--containers", &name], store.path());
     docker(&["rm", "--force", "--volumes", &name]);
     for words in ["--ports 7001,7002,7003", "0.0.0.0:80", "docs/compose.yaml"] {
-        assert!(
-            refused.code == Some(255) && refused.err.contains(words),
-            "{words}: {}",
-            refused.transcript()
-        );
+        refused.assert_err(255, &[words]);
     }
 }
 
@@ -391,8 +376,7 @@ impl FaultyContainers {
         // Reading the state traces the containers. A process has only one tracer, so the clock fault would be
         // skipped meanwhile.
         wait_until("the clock fault has a result", || {
-            let history = fs::read_to_string(faulty.store.path().join("latest/history.jsonl"));
-            history.is_ok_and(|history| history.contains(r#""injected":{"fault":{"skew""#))
+            history_so_far(faulty.store.path()).contains(r#""injected":{"fault":{"skew""#)
         });
         let faults =
             [(1, "stopped"), (2, "freeze"), (3, "cpu."), (3, "wrong clocks"), (4, "runs"), (5, "memory.")];
@@ -442,14 +426,8 @@ impl Drop for FaultyContainers {
 
 /// Returns the processes with all of these texts in their command lines.
 fn processes(texts: &[&str]) -> Vec<u32> {
-    let entries = fs::read_dir("/proc").expect("there is /proc").flatten();
-    let number = |entry: fs::DirEntry| {
-        let number = entry.file_name().to_str()?.parse().ok()?;
-        let line = fs::read(entry.path().join("cmdline")).ok()?;
-        let line = String::from_utf8_lossy(&line).replace('\0', " ");
-        if texts.iter().all(|text| line.contains(text)) { Some(number) } else { None }
-    };
-    entries.filter_map(number).collect()
+    let found = command_lines().into_iter().filter(|(_, line)| texts.iter().all(|text| line.contains(text)));
+    found.map(|(pid, _)| pid).collect()
 }
 
 #[test]
@@ -481,13 +459,9 @@ fn soak_containers_with_remaining_faults_are_refused_until_they_are_cleaned() {
     // n1 is paused and n4 is killed. A container that is only slow must be refused, too.
     let slow = faulty.containers.container(3);
     let args = ["test", "raft", "--on", "docker", "--containers", &slow, "--nemesis", "none"];
-    let refused = run(&args, faulty.store.path());
-    assert_eq!(refused.code, Some(255), "{}", refused.transcript());
-    for words in ["has left", &slow, "`tribunal clean`"] {
-        assert!(refused.err.contains(words), "{words}: {}", refused.transcript());
-    }
+    run(&args, faulty.store.path()).assert_err(255, &["has left", &slow, "`tribunal clean`"]);
     let cleaned = run(&["clean"], faulty.store.path());
-    assert_eq!(cleaned.code, Some(0), "{}", cleaned.transcript());
+    cleaned.assert_code(0);
     for name in faulty.containers.all() {
         assert!(
             cleaned.out.contains(&format!("reverted the faults in the container {name}")),

@@ -41,7 +41,7 @@ fn guarantees_are_read_as_people_type_them() {
     for (args, expected) in [(&[][..], "workload register"), (&["--workload", "append"], "workload append")] {
         let ended =
             run(&[&["test", &path, "--on", "local", "--nemesis", "none"], args].concat(), &example.store());
-        assert!(ended.code == Some(255) && ended.transcript().contains(expected), "{}", ended.transcript());
+        ended.assert_transcript(255, &[expected]);
     }
 }
 
@@ -52,8 +52,7 @@ fn show_prints_a_definition_from_a_file_or_says_what_is_wrong_with_it() {
     assert_eq!(run(&["show", &path], &example.store()).out, fs::read_to_string(&path).unwrap());
     assert!(run(&["show", "ETCD"], &example.store()).out.starts_with("name = \"etcd\""));
     example.change("nodes = 3", "node = 3");
-    let ended = run(&["show", &path], &example.store());
-    assert!(ended.code == Some(254) && ended.err.contains("unknown field `node`"), "{}", ended.transcript());
+    run(&["show", &path], &example.store()).assert_err(254, &["unknown field `node`"]);
 }
 
 #[test]
@@ -64,6 +63,6 @@ fn the_doctor_fails_if_a_host_does_not_answer() {
     fs::write(example.path("hosts"), format!("{closed}\n")).unwrap();
     let hosts = example.path("hosts").display().to_string();
     let ended = run(&["doctor", "--on", "ssh", "--hosts", &hosts, "--ssh-config", "none"], &example.store());
-    assert!(ended.code == Some(2) && ended.out.contains(" all        no "), "{}", ended.transcript());
+    ended.assert_out(2, &[" all        no "]);
     assert_eq!(ended.out.matches(" no  ").count(), 1, "the reason is given once: {}", ended.out);
 }

@@ -50,11 +50,7 @@ impl TestCluster {
         cluster.options.lossy_disks = true;
         cluster.options.disk_model = model;
         cluster.start().expect("it starts");
-        let next = 1;
-        let acknowledged = 0;
-        let count = 0;
-        let exits = Vec::new();
-        TestCluster { cluster, process: 0, next, acknowledged, count, exits, directory }
+        TestCluster { cluster, process: 0, next: 1, acknowledged: 0, count: 0, exits: Vec::new(), directory }
     }
 
     fn invoke(&mut self, call: &Call) -> Outcome {
@@ -169,6 +165,13 @@ impl TestCluster {
         panic!("no node replies");
     }
 
+    #[track_caller]
+    fn assert_nothing_lost(&mut self) {
+        let found = self.read();
+        let acknowledged = self.acknowledged;
+        assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
+    }
+
     fn end(mut self) {
         self.cluster.stop().expect("it stops");
         let mounts = fs::read_to_string("/proc/self/mountinfo").expect("there is /proc");
@@ -250,9 +253,7 @@ fn nodes_that_do_not_sync_keep_acknowledged_writes_after_a_kill() {
         test_cluster.write_for(Duration::from_millis(300));
         test_cluster.installed(Fault::Kill { nodes: NodeId::all(3) });
         test_cluster.installed(Fault::Repair { kind: FaultKind::Kill });
-        let found = test_cluster.read();
-        let acknowledged = test_cluster.acknowledged;
-        assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
+        test_cluster.assert_nothing_lost();
     }
     test_cluster.end();
 }
@@ -277,9 +278,7 @@ fn terminated_nodes_exit_cleanly_and_lose_nothing() {
     let ended = test_cluster.installed(Fault::Terminate { nodes: NodeId::all(3) });
     assert_eq!(ended.matches("status: 0").count(), 3, "{ended}");
     test_cluster.installed(Fault::Repair { kind: FaultKind::Kill });
-    let found = test_cluster.read();
-    let acknowledged = test_cluster.acknowledged;
-    assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
+    test_cluster.assert_nothing_lost();
     assert_eq!(test_cluster.exits, Vec::<String>::new(), "a requested exit is not reported as a crash");
     test_cluster.end();
 }
@@ -394,9 +393,7 @@ fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
     let cut = test_cluster.installed(damage(FileCorruption::Truncate { file: None, permille: 100 }));
     assert!(cut.contains("wal is") && cut.contains("bytes long") && cut.contains("serves"), "{cut}");
     test_cluster.write_for(Duration::from_millis(300));
-    let found = test_cluster.read();
-    let acknowledged = test_cluster.acknowledged;
-    assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
+    test_cluster.assert_nothing_lost();
     println!("{flipped}; {back}; {forgot}; {cut}");
     assert_eq!(test_cluster.exits, Vec::<String>::new());
     test_cluster.end();
@@ -420,9 +417,7 @@ fn a_node_with_a_damaged_log_stays_down_and_the_others_continue() {
     assert_ne!(test_cluster.settled_leader(), leader);
     test_cluster.write_for(Duration::from_millis(300));
     assert!(!test_cluster.cluster.view().serving.contains(&leader), "its log is not repaired");
-    let found = test_cluster.read();
-    let acknowledged = test_cluster.acknowledged;
-    assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
+    test_cluster.assert_nothing_lost();
     println!("{damaged}; {exit}");
     assert_eq!(test_cluster.exits, Vec::<String>::new());
     test_cluster.end();

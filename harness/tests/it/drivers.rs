@@ -147,8 +147,7 @@ fn check_password(process: &str, client: &str, refusal: &str) {
     let rest = format!("[client]\n{client}\n[guarantees]\nset = 'yes'");
     let history = history(&test(directory.path(), process, &rest, "open sesame"), directory.path());
     assert!(history.contains(r#""ok""#) && !history.contains(r#""fail""#), "{history}");
-    let ended = test(directory.path(), process, &rest, "close sesame");
-    assert!(ended.code == Some(255) && ended.err.contains(refusal), "{}", ended.transcript());
+    test(directory.path(), process, &rest, "close sesame").assert_err(255, &[refusal]);
 }
 
 #[test]

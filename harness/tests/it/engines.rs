@@ -1,12 +1,10 @@
 //! Compose files without root, and with engines that are rootless or in a container. A helper container
 //! injects the faults.
 
-use crate::applications::Project;
 use crate::containers::static_program;
+use crate::project::Project;
 use crate::system_targets::PythonImage;
-use crate::test_program::{ProgramResult, wait_at_most};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::test_program::{Finish, ProgramResult, terminate, wait_at_most};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
@@ -31,7 +29,7 @@ struct Stack {
 impl Stack {
     /// Uses an engine of `scripts/engine`, or else that of this machine.
     fn new(kind: Option<&str>) -> Stack {
-        let project = Project::votes("");
+        let project = Project::empty();
         let image = PythonImage::make();
         project.write("compose.yaml", include_str!("engines/compose.yaml"));
         project.write("compose.override.yaml", OVERRIDE);
@@ -58,10 +56,9 @@ impl Stack {
             wait_at_most(60, "the engine runs", || {
                 stack.socket.exists() && stack.shell("docker version").code == Some(0)
             });
-            let copy = format!("docker save {name} | docker --host unix://{} load", stack.socket.display());
-            assert!(
-                Command::new("sh").args(["-c", &copy]).output().expect("there is a shell").status.success()
-            );
+            stack
+                .project
+                .shell(&format!("docker save {name} | docker --host unix://{} load", stack.socket.display()));
         }
         stack
     }
@@ -82,13 +79,13 @@ impl Stack {
     }
 
     fn shell(&self, line: &str) -> ProgramResult {
-        ProgramResult::of(self.command(line).output().expect("there is a shell"))
+        self.command(line).result()
     }
 
     /// Returns what runs have in the engine.
     fn objects(&self) -> String {
         let listed = self.shell("for list in 'ps --all' 'network ls' 'volume ls' images; do docker $list --quiet --filter label=tribunal; done");
-        assert_eq!(listed.code, Some(0), "{}", listed.transcript());
+        listed.assert_code(0);
         listed.out
     }
 
@@ -120,7 +117,7 @@ impl Stack {
         );
 
         let ended = self.shell("tribunal up --compose compose.yaml -- sh -e steps.sh");
-        assert!(ended.code == Some(0) && ended.err.contains("helper container"), "{}", ended.transcript());
+        ended.assert_err(0, &["helper container"]);
         assert_eq!(self.objects(), "");
     }
 
@@ -149,7 +146,7 @@ impl Stack {
 impl Drop for Stack {
     fn drop(&mut self) {
         if let Some((engine, _)) = &mut self.engine {
-            kill(Pid::from_raw(engine.id().cast_signed()), Signal::SIGTERM).expect("it is our child");
+            terminate(engine);
             engine.wait().expect("it is our child");
         }
     }
@@ -203,10 +200,6 @@ fn soak_containers_of_a_user_without_root_get_faults_and_the_loss_of_their_helpe
 
     let kill_helper = "docker kill $(docker ps --quiet --filter name=tribunal-$PPID-.*-helper); sleep 60";
     let ended = stack.shell(&format!("tribunal up --compose compose.yaml -- sh -c '{kill_helper}'"));
-    assert!(
-        ended.code == Some(255) && ended.err.contains("the helper container has ended"),
-        "{}",
-        ended.transcript()
-    );
+    ended.assert_err(255, &["the helper container has ended"]);
     assert_eq!(stack.objects(), "");
 }

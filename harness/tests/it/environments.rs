@@ -1,8 +1,9 @@
 //! A stated environment and the settings of protocols give the results that can be calculated.
 
-use crate::applications::Project;
 use crate::compare::compare;
-use crate::test_program::{json_file, run};
+use crate::project::Project;
+use crate::stale_read;
+use crate::test_program::{json_file, run_line};
 use history::Call;
 use serde_json::Value;
 use std::fs;
@@ -71,8 +72,7 @@ fn cut_off_a_zone(options: &str) {
         "test {options} --scenario {} --environment three-regions,leader=ireland",
         scenario.display()
     );
-    let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    run_line(&words, store.path()).assert_code(0);
 
     let zones = json_file(&store.path().join("latest/zones.json"));
     let observed = json_file(&store.path().join("latest/observations.json"));
@@ -182,8 +182,7 @@ fn the_share_of_reads_is_that_of_the_option() {
         let words = format!(
             "test {system} --on sim --seed 1 --nemesis none --time-limit 2s -w {workload} --reads 95%"
         );
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run_line(&words, store.path()).assert_code(0);
 
         let history = fs::read_to_string(store.path().join("latest/history.jsonl")).unwrap();
         let events = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -251,8 +250,7 @@ fn a_mistake_in_an_environment_or_a_setting_is_refused() {
         ("raft -w queue --reads 5%", "it applies to the workloads"),
     ] {
         let words = format!("test {options} --on sim");
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
-        assert!(ended.code == Some(254) && ended.err.contains(why), "{}", ended.transcript());
+        run_line(&words, store.path()).assert_err(254, &[why]);
     }
 }
 
@@ -302,8 +300,7 @@ fn a_run_that_has_left_out_entries_is_repeated_with_its_own_nodes() {
     let stored = format!("west/east=1ms,{SEVEN_NODES}");
     project.write("store/latest/test.json", &project.read("store/latest/test.json").replace(five, &stored));
 
-    let replayed = project.expect(0, "replay store/latest");
-    assert!(replayed.out.contains("the history is the same"), "{}", replayed.transcript());
+    project.run("replay store/latest").assert_out(0, &["the history is the same"]);
 }
 
 #[test]
@@ -324,8 +321,8 @@ fn only_a_shrunk_scenario_may_have_fewer_nodes_than_its_environment() {
 fn shrinking_shortens_the_lists_with_the_cluster() {
     let project = Project::empty();
     let zones = "a/b=1ms,nodes=a+a+b+b+b,clients=a+b+a+b+a";
-    let test = "test raft --on sim --seed 1 --bug reads-without-quorum --nemesis partition --time-limit 20s --rate 50";
-    project.expect(1, &format!("{test} --environment {zones}"));
+    let test = stale_read::SMALL.replace("--nodes 3", &format!("--environment {zones}"));
+    project.expect(1, &test);
     project.expect(1, "shrink store/latest");
 
     let smallest = json_file(&project.path("store/latest/test.json"));

@@ -1,34 +1,23 @@
 //! `evidence.jsonl` has, as data, what the history says about each fault in words.
 
-use crate::test_program::run;
+use crate::project::Project;
+use crate::test_program::json_lines;
 use serde_json::{Value, json};
-use std::fs;
-use std::path::Path;
-use tempfile::TempDir;
 
 const PLAN: &str = r#"[
   ["0.2s", "kill:n2"], ["0.4s", "pause:n2"], ["0.6s", "repair:kill"],
   ["1.5s", "partition:isolate:n1"], ["2.5s", "repair:partition"]
 ]"#;
 
-fn lines(file: &Path) -> Vec<Value> {
-    let text = fs::read_to_string(file).expect("the run has written it");
-    text.lines().map(|line| serde_json::from_str(line).expect("it is JSON")).collect()
-}
-
 /// Follows the plan, and returns each line of `evidence.jsonl` with the sentence of its event.
 fn evidence_on(target: &str) -> Vec<(Value, String)> {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let plan = store.path().join("faults.json");
-    fs::write(&plan, PLAN).expect("the directory is ours");
-
-    let test = format!("test raft --on {target} --nodes 3 --time-limit 3s --seed 1 --plan");
-    let args: Vec<&str> = test.split(' ').chain(plan.to_str()).collect();
-    let ended = run(&args, store.path());
+    let project = Project::with(&[("faults.json", PLAN)]);
+    let ended = project
+        .run(&format!("test raft --on {target} --nodes 3 --time-limit 3s --seed 1 --plan faults.json"));
     // A node that is down cannot be paused.
-    assert_eq!(ended.code, Some(2), "{}", ended.transcript());
+    ended.assert_code(2);
 
-    let events = lines(&store.path().join("latest/history.jsonl")).split_off(1);
+    let events = json_lines(&project.read("store/latest/history.jsonl")).split_off(1);
     let sentence =
         |event: &Value| event["event"]["injected"]["result"]["installed"].as_str().map(str::to_owned);
     let installed: Vec<_> = events
@@ -37,7 +26,7 @@ fn evidence_on(target: &str) -> Vec<(Value, String)> {
         .filter_map(|(index, event)| Some((json!(index), sentence(event)?)))
         .collect();
 
-    let evidence = lines(&store.path().join("latest/evidence.jsonl"));
+    let evidence = json_lines(&project.read("store/latest/evidence.jsonl"));
     let indexes: Vec<&Value> = evidence.iter().map(|line| &line["index"]).collect();
     assert_eq!(indexes, Vec::from_iter(installed.iter().map(|(index, _)| index)));
     evidence.into_iter().zip(installed).map(|(line, (_, sentence))| (line, sentence)).collect()

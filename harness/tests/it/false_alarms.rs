@@ -3,15 +3,14 @@
 mod early_ends;
 mod rules;
 
-use crate::test_program::{ProgramResult, json_file, latest_digest, run};
+use crate::test_program::{ProgramResult, json_file, latest_digest, run, run_line};
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
 /// Runs a short simulated test with these further options.
 fn simulate(system: &str, options: &str, store: &Path) -> ProgramResult {
-    let short = ["test", system, "--on", "sim", "--rate", "20", "--time-limit", "2s"];
-    run(&short.into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store)
+    run_line(&format!("test {system} --on sim --rate 20 --time-limit 2s {options}"), store)
 }
 
 fn verdict_line(ended: &ProgramResult) -> &str {
@@ -80,7 +79,7 @@ fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
         test["nemesis_optional"] = is_optional.into();
         fs::write(&file, test.to_string()).unwrap();
         let checked = run(&["check", latest.to_str().unwrap()], store.path());
-        assert_eq!(checked.code, Some(code), "{}", checked.transcript());
+        checked.assert_code(code);
         assert!(verdict_line(&checked).contains("without effect: "));
     }
 }
@@ -117,9 +116,8 @@ fn a_skipped_corruption_leaves_room_for_the_next() {
 #[test]
 fn a_plan_beyond_the_limit_is_refused() {
     let store = TempDir::new().unwrap();
-    let args = ["test", "raft", "--on", "sim", "--time-limit", "1000h", "--nemesis-interval", "100ms"];
-    let refused = run(&args, store.path());
-    assert!(refused.code == Some(254) && refused.err.contains("200000 faults"), "{}", refused.transcript());
+    let line = "test raft --on sim --time-limit 1000h --nemesis-interval 100ms";
+    run_line(line, store.path()).assert_err(254, &["200000 faults"]);
 }
 
 /// A server for the example of `init` that finds no key, and never talks to other nodes.

@@ -3,8 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
-use crate::simulated::{TestOptions, each_seed, stress_test};
-use crate::test_program::{latest_digest, run};
+use crate::simulated::{TestOptions, each_seed, require_valid, stress_test};
+use crate::test_program::{json_file, latest_digest, run, run_line};
 use checkers::Verdict;
 use cluster::Cluster;
 use history::{Event, Fault, FaultKind, Injection, Phase, ProcessId, Rng, Time, Trigger};
@@ -33,13 +33,6 @@ fn run_repeatably(test: Test) -> Simulated {
         assert_eq!(test.simulated().history.digest(), result.history.digest());
     }
     result
-}
-
-fn check_valid(result: &Simulated) -> Result<(), String> {
-    match result.verdict {
-        Verdict::Valid => Ok(()),
-        verdict => Err(format!("{verdict}: {:#?}", result.reports)),
-    }
 }
 
 #[test]
@@ -82,7 +75,7 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
                 open.map(|it| it.summary.starts_with("partition was planned")).eq([true])
             };
             if !has_missed {
-                return check_valid(&result).map_err(|error| format!("{list}: {error}"));
+                return require_valid(&result).map_err(|error| format!("{list}: {error}"));
             }
         }
         Err(format!("{list}: the partition was never in force"))
@@ -103,7 +96,7 @@ fn swarms_differ_repeat_and_are_valid() {
             _ => None,
         });
         mixes.lock().insert(kinds.collect::<BTreeSet<_>>());
-        check_valid(&result)
+        require_valid(&result)
     });
     assert!(mixes.into_inner().len() as u64 > seeds * 2 / 3);
 }
@@ -137,7 +130,7 @@ fn a_new_leader_is_killed_immediately() {
 fn a_node_is_stopped_when_it_receives_the_awaited_message() {
     let test = short_test("partition,crash@received:install", 2).interval_ms(2_000);
     let result = run_repeatably(test.snapshot_every(20).seconds(20).rate(200.0));
-    check_valid(&result).unwrap();
+    require_valid(&result).unwrap();
     let entries = result.history.entries();
     let install = Trigger::Message("install".parse().unwrap());
     let received = entries.windows(2).filter_map(|pair| match &pair[0].event {
@@ -203,8 +196,7 @@ fn follow_plan(target: &str, store: &Path) {
         ["test", "raft", "--on", target, "--time-limit", "8200ms", "--rate", "40", "--seed", "1", "--plan"];
     let ended = run(&[&args[..], &[plan.to_str().unwrap()]].concat(), store);
     assert_eq!(ended.code, Some(0), "{target}: {}", ended.transcript());
-    let verdict = fs::read(store.join("latest/verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_slice(&verdict).unwrap();
+    let verdict = json_file(&store.join("latest/verdict.json"));
     let faults = verdict["faults"].as_array().unwrap();
     let of = |kind: &str| faults.iter().filter(move |fault| fault["kind"] == kind).collect::<Vec<_>>();
     assert_eq!((of("clock").len(), of("kill").len()), (6, 5), "{target}: {faults:#?}");
@@ -260,8 +252,7 @@ fn errors_in_nemesis_files_and_plans_have_a_position() {
         ("--plan", &plan, "step 1 (line 2): n8 is not in a cluster of 5 nodes"),
     ] {
         let ended = run(&["test", "raft", "--on", "sim", flag, path.to_str().unwrap()], store.path());
-        assert_eq!(ended.code, Some(254), "{}", ended.transcript());
-        assert!(ended.err.contains(why), "{why}: {}", ended.transcript());
+        ended.assert_err(254, &[why]);
     }
 }
 
@@ -279,7 +270,7 @@ fn runs_with_a_swarm_or_a_nemesis_file_can_be_reproduced() {
         assert!(ended.out.contains(text), "{}", ended.transcript());
         let again = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal ")).unwrap();
         let digest = latest_digest(store.path());
-        let again = run(&again.split_whitespace().collect::<Vec<_>>(), store.path());
+        let again = run_line(again, store.path());
         assert_eq!((again.code, latest_digest(store.path())), (ended.code, digest), "{}", again.transcript());
     }
 }

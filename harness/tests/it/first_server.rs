@@ -1,8 +1,8 @@
 //! What a user meets with the first server: no root, files from Windows, coloured logs, elections, migrations
 //! and shards.
 
-use crate::applications::Project;
-use crate::test_program::{ProgramResult, install, run};
+use crate::project::Project;
+use crate::test_program::{Finish, install, run};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -28,7 +28,7 @@ pub fn project(head: &str, processes: &[(&str, &str)]) -> Project {
         );
         format!("[[process]]\nname = \"server\"\n{keys}\n{start}\nports = {{ client = 7000 }}\n")
     };
-    let project = Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::with(&[]);
     project.write("server.py", include_str!("first_server/server.py"));
     project.write(
         "app.toml",
@@ -54,7 +54,7 @@ fn names_resolve_for_an_ordinary_user() {
             format!("test app.toml --on {target} --nemesis none --time-limit 1s -- sleep 0.3").split(' '),
         );
         command.current_dir(project.0.path()).env_clear().env("PATH", "/usr/bin:/bin").uid(65534).gid(65534);
-        let ended = ProgramResult::of(command.output().unwrap());
+        let ended = command.result();
 
         let log = fs::read_to_string(project.path("store/latest/nodes/n3/node.log")).unwrap_or_default();
         assert!(
@@ -69,7 +69,7 @@ fn names_resolve_for_an_ordinary_user() {
 #[ignore = "real: needs Python"]
 fn files_with_the_line_ends_of_windows_work_or_are_named() {
     let project = one_node("");
-    let definition = fs::read_to_string(project.path("app.toml")).unwrap();
+    let definition = project.read("app.toml");
     project.write("app.toml", &definition.replace('\n', "\r\n"));
     project.expect(0, &format!("test app.toml --on local {SHORT}"));
 
@@ -183,7 +183,7 @@ fn the_driver_for_redis_follows_the_redirections_of_a_cluster() {
     );
     for workload in ["set", "register"] {
         project.expect(0, &format!("test app.toml --on sim --workload {workload} {SHORT}"));
-        assert!(!fs::read_to_string(project.path("store/latest/history.jsonl")).unwrap().contains("MOVED"));
+        assert!(!project.read("store/latest/history.jsonl").contains("MOVED"));
     }
 
     let ended = project.expect(2, &format!("test app.toml --on sim --workload append {SHORT}"));

@@ -1,8 +1,8 @@
 //! Servers and client programs that flood their log, their answers, their headers and their disk. With 2 GB of
 //! address space, each run must end by itself, name the cause, and store its history.
 
-use crate::applications::Project;
-use crate::test_program::ProgramResult;
+use crate::project::Project;
+use crate::test_program::Finish;
 use std::process::Command;
 
 /// The time in which each run must end, as `docs/reference/limits.md` states it.
@@ -58,7 +58,7 @@ fn run(project: &Project, on: &str, seconds: u32, disk: &str) -> String {
     let mut command = Command::new("unshare");
     command.args(["--mount", "bash", "-c", &script, env!("CARGO_BIN_EXE_tribunal")]);
     command.current_dir(project.path("")).env("TMPDIR", project.path(""));
-    let ended = ProgramResult::of(command.output().expect("there is unshare"));
+    let ended = command.result();
 
     let printed = format!("on {on}: {}", ended.transcript());
     assert!(matches!(ended.code, Some(0..=2 | 255)), "{printed}");

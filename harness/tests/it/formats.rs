@@ -1,6 +1,6 @@
 //! The examples in `docs/reference` are valid and complete.
 
-use crate::test_program::json_file;
+use crate::test_program::{Finish, json_file, run_line, tribunal};
 use history::{
     Call, Event, Evidence, FailReason, Fault, Injection, Mop, NodeId, Outcome, Phase, TimedEvent, Trigger,
     UnknownReason,
@@ -10,7 +10,6 @@ use nemesis::{Plan, Registry, Selector};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
 
 const PAGES: &str = concat!(
     include_str!("../../../docs/reference/compact.md"),
@@ -281,10 +280,6 @@ fn documented(name: &str) -> Value {
     serde_json::from_str(text).expect("the example is JSON")
 }
 
-fn tribunal(args: &[&str]) -> std::process::Output {
-    Command::new(env!("CARGO_BIN_EXE_tribunal")).args(args).output().expect("the program was built")
-}
-
 #[test]
 fn the_clocks_on_the_page_are_read() {
     let lines: Vec<&str> = blocks("json", "clocks").iter().flat_map(|block| block.lines()).collect();
@@ -297,10 +292,7 @@ fn the_clocks_on_the_page_are_read() {
 #[test]
 fn a_run_writes_its_test_file_as_documented() {
     let store = tempfile::tempdir().unwrap();
-    let place = store.path().to_str().unwrap();
-    let output =
-        tribunal(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1", "--store", place]);
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    run_line("test raft --on sim --time-limit 1s --seed 1", store.path()).assert_code(0);
     let mut test = json_file(&store.path().join("latest/test.json"));
     let file: runner::store::run_directory::TestFile = serde_json::from_value(test.clone()).unwrap();
     assert_eq!(file.spec().map(|spec| spec.seed), Some(Some(1)));
@@ -329,8 +321,7 @@ fn a_verdict_is_written_as_documented() {
         writer.add(Time::from_secs(60 + at as u64), event).unwrap();
     }
     fs::write(run.path().join("history.jsonl"), writer.finish().unwrap()).unwrap();
-    let output = tribunal(&["check", run.path().to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
+    tribunal(&["check", run.path().to_str().unwrap()], run.path()).result().assert_code(1);
     let verdict = json_file(&run.path().join("verdict.json"));
     assert_eq!(field_paths(&verdict), field_paths(&documented("verdict")));
     assert_eq!(verdict["verdict"], "invalid");

@@ -5,11 +5,10 @@
 //! files anew.
 
 use crate::stale_read;
-use crate::test_program::ProgramResult;
+use crate::test_program::{Finish, session};
 use regex::Regex;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
 
 /// Patterns of what differs between runs, and their replacements.
@@ -36,13 +35,10 @@ pub fn compare(file: &str, text: &str) {
 
 /// Runs a command line, and returns its output with its exit code.
 fn output_of(line: &str, directory: &Path) -> String {
-    let programs = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().expect("it is in a folder");
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(directory).env_clear();
-    shell.envs([("PATH", path.as_str()), ("COLUMNS", "120"), ("STALE_READ", &stale_read::test().join(" "))]);
+    let mut shell = session(line, directory);
+    shell.envs([("COLUMNS", "120"), ("STALE_READ", &stale_read::test().join(" "))]);
     shell.env("GOLDEN", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden"));
-    let ended = ProgramResult::of(shell.output().expect("there is a shell"));
+    let ended = shell.result();
     match ended.code.expect("it is not killed") {
         0 => ended.out,
         code => format!("{}[exit {code}]\n", ended.out),

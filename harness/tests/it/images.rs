@@ -1,8 +1,7 @@
 //! Compose files in the simulator.
 
-use crate::applications::Project;
-use crate::test_program::{ProgramResult, install, latest_digest, wait_until};
-use std::fs;
+use crate::project::Project;
+use crate::test_program::{Finish, install, latest_digest, wait_until};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -61,10 +60,7 @@ impl Services {
         let mut second = Command::new(project.path("tribunal"));
         second.args(line.split(' ')).current_dir(project.path("")).uid(ordinary).gid(ordinary);
         second.env("HOME", project.path("")).env_remove("XDG_CACHE_HOME").env("TRIBUNAL_STORE", "other");
-        let ended = ProgramResult::of(
-            second.env("TRIBUNAL_IMAGE_ARCHIVES", "images.tar").output().expect("it starts"),
-        );
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        second.env("TRIBUNAL_IMAGE_ARCHIVES", "images.tar").result().assert_code(0);
         assert_eq!(latest_digest(&project.path("store")), latest_digest(&project.path("other")), "{line}");
     }
 }
@@ -84,25 +80,22 @@ fn simulated_containers_see_what_those_of_an_engine_see() {
     let warnings = project.expect(0, test).err;
     assert!(warnings.contains("store has exited, and its restart policy has started it again"), "{warnings}");
     assert_eq!(project.reports()["assertions"]["summary"], "0 of 1 assertions failed");
-    assert_eq!(fs::read_to_string(project.path("bound/file")).unwrap(), "mine\n");
+    assert_eq!(project.read("bound/file"), "mine\n");
     assert!(!project.path("store/latest/nodes/volumes").exists(), "a valid run keeps no data");
 
     let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");
     // The bound file is a secret of the project too. Only its text becomes stars.
     let real = real.replace("mine", "****");
-    let simulated = fs::read_to_string(project.path("store/latest/nodes/service-view-1/output.log")).unwrap();
+    let simulated = project.read("store/latest/nodes/service-view-1/output.log");
     assert!(
         real.contains("uid=999") && real.ends_with("end\n") && simulated.contains(&real),
         "{real}{simulated}"
     );
 
     services.shell("sed -i 's/sleep 1;/exit 7;/' view.yaml");
-    assert!(
-        project
-            .expect(255, test)
-            .err
-            .contains("on prepare, which gets no faults, the container has ended with exit status: 7")
-    );
+    project
+        .run(test)
+        .assert_err(255, &["on prepare, which gets no faults, the container has ended with exit status: 7"]);
     services.shell("sed -i 's/user: service/network_mode: host/' view.yaml");
     assert!(project.expect(254, test).err.contains("does not support `network_mode` of store"));
 }
@@ -181,12 +174,7 @@ fn one_of_the_containers_is_the_workload_or_runs_the_suite() {
         let options = format!("--services store --on {target} --nemesis none");
         project.expect(0, &format!("{test} {options} -- docker compose {suite} redis-cli -h store ping"));
     }
-    assert!(
-        project
-            .expect(254, &format!("{test} --on sim -- docker compose down"))
-            .err
-            .contains("`exec` or `run`")
-    );
+    project.run(&format!("{test} --on sim -- docker compose down")).assert_err(254, &["`exec` or `run`"]);
 
     services.shell("echo HOLDS=false >>.env");
     assert!(project.expect(1, &format!("{test} --on sim --nemesis none")).out.contains("it adds up"));
@@ -274,9 +262,7 @@ fn soak_containers_with_musl_have_places() {
 
     let test = "test app.toml --on sim --seed 1 --rate 20 --time-limit 2s --nemesis none --strike";
     project.expect(0, &format!("{test} none"));
-    assert!(
-        project.expect(1, &format!("{test} 1s:hold:for=400ms@function:encode")).out.contains("lost element")
-    );
+    project.run(&format!("{test} 1s:hold:for=400ms@function:encode")).assert_out(1, &["lost element"]);
 }
 
 #[test]

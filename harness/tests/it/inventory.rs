@@ -1,6 +1,7 @@
 //! Lists the resources of a run on this machine, to check that none remains. They are recognised by name: the
 //! run directory, the controller's process id, Tribunal's prefix.
 
+use crate::test_program::command_lines;
 use linux::net::{BridgeFilter, Namespace};
 use std::collections::BTreeSet;
 use std::fs;
@@ -61,16 +62,11 @@ impl Inventory {
 
     /// Returns the processes of the run with their command lines.
     pub fn processes(&self) -> Vec<(u32, String)> {
-        let processes = fs::read_dir("/proc").expect("there is /proc").flatten();
-        let process = |entry: fs::DirEntry| {
-            let number: u32 = entry.file_name().to_str()?.parse().ok()?;
-            // A zombie has an empty command line.
-            let line = fs::read(entry.path().join("cmdline")).ok()?;
-            let line = String::from_utf8_lossy(&line).replace('\0', " ");
-            let own = self.is_named(&line) && number != self.controller && number != std::process::id();
-            if own { Some((number, line)) } else { None }
-        };
-        processes.filter_map(process).collect()
+        let mut found = command_lines();
+        found.retain(|(pid, line)| {
+            self.is_named(line) && *pid != self.controller && *pid != std::process::id()
+        });
+        found
     }
 
     fn is_named(&self, text: &str) -> bool {

@@ -1,15 +1,15 @@
 //! `--json`: every command that reports something prints only lines of JSON to standard output.
 
-use crate::test_program::run;
+use crate::test_program::{json_lines, run, run_line};
 use serde_json::{Value, json};
 
 #[test]
 fn results_and_errors_are_lines_of_json() {
     let store = tempfile::tempdir().unwrap();
     let lines = |command: &str, code: i32| -> Vec<Value> {
-        let ended = run(&command.split(' ').collect::<Vec<_>>(), store.path());
-        assert_eq!(ended.code, Some(code), "{}", ended.transcript());
-        ended.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+        let ended = run_line(command, store.path());
+        ended.assert_code(code);
+        json_lines(&ended.out)
     };
     let column =
         |lines: &[Value], field: &str| Value::from_iter(lines.iter().map(|line| line[field].clone()));

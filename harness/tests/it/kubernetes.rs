@@ -7,7 +7,9 @@ mod pods;
 mod tenants;
 
 use self::cluster::Cluster;
-use crate::test_program::{ProgramResult, json_file, page_of_sweep, run, terminate, tribunal, wait_at_most};
+use crate::test_program::{
+    Finish, ProgramResult, page_of_sweep, run, run_line, terminate, tribunal, wait_at_most,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -79,8 +81,7 @@ fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_
     assert_eq!(cluster.objects(), "secret/other\n");
     for label in ["stored in:", "smallest:"] {
         let line = remote.out.lines().find(|line| line.contains(label)).expect(&remote.out);
-        let replayed = cluster.run(&format!("replay {}", line.rsplit(' ').next().unwrap()), "replays");
-        assert_eq!(replayed.code, Some(1), "{}", replayed.transcript());
+        cluster.run(&format!("replay {}", line.rsplit(' ').next().unwrap()), "replays").assert_code(1);
     }
 
     let mut first = cluster.command(&there, "disturbed").spawn().unwrap();
@@ -92,11 +93,7 @@ fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_
     assert!(cluster.lines("disturbed").len() < 400);
     let resumed =
         cluster.run(&format!("sweep --resume {}", cluster.sweep("disturbed").unwrap().display()), "unused");
-    assert!(
-        resumed.code == Some(1) && resumed.err.contains("attached to the Job"),
-        "{}",
-        resumed.transcript()
-    );
+    resumed.assert_err(1, &["attached to the Job"]);
     assert_eq!(
         (summary(&resumed), cluster.results("disturbed")),
         (summary(&local), cluster.results("local"))
@@ -111,7 +108,7 @@ fn soak_a_search_in_pods_brings_back_its_corpus() {
     let strikes = |store| -> u32 {
         let options = "--parts 2 --seeds 20 --corpus corpus -- --time-limit 4s";
         let ended = cluster.run(&format!("search raft --kubernetes {IMAGE} {options}"), store);
-        assert!(ended.code == Some(0) && ended.out.contains("20 runs: 20 valid"), "{}", ended.transcript());
+        ended.assert_out(0, &["20 runs: 20 valid"]);
         let page = page_of_sweep(&ended.out);
         page.split("an action, in ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
     };
@@ -144,12 +141,7 @@ fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
         .unwrap();
     wait_at_most(120, "the Secret exists", || cluster.objects().contains("secret/"));
     assert!(!cluster.kubectl("get jobs,pods --output=json").contains("sesame"));
-    let ended = ProgramResult::of(sweep.wait_with_output().unwrap());
-    assert!(
-        ended.code == Some(0) && ended.out.contains("4 runs: 4 valid") && ended.out.contains("partition 4"),
-        "{}",
-        ended.transcript()
-    );
+    ProgramResult::of(sweep.wait_with_output().unwrap()).assert_out(0, &["4 runs: 4 valid", "partition 4"]);
     assert_eq!(cluster.objects(), "");
     for file in fs::read_dir(cluster.sweep("kv").unwrap()).unwrap() {
         assert!(!fs::read_to_string(file.unwrap().path()).unwrap_or_default().contains("sesame"));
@@ -161,7 +153,7 @@ fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
     let node = cluster.path("project/nodes/echo.py");
     fs::write(&node, fs::read_to_string(&node).unwrap().replace("= body[\"echo\"]", "= 7")).unwrap();
     let ended = cluster.run("sweep nodes/echo.py --workload echo --seeds 1 --kubernetes with-python:1 --parts 1 -- --time-limit 3s", "echo");
-    assert!(ended.code == Some(1) && ended.out.contains("smallest:"), "{}", ended.transcript());
+    ended.assert_out(1, &["smallest:"]);
 }
 
 #[test]
@@ -187,7 +179,7 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
     ] {
         let ended = cluster.run(&format!("sweep raft --parts 1 --kubernetes {options}"), "failed");
         println!("{}", ended.err);
-        assert!(ended.code == Some(255) && ended.err.contains(cause), "{options}: {}", ended.transcript());
+        ended.assert_err(255, &[cause]);
         assert_eq!(cluster.objects(), "");
     }
 
@@ -197,20 +189,14 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
         .unwrap();
     cluster.await_results("stopped", 1);
     terminate(&sweep);
-    let ended = ProgramResult::of(sweep.wait_with_output().unwrap());
-    assert!(ended.code == Some(2) && ended.err.contains("--resume"), "{}", ended.transcript());
+    ProgramResult::of(sweep.wait_with_output().unwrap()).assert_err(2, &["--resume"]);
     assert_eq!(cluster.objects(), "");
 
     // The Role of the manual has all rights that are needed.
     cluster.create_role("kubernetes.md", "Role", "default");
     cluster.kubectl("config use-context user");
     let sweep = format!("sweep raft --seeds 2 --kubernetes {IMAGE}");
-    let ended = cluster.run(&sweep, "refused");
-    assert!(
-        ended.code == Some(255) && ended.err.contains("you may not create jobs"),
-        "{}",
-        ended.transcript()
-    );
+    cluster.run(&sweep, "refused").assert_err(255, &["you may not create jobs"]);
     cluster.kubectl("--context=admin create rolebinding tribunal --role=tribunal --user=user");
     let ended = cluster.run(&sweep, "permitted");
     assert!(ended.code == Some(0) && ended.err.lines().count() == 1, "{}", ended.transcript());
@@ -219,12 +205,10 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
 #[test]
 fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
     let store = TempDir::new().unwrap();
-    let project = TempDir::new().unwrap();
     let manifest = |words: &str| {
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        let ended = run_line(words, store.path());
         assert!(ended.code == Some(0) && !ended.out.contains("sesame"), "{}", ended.transcript());
-        fs::write(project.path().join("manifest"), ended.out).unwrap();
-        json_file(&project.path().join("manifest"))["items"].clone()
+        serde_json::from_str::<Value>(&ended.out).unwrap()["items"].clone()
     };
     let container = |items: &Value| items[0]["spec"]["template"]["spec"]["containers"][0].clone();
     let items = manifest("sweep raft --kubernetes example/image:1 --parts 3.0 --jobs 2 --dry-run");
@@ -254,8 +238,7 @@ fn a_sweep_names_the_files_that_its_pods_would_lack() {
     assert_eq!(sweep().err, "");
 
     fs::create_dir(place("kv/build")).and_then(|()| fs::write(place("kv/build/CACHEDIR.TAG"), "")).unwrap();
-    let ended = sweep();
-    assert!(ended.code == Some(0) && ended.err.contains("do not get build/"), "{}", ended.transcript());
+    sweep().assert_err(0, &["do not get build/"]);
 }
 
 #[test]
@@ -270,9 +253,7 @@ fn what_cannot_run_in_pods_is_refused_with_a_remedy() {
         ("--kubernetes image --dry-run --pod missing.yaml", "cannot read missing.yaml"),
         ("--kubernetes image", "kubectl: it is not in PATH"),
     ] {
-        let words: Vec<&str> = ["sweep", "raft"].into_iter().chain(options.split(' ')).collect();
-        let ended =
-            ProgramResult::of(tribunal(&words, store.path()).env("PATH", store.path()).output().unwrap());
-        assert!(ended.code == Some(254) && ended.err.contains(remedy), "{options}: {}", ended.transcript());
+        let mut command = tribunal(&["sweep", "raft"], store.path());
+        command.args(options.split(' ')).env("PATH", store.path()).result().assert_err(254, &[remedy]);
     }
 }

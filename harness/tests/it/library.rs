@@ -1,6 +1,6 @@
 //! Tests that a program in Rust makes. `harness/examples/` has more.
 
-use crate::test_program::{latest_digest, run};
+use crate::test_program::{Finish, latest_digest, run, run_line};
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -20,7 +20,7 @@ fn a_test_of_the_library_leaves_what_the_program_leaves() {
     let result = raft(own.path()).run().unwrap();
     result.assert_valid();
     let words = "test raft --on sim --seed 3 --nemesis kill --time-limit 2s";
-    assert_eq!(run(&words.split(' ').collect::<Vec<_>>(), other.path()).code, Some(0));
+    assert_eq!(run_line(words, other.path()).code, Some(0));
     assert_eq!(latest_digest(own.path()), latest_digest(other.path()));
     let files = |store: &Path| {
         let entries = fs::read_dir(store.join("latest")).unwrap().flatten();
@@ -65,9 +65,9 @@ fn a_checker_of_the_user_decides_the_verdict_and_guides_shrinking() {
     assert!(message.contains("There are too many.") && !message.contains("reproduce:"), "{message}");
     assert_eq!(failed.shrink().unwrap().history.ops().len(), 3);
     let checked = run(&["check", failed.run_directory.path.to_str().unwrap()], store.path());
-    assert!(checked.code == Some(254) && checked.err.contains("own-register"), "{}", checked.transcript());
+    checked.assert_err(254, &["own-register"]);
     let refused = run(&["replay", failed.run_directory.path.to_str().unwrap()], store.path());
-    assert!(refused.code == Some(254) && refused.err.contains("program in Rust"), "{}", refused.transcript());
+    refused.assert_err(254, &["program in Rust"]);
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn soak_a_crate_outside_the_checkout_runs_the_examples() {
     for example in EXAMPLES {
         let mut git = std::process::Command::new("git");
         git.args(["show", &format!("{RELEASE}:{example}")]).current_dir(root);
-        let source = crate::test_program::ProgramResult::of(git.output().unwrap());
-        assert_eq!(source.code, Some(0), "{}", source.transcript());
+        let source = git.result();
+        source.assert_code(0);
         tests += source.out.lines().filter(|line| line.trim() == "#[test]").count();
         fs::write(user.path().join("tests").join(Path::new(example).file_name().unwrap()), source.out)
             .unwrap();
@@ -132,7 +132,7 @@ fn soak_a_crate_outside_the_checkout_runs_the_examples() {
             .current_dir(user.path())
             .env("TRIBUNAL_PROGRAM", program)
             .env_remove("CARGO_TARGET_DIR");
-        crate::test_program::ProgramResult::of(cargo.output().unwrap())
+        cargo.result()
     };
     let passed = test(env!("CARGO_BIN_EXE_tribunal"));
     assert!(

@@ -2,7 +2,11 @@
 
 use crate::fault_plan::one_at_a_time;
 use crate::simulated::each_seed;
-use crate::test_program::{ProgramResult, processes_of, run, tribunal, wait_until};
+use crate::ssh_hosts::check_valid;
+use crate::test_program::{
+    ProgramResult, history_so_far, processes_of, run, run_line, send, tribunal, wait_until,
+};
+use nix::sys::signal::Signal;
 use protocols::catalog::PROTOCOLS;
 use std::fs;
 use std::path::Path;
@@ -13,14 +17,12 @@ fn store() -> TempDir {
     TempDir::new().expect("there is a temporary directory")
 }
 
-/// Returns the history of the latest run.
-fn history(store: &Path) -> String {
-    fs::read_to_string(store.join("latest/history.jsonl")).unwrap_or_default()
-}
+/// A run with many operations and frequent faults.
+const BUSY: &str = "test raft --on local --nemesis-interval 700ms --rate 1000 --concurrency 4n";
 
 /// Returns how many operations have succeeded in the latest run.
 fn successes(store: &Path) -> usize {
-    history(store).matches(r#""outcome":{"ok""#).count()
+    history_so_far(store).matches(r#""outcome":{"ok""#).count()
 }
 
 /// Starts a long run and returns once a good part of its history is written.
@@ -38,12 +40,6 @@ fn elections(store: &Path) -> usize {
     (1..=5).map(|node| log(node).unwrap_or_default().matches("Leader in term").count()).sum()
 }
 
-fn signal(child: &Child, name: &str) {
-    let pid = child.id().to_string();
-    let sent = std::process::Command::new("kill").args([name, &pid]).status().expect("there is kill");
-    assert!(sent.success());
-}
-
 #[test]
 fn five_processes_are_valid_under_faults() {
     let store = store();
@@ -51,18 +47,8 @@ fn five_processes_are_valid_under_faults() {
     let [plan, time] = one_at_a_time(&faults, store.path());
     let ended =
         run(&["test", "raft", "--on", "local", "--rate", "30", "--seed", "5", &plan, &time], store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert!(ended.out.contains("\nVALID under "), "{}", ended.transcript());
-    let history = history(store.path());
-    for kind in faults {
-        let installed =
-            |line: &&str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
-        assert!(
-            history.lines().any(|line| installed(&line)),
-            "{kind} was never installed\n{}",
-            ended.transcript()
-        );
-    }
+    ended.assert_out(0, &["\nVALID under "]);
+    check_valid(&ended, store.path(), &faults);
     assert_eq!(processes_of(store.path()), Vec::<String>::new());
     for node in 1..=5 {
         let log = fs::read_to_string(store.path().join(format!("latest/nodes/n{node}/node.log")));
@@ -72,8 +58,7 @@ fn five_processes_are_valid_under_faults() {
     let again = run(&["check", "latest"], store.path());
     assert_eq!(again.code, Some(254), "a path is meant as it is typed: {}", again.transcript());
     let latest = store.path().join("latest");
-    let again = run(&["check", latest.to_str().unwrap()], store.path());
-    assert_eq!(again.code, Some(0), "{}", again.transcript());
+    run(&["check", latest.to_str().unwrap()], store.path()).assert_code(0);
 }
 
 #[test]
@@ -100,24 +85,11 @@ fn soak_known_bugs_are_found_on_real_processes() {
 #[ignore = "real: runs clusters of processes"]
 fn a_run_ends_early_after_a_violation_and_is_checked_as_a_whole() {
     let store = store();
-    let args = [
-        "test",
-        "raft",
-        "--on",
-        "local",
-        "--time-limit",
-        "2m",
-        "--nemesis-interval",
-        "700ms",
-        "--rate",
-        "1000",
-    ];
-    let buggy =
-        ["--concurrency", "4n", "--bug", "stale-local-reads", "--nemesis", "partition,kill", "--fail-fast"];
-    let ended = run(&[&args[..], &buggy].concat(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    let options = "--time-limit 2m --bug stale-local-reads --nemesis partition,kill --fail-fast";
+    let ended = run_line(&format!("{BUSY} {options}"), store.path());
+    ended.assert_code(1);
     assert!(ended.err.contains("ended early") && ended.out.contains("\nINVALID\n"), "{}", ended.transcript());
-    let history = history(store.path());
+    let history = history_so_far(store.path());
     let healed =
         history.lines().find(|line| line.contains(r#""phase":"heal""#)).expect("the faults are repaired");
     let time =
@@ -129,30 +101,13 @@ fn a_run_ends_early_after_a_violation_and_is_checked_as_a_whole() {
 /// Runs a cluster with a bug. Returns the report of the checker that finds a violation.
 fn find_violation(bug: &str, nemesis: &str, seed: u32) -> Option<String> {
     let store = store();
-    let seed = seed.to_string();
-    let always = [
-        "test",
-        "raft",
-        "--on",
-        "local",
-        "--time-limit",
-        "8s",
-        "--nemesis-interval",
-        "700ms",
-        "--rate",
-        "1000",
-    ];
-    let args = ["--concurrency", "4n", "--bug", bug, "--nemesis", nemesis, "--seed", &seed];
-    let ended = run(&[&always[..], &args].concat(), store.path());
+    let line = format!("{BUSY} --time-limit 8s --bug {bug} --nemesis {nemesis} --seed {seed}");
+    let ended = run_line(&line, store.path());
     assert_eq!(processes_of(store.path()), Vec::<String>::new());
     match ended.code {
         Some(1) => {
-            assert!(ended.out.contains("\nINVALID\n"), "{}", ended.transcript());
-            assert!(
-                ended.out.contains(&format!("--bug {bug}")),
-                "the command to reproduce it is printed: {}",
-                ended.transcript()
-            );
+            // The command to reproduce it is printed.
+            ended.assert_out(1, &["\nINVALID\n", &format!("--bug {bug}")]);
             let guilty = ended.out.lines().find(|line| line.contains(" invalid "));
             Some(
                 guilty
@@ -184,10 +139,10 @@ fn after_a_killed_controller_nodes_exit_and_the_history_can_be_checked() {
 #[test]
 #[ignore = "real: runs clusters of processes"]
 fn ctrl_c_and_sigterm_end_a_run_cleanly() {
-    for name in ["-INT", "-TERM"] {
+    for name in [Signal::SIGINT, Signal::SIGTERM] {
         let store = store();
         let child = start_long_run(store.path(), &["--nemesis", "none"]);
-        signal(&child, name);
+        send(child.id(), name);
         let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
         assert_eq!(ended.code, Some(2), "{name}: {}", ended.transcript());
         assert!(

@@ -1,7 +1,6 @@
 //! Damaged log records on a minority: these nodes refuse to start, and the others keep all guarantees.
 
-use crate::simulated::{TestOptions, each_seed, stress_test};
-use checkers::Verdict;
+use crate::simulated::{TestOptions, each_seed, require_valid, stress_test};
 use history::{Event, History, NodeId};
 use protocols::catalog::PROTOCOLS;
 use runner::run::Test;
@@ -34,11 +33,8 @@ fn damaged_logs_on_a_minority_stop_only_these_nodes() {
     let two = AtomicUsize::new(0);
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
-        let test = damaged_logs(protocol, seed);
-        let result = test.simulated();
-        if result.verdict != Verdict::Valid {
-            return Err(format!("{protocol}, seed {seed}: {:#?}", result.reports));
-        }
+        let result = damaged_logs(protocol, seed).simulated();
+        require_valid(&result).map_err(|error| format!("{protocol}, seed {seed}: {error}"))?;
         let refusing_nodes = refusing_nodes(&result.history);
         match refusing_nodes.len() {
             1 => one.fetch_add(1, Ordering::Relaxed),

@@ -1,7 +1,7 @@
 //! What a run shows of the logs of its nodes: lines at the times of their writes, and panics.
 
-use crate::applications::Project;
-use crate::test_program::data_of_page;
+use crate::project::Project;
+use crate::test_program::meta_of_page;
 
 /// A store whose fifteenth read logs a traceback. With the bug `stale`, that read also returns nothing. With
 /// the bug `writer`, the thread that applies writes ends at the twentieth.
@@ -72,10 +72,7 @@ fn a_traceback_of_a_living_process_is_shown_within_the_operation_that_it_has_spo
     let traceback = ["    Traceback (most recent call last):\n", "    AssertionError: cache miss\n"];
     assert!(traceback.iter().all(|line| printed.contains(line)), "{printed}");
 
-    let data = data_of_page(&project.read("store/latest/report.html"));
-    let json = &data[data.find(r#"{""#).expect("the page has data")..];
-    let mut values = serde_json::Deserializer::from_str(json).into_iter::<serde_json::Value>();
-    let meta = values.next().expect("it has a value").expect("it is JSON");
+    let meta = meta_of_page(&project.read("store/latest/report.html"));
     let rows = meta["anomalies"][0]["logs"].as_array().expect("the anomaly has logs");
     let texts: Vec<&str> = rows.iter().filter_map(|row| row["text"].as_str()).collect();
     let [.., call, request, panic, result] = texts[..] else { panic!("{texts:?}") };

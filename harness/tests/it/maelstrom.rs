@@ -1,14 +1,14 @@
 //! Programs that speak Maelstrom's protocol.
 
+use crate::project::Project;
 use crate::test_program::{
-    ProgramResult, install, install_script, json_file, latest_digest, processes_with, tribunal, wait_until,
+    Finish, ProgramResult, install, install_script, json_file, latest_digest, processes_with, wait_until,
 };
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use tempfile::TempDir;
 
 const STORE: &str = include_str!("maelstrom/store.py");
 const ECHO: &str = include_str!("../../../targets/maelstrom/nodes/echo.py");
@@ -16,55 +16,37 @@ const SHELL_ECHO: &str = r#"while read -r line; do
     printf '%s\n' "$line" | sed 's/"src":\("[^"]*"\),"dest":\("[^"]*"\)/"src":\2,"dest":\1/; s/"msg_id"/"in_reply_to"/; s/"type":"[a-z]*/&_ok/'
 done"#;
 
-/// A directory with the program `node` and its runs.
-struct Project(TempDir);
-
 impl Project {
+    /// Returns a project whose program `node` is this script.
     fn of_script(text: &str) -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
+        let project = Project::with(&[]);
         install_script(&text.replace("/usr/bin/env python3", "/usr/bin/python3"), &project.path("node"));
         project
     }
 
     /// The Raft node of `tribunal init`, which `cargo test` builds as an example.
-    fn raft() -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
-        install(
-            &Path::new(env!("CARGO_BIN_EXE_tribunal")).with_file_name("examples/raft-node"),
-            &project.path("node"),
-        );
+    fn raft_node() -> Project {
+        let project = Project::with(&[]);
+        let example = Path::new(env!("CARGO_BIN_EXE_tribunal")).with_file_name("examples/raft-node");
+        install(&example, &project.path("node"));
         project
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let mut command = tribunal(&line.split_whitespace().collect::<Vec<_>>(), &self.path("store"));
-        command.current_dir(self.0.path()).env_remove("PYTHONUNBUFFERED");
-        command
     }
 
     /// Runs a command that must have this exit code and print each of these texts.
     #[track_caller]
-    fn expect(&self, code: i32, line: &str, texts: &[&str]) -> ProgramResult {
-        let ended = ProgramResult::of(self.command(line).output().expect("the program starts"));
+    fn expect_words(&self, code: i32, line: &str, texts: &[&str]) -> ProgramResult {
+        let ended = self.run(line);
         let words = format!("{} {}", ended.out, ended.err).split_whitespace().collect::<Vec<_>>().join(" ");
         let missing = texts.iter().find(|text| !words.contains(*text));
         assert!(ended.code == Some(code) && missing.is_none(), "{line}: {missing:?}: {}", ended.transcript());
         ended
-    }
-
-    fn latest(&self, name: &str) -> String {
-        fs::read_to_string(self.path("store/latest").join(name)).expect("the run has this file")
     }
 }
 
 #[test]
 fn mistakes_on_the_command_line_are_refused_before_anything_runs() {
     let project = Project::of_script("#!/bin/sh\ntouch ran");
-    fs::write(project.path("notes"), "text").unwrap();
+    project.write("notes", "text");
     for (options, expected) in [
         ("-w bank", "use one of lin-kv, txn-list-append"),
         ("--topology ring", "expected one of `line`, `grid`"),
@@ -82,10 +64,10 @@ fn mistakes_on_the_command_line_are_refused_before_anything_runs() {
         ("--bin notes", "no program for Linux"),
         ("--on docker", "use sim or local"),
     ] {
-        project.expect(254, &format!("maelstrom test --bin node --on local {options}"), &[expected]);
+        project.expect_words(254, &format!("maelstrom test --bin node --on local {options}"), &[expected]);
     }
-    project.expect(254, "test ./node --on netns", &["--on sim or --on local"]);
-    project.expect(254, "test ./node --on local --set latency=5ms", &["without a unit"]);
+    project.expect_words(254, "test ./node --on netns", &["--on sim or --on local"]);
+    project.expect_words(254, "test ./node --on local --set latency=5ms", &["without a unit"]);
 }
 
 #[test]
@@ -93,14 +75,9 @@ fn a_node_runs_as_an_ordinary_process_also_through_a_link() {
     let project = Project::of_script(&format!("#!/bin/sh\n{SHELL_ECHO}"));
     symlink(env!("CARGO_BIN_EXE_tribunal"), project.path("maelstrom")).unwrap();
     let line = "test -w echo --bin node --node-count 2 --time-limit 3 --rate 50 --on local --log-net-send";
-    let output =
-        Command::new(project.path("maelstrom")).args(line.split(' ')).current_dir(project.0.path()).output();
-    let ended = ProgramResult::of(output.unwrap());
-    assert!(
-        ended.code == Some(0) && ended.out.contains(r#""node_ids":["n0","n1"]"#),
-        "{}",
-        ended.transcript()
-    );
+    let ended =
+        Command::new(project.path("maelstrom")).args(line.split(' ')).current_dir(&project.0).result();
+    ended.assert_out(0, &[r#""node_ids":["n0","n1"]"#]);
 }
 
 #[test]
@@ -112,7 +89,8 @@ fn a_program_that_cannot_be_executed_gets_the_advice_that_helps() {
     ] {
         let project = Project::of_script(text);
         fs::set_permissions(project.path("node"), fs::Permissions::from_mode(mode)).unwrap();
-        let ended = project.expect(255, "maelstrom test -w echo --bin node --node-count 1", &[expected]);
+        let ended =
+            project.expect_words(255, "maelstrom test -w echo --bin node --node-count 1", &[expected]);
         assert!(!ended.err.contains("--on local"), "{}", ended.transcript());
     }
 }
@@ -125,8 +103,8 @@ fn a_launcher_without_an_interpreter_runs_in_the_shell_with_its_arguments() {
             Project::of_script(&format!("# Starts the node.\n[ \"$1\" = fast ] || exit 3\n{SHELL_ECHO}"));
         let line =
             format!("maelstrom test -w echo --bin node --node-count 1 --time-limit 3 --rate 20 --on {on}");
-        project.expect(0, &format!("{line} fast"), &[]);
-        project.expect(255, &line, &["exit status: 3"]);
+        project.expect(0, &format!("{line} fast"));
+        project.expect_words(255, &line, &["exit status: 3"]);
     }
 }
 
@@ -137,9 +115,8 @@ fn nodes_inherit_the_environment_and_a_replay_names_what_has_changed_in_it() {
         "#!/bin/sh\n[ -z \"$TRIBUNAL_SSH_PASSWORD\" ] || exit 4\n[ \"$MODE\" = a ] || sleep 0.5\n{SHELL_ECHO}"
     ));
     let with = |line: &str, variables: &[(&str, &str)]| {
-        let ended =
-            ProgramResult::of(project.command(line).envs(variables.iter().copied()).output().unwrap());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        let ended = project.command(line).envs(variables.iter().copied()).result();
+        ended.assert_code(0);
         ended.transcript().split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let variables =
@@ -176,13 +153,13 @@ fn each_workload_passes_a_sound_node_and_finds_a_planted_bug() {
         let line = format!(
             "maelstrom test -w {workload} --bin node --node-count 2 --time-limit 5 --rate 30 --seed 1"
         );
-        project.expect(
+        project.expect_words(
             0,
             &format!("{line} --nemesis partition,kill:one,pause,clock --nemesis-interval 1 {sound}"),
             &["on sim"],
         );
-        project.expect(1, &format!("{line} {bug}"), &[anomaly]);
-        project.expect(1, "check store/latest", &[anomaly, "messages for each operation"]);
+        project.expect_words(1, &format!("{line} {bug}"), &[anomaly]);
+        project.expect_words(1, "check store/latest", &[anomaly, "messages for each operation"]);
     }
 }
 
@@ -196,11 +173,11 @@ fn each_fault_of_disks_passes_a_sound_node_and_finds_a_planted_bug() {
         ("disk:write-errors,kill", "ignores-errors"),
         ("damage:flip-bit", "skips-damage"),
     ] {
-        project.expect(0, &format!("{line} --nemesis {faults}"), &["installed"]);
-        project.expect(1, &format!("{line} --nemesis {faults} {bug}"), &["lost element"]);
-        project.expect(1, "replay store/latest", &["the same, event for event"]);
+        project.expect_words(0, &format!("{line} --nemesis {faults}"), &["installed"]);
+        project.expect_words(1, &format!("{line} --nemesis {faults} {bug}"), &["lost element"]);
+        project.expect_words(1, "replay store/latest", &["the same, event for event"]);
     }
-    project.expect(0, &format!("{line} --nemesis kill no-sync"), &[]);
+    project.expect(0, &format!("{line} --nemesis kill no-sync"));
 }
 
 #[test]
@@ -210,7 +187,7 @@ fn a_power_cut_of_nodes_without_files_is_doubtful() {
     let line = "maelstrom test -w echo --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
     // A node that is down sends no echo, which this workload does not allow.
     let expected = ["had nothing to act on", "crash was planned, but never confirmed"];
-    project.expect(1, &format!("{line} --nemesis-interval 1 --nemesis crash"), &expected);
+    project.expect_words(1, &format!("{line} --nemesis-interval 1 --nemesis crash"), &expected);
 }
 
 #[test]
@@ -218,10 +195,10 @@ fn a_power_cut_of_nodes_without_files_is_doubtful() {
 fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
     let project = Project::of_script(include_str!("maelstrom/gossip.py"));
     let line = "maelstrom test -w broadcast --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
-    project.expect(1, &format!("{line} --nemesis partition --nemesis-interval 1"), &[]);
-    let diagram = project.latest("sequence.txt");
+    project.expect(1, &format!("{line} --nemesis partition --nemesis-interval 1"));
+    let diagram = project.read("store/latest/sequence.txt");
     assert!(diagram.lines().any(|it| it.contains("copy message=") && it.ends_with("(LOST)")), "{diagram}");
-    project.expect(1, "shrink store/latest", &["3 operations, 1 fault"]);
+    project.expect_words(1, "shrink store/latest", &["3 operations, 1 fault"]);
 }
 
 #[test]
@@ -229,14 +206,14 @@ fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
 fn limits_make_a_correct_run_invalid() {
     let project = Project::of_script(STORE);
     let line = "maelstrom test -w broadcast --bin node --node-count 1 --time-limit 9 --seed 1";
-    project.expect(
+    project.expect_words(
         0,
         &format!("{line} --max-messages-per-op 4 --max-latency 0 --availability total"),
         &["100 % succeeded"],
     );
-    project.expect(1, &format!("{line} --max-messages-per-op 2"), &["too many messages"]);
-    project.expect(1, "check store/latest", &["the limit is 2"]);
-    project.expect(
+    project.expect_words(1, &format!("{line} --max-messages-per-op 2"), &["too many messages"]);
+    project.expect_words(1, "check store/latest", &["the limit is 2"]);
+    project.expect_words(
         1,
         &format!("{line} --availability 0.99 --nemesis kill --nemesis-interval 2"),
         &["unavailable"],
@@ -249,15 +226,18 @@ fn a_node_keeps_its_data_after_a_kill_and_has_its_own_clock() {
     let project = Project::of_script(STORE);
     let plan = r#"[[1, {"fault": {"clock": {"nodes": [1], "jump_ms": 3600000, "rate_ppm": 1000000}}}],
         [2, {"fault": {"kill": {"nodes": [1]}}}], [3, {"repair": "kill"}]]"#;
-    fs::write(project.path("plan.json"), plan).unwrap();
-    project.expect(
+    project.write("plan.json", plan);
+    project.expect_words(
         0,
         "test ./node -w echo --nodes 2 --plan plan.json --time-limit 4s --rate 20 --keep-data",
         &["n1, n0 (n2)"],
     );
-    assert_eq!(project.latest("nodes/n1/data/starts"), "started at 1893456000\nstarted at 1893459603\n");
-    assert_eq!(project.latest("nodes/n2/data/starts"), "started at 1893456000\n");
-    assert!(project.latest("nodes/n2/node.log").starts_with("2030-01-01T00:00:00.00"));
+    assert_eq!(
+        project.read("store/latest/nodes/n1/data/starts"),
+        "started at 1893456000\nstarted at 1893459603\n"
+    );
+    assert_eq!(project.read("store/latest/nodes/n2/data/starts"), "started at 1893456000\n");
+    assert!(project.read("store/latest/nodes/n2/node.log").starts_with("2030-01-01T00:00:00.00"));
 }
 
 #[test]
@@ -292,7 +272,7 @@ fn a_mistake_of_a_learner_is_named_with_the_node_the_line_and_the_rule() {
         ),
         ("#!/no/such/python\n".to_owned(), 255, &["No such file", "must name its interpreter"]),
     ] {
-        Project::of_script(&text).expect(
+        Project::of_script(&text).expect_words(
             code,
             "maelstrom test -w echo --bin node --node-count 1 --time-limit 5 --seed 1",
             expected,
@@ -304,10 +284,10 @@ fn a_mistake_of_a_learner_is_named_with_the_node_the_line_and_the_rule() {
 #[ignore = "real: needs root and ptrace"]
 fn a_seed_gives_the_same_run_in_another_directory_and_for_another_user() {
     let line = "test ./node --nodes 3 --rate 20 --time-limit 8s --nemesis partition,kill,pause,packets,clock --seed 2 --set env={MENDED='1'}";
-    let first = Project::raft();
-    let second = Project::raft();
-    first.expect(0, line, &[]);
-    first.expect(0, "replay store/latest", &["the same, event for event"]);
+    let first = Project::raft_node();
+    let second = Project::raft_node();
+    first.expect(0, line);
+    first.expect_words(0, "replay store/latest", &["the same, event for event"]);
     install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &second.path("tribunal"));
     fs::set_permissions(second.0.path(), fs::Permissions::from_mode(0o777)).unwrap();
     let mut as_nobody = Command::new(second.path("tribunal"));
@@ -318,31 +298,31 @@ fn a_seed_gives_the_same_run_in_another_directory_and_for_another_user() {
         .env("RUST_BACKTRACE", "1")
         .uid(65534)
         .gid(65534);
-    let ended = ProgramResult::of(as_nobody.output().unwrap());
+    let ended = as_nobody.result();
     assert!(ended.code == Some(0) && !ended.err.contains("may differ"), "{}", ended.transcript());
     assert_eq!(latest_digest(&first.path("store")), latest_digest(&second.path("store")));
-    assert!(first.latest("messages.jsonl") == second.latest("messages.jsonl"));
+    assert!(first.read("store/latest/messages.jsonl") == second.read("store/latest/messages.jsonl"));
 
     install_script(STORE, &first.path("node"));
-    first.expect(0, "replay store/latest", &["differs from the recorded one", " was: ", "now it is:"]);
+    first.expect_words(0, "replay store/latest", &["differs from the recorded one", " was: ", "now it is:"]);
 }
 
 #[test]
 #[ignore = "real: needs ptrace"]
 fn faults_can_aim_at_one_type_of_message() {
-    let project = Project::raft();
+    let project = Project::raft_node();
     let line = "test ./node --nodes 3 --rate 20 --time-limit 20s --seed 1 --set env={MENDED='1'} --nemesis";
-    project.expect(
+    project.expect_words(
         0,
         &format!("{line} kill@received:accepted,packets:duplicate=append"),
         &["VALID under kill, packets"],
     );
-    assert!(project.latest("history.jsonl").contains(r#""moment":{"received":"accepted"}"#));
+    assert!(project.read("store/latest/history.jsonl").contains(r#""moment":{"received":"accepted"}"#));
     assert!(
         json_file(&project.path("store/latest/observations.json"))["messages"].as_array().unwrap().len()
             > 100
     );
-    project.expect(
+    project.expect_words(
         0,
         &format!("{line} packets:loss=apend"),
         &["names the message apend", "accepted, append"],
@@ -353,13 +333,13 @@ fn faults_can_aim_at_one_type_of_message() {
 #[test]
 #[ignore = "real: needs ptrace"]
 fn a_run_with_given_operations_meets_the_delays_of_its_seed() {
-    let project = Project::raft();
-    std::fs::write(project.path("none.json"), r#"{"main": [], "final": []}"#).unwrap();
+    let project = Project::raft_node();
+    project.write("none.json", r#"{"main": [], "final": []}"#);
     let [generated, given] = ["--rate 1", "--operations none.json"].map(|calls| {
         let latency = "--set latency=20 --set latency_dist=exponential";
         let line = format!("test ./node --nodes 3 --time-limit 3s --nemesis none --seed 1 {latency} {calls}");
         project.command(&line).output().unwrap();
-        let journal = project.latest("messages.jsonl");
+        let journal = project.read("store/latest/messages.jsonl");
         journal.lines().find(|line| line.contains(r#""type":"vote""#)).unwrap().to_owned()
     });
     assert_eq!(generated, given);
@@ -368,9 +348,9 @@ fn a_run_with_given_operations_meets_the_delays_of_its_seed() {
 #[test]
 #[ignore = "soak: needs Chromium and ptrace"]
 fn soak_the_page_has_the_body_of_each_arrow() {
-    let project = Project::raft();
-    project.expect(0, "test ./node --nodes 3 --rate 20 --time-limit 5s --nemesis none --seed 1", &[]);
-    let journal = project.latest("messages.jsonl");
+    let project = Project::raft_node();
+    project.expect(0, "test ./node --nodes 3 --rate 20 --time-limit 5s --nemesis none --seed 1");
+    let journal = project.read("store/latest/messages.jsonl");
     let vote: serde_json::Value =
         serde_json::from_str(journal.lines().find(|line| line.contains(r#""type":"vote""#)).unwrap())
             .unwrap();
@@ -403,8 +383,6 @@ fn no_process_is_left_when_the_harness_is_killed() {
 #[ignore = "soak: sweeps the mended Raft node"]
 fn soak_the_mended_raft_node_is_valid_under_all_faults() {
     let faults = "--swarm --nemesis partition,kill,pause,packets,clock --rate 10 --time-limit 20s --set env={MENDED='1'}";
-    let ended = ProgramResult::of(
-        Project::raft().command(&format!("sweep ./node --seeds 200 -- {faults}")).output().unwrap(),
-    );
+    let ended = Project::raft_node().run(&format!("sweep ./node --seeds 200 -- {faults}"));
     assert!(ended.out.contains(" 0 invalid") && ended.out.contains(" 0 errors"), "{}", ended.transcript());
 }

@@ -56,6 +56,7 @@ mod packages;
 mod page;
 mod presets;
 mod primary_backup;
+mod project;
 mod protocols;
 mod races;
 mod readings;

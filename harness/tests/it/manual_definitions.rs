@@ -1,10 +1,10 @@
 //! Each definition that the manual shows for a real system, whole or in part, runs against that system.
 
-use crate::applications::Project;
 use crate::drivers::create_certificates;
 use crate::manual::{root, texts};
+use crate::project::Project;
 use crate::ssh_hosts::SshHosts;
-use crate::test_program::{ProgramResult, install_script};
+use crate::test_program::{Finish, install_script};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::fs;
@@ -166,9 +166,7 @@ fn postgresql_gets_the_isolation_level_and_the_statements() {
                 --time-limit 300ms";
 
     project.expect(0, &format!("{test} --expect snapshot-isolation"));
-    let ended = project.expect(1, &format!("{test} --expect serializable"));
-
-    assert!(ended.out.contains("G2-item"), "{}", ended.transcript());
+    project.run(&format!("{test} --expect serializable")).assert_out(1, &["G2-item"]);
 }
 
 #[test]
@@ -197,8 +195,8 @@ fn postgresql_is_migrated_and_checked_as_a_role() {
 
         let line =
             "test shop.toml --on sim --seed 1 --nodes db=2,app=1 --nemesis none --rate 50 --time-limit 2s";
-        let ended = ProgramResult::of(project.command(line).env("PATH", &path).output().unwrap());
+        let ended = project.command(line).env("PATH", &path).result();
 
-        assert!(ended.code == Some(code) && ended.transcript().contains(shown), "{}", ended.transcript());
+        ended.assert_transcript(code, &[shown]);
     }
 }

@@ -1,9 +1,9 @@
 //! Membership changes of systems with a definition.
 
+use crate::project::Project;
 use crate::ssh_hosts::{SshHosts, check_valid, installed};
 use crate::test_program::run;
 use std::fs;
-use std::path::Path;
 use tempfile::TempDir;
 
 /// Nodes join and leave, and n2 returns after it has left. n1 refuses to be removed. Each change may take 15
@@ -21,30 +21,25 @@ const REFUSED_REMOVAL: &str = r#"[
     [4, {"fault": {"members": {"join": [2], "leave": []}}}]
 ]"#;
 
-/// Writes a system with commands for its members, and a plan of changes, into this directory.
-fn write_system(directory: &Path, plan: &str) {
-    for (name, text) in [
-        ("kv.toml", include_str!("members/kv.toml")),
-        ("kv.py", include_str!("members/kv.py")),
-        ("client.py", include_str!("../../../targets/systems/examples/kv/client.py")),
-        ("plan.json", plan),
-    ] {
-        fs::write(directory.join(name), text).expect("the directory is ours");
-    }
+const TEST: &str = "test kv.toml --plan plan.json --seed 1";
+
+/// Returns a project with a system that has commands for its members, and with a plan of changes.
+fn project(plan: &str) -> Project {
+    let project = Project::empty();
+    project.write("kv.toml", include_str!("members/kv.toml"));
+    project.write("kv.py", include_str!("members/kv.py"));
+    project.write("client.py", include_str!("../../../targets/systems/examples/kv/client.py"));
+    project.write("plan.json", plan);
+    project
 }
 
 #[test]
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_a_refused_removal_does_not_block_later_changes() {
-    let directory = TempDir::new().expect("there is a temporary directory");
-    write_system(directory.path(), REFUSED_REMOVAL);
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let store = directory.path().join("store");
+    let project = project(REFUSED_REMOVAL);
     // The repair at the end would supersede the second change, which may take 15 s.
-    let args =
-        ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "20s", "--nodes", "1"];
-    let ended = run(&[&args[..], &["--on", "local", "--rate", "50", "--seed", "1"]].concat(), &store);
-    let made = installed(&store, "members");
+    let ended = project.run(&format!("{TEST} --on local --rate 50 --time-limit 20s --nodes 1"));
+    let made = installed(&project.path("store"), "members");
     assert!(made.len() == 1 && made[0].contains(r#""join":[2]"#), "{made:?}\n{}", ended.transcript());
 }
 
@@ -57,18 +52,12 @@ const REFUSED_REMOVAL_OF_N3: &str = r#"[
 #[test]
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_a_crash_after_a_refused_removal_is_reported_at_once() {
-    let directory = TempDir::new().expect("there is a temporary directory");
-    write_system(directory.path(), REFUSED_REMOVAL_OF_N3);
-    let program = directory.path().join("kv.py");
+    let project = project(REFUSED_REMOVAL_OF_N3);
     let serve = "ThreadingHTTPServer((host";
     let crash = format!("if name == 'n3':\n    threading.Timer(8, os._exit, [3]).start()\n{serve}");
-    let text = include_str!("members/kv.py").replace(serve, &crash);
-    fs::write(program, text).expect("the directory is ours");
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let store = directory.path().join("store");
-    let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "14s"];
-    let ended = run(&[&args[..], &["--on", "local", "--rate", "50", "--seed", "1"]].concat(), &store);
-    let history = fs::read_to_string(store.join("latest/history.jsonl")).expect("it was recorded");
+    project.replace("kv.py", serve, &crash);
+    let ended = project.run(&format!("{TEST} --on local --rate 50 --time-limit 14s"));
+    let history = project.read("store/latest/history.jsonl");
     let before_repair = history.split(r#"{"phase":"heal"}"#).next().unwrap_or_default();
     assert!(before_repair.contains(r#"{"died":"#), "{}", ended.transcript());
 }
@@ -77,22 +66,15 @@ fn soak_a_crash_after_a_refused_removal_is_reported_at_once() {
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_a_joining_node_may_exit_but_not_crash() {
     for (end, is_reported) in [("sys.exit(3)", false), ("os.kill(os.getpid(), 11)", true)] {
-        let directory = TempDir::new().expect("there is a temporary directory");
-        write_system(directory.path(), r#"[[1, {"fault": {"members": {"join": [4], "leave": []}}}]]"#);
+        let project = project(r#"[[1, {"fault": {"members": {"join": [4], "leave": []}}}]]"#);
         let serve = "ThreadingHTTPServer((host";
         let once = format!(
             "if name == 'n4' and not os.path.exists('ended'):\n    os.mkdir('ended'); {end}\n{serve}"
         );
-        let program = include_str!("members/kv.py").replace(serve, &once);
-        fs::write(directory.path().join("kv.py"), program).expect("the directory is ours");
-
-        let path = |name: &str| directory.path().join(name).display().to_string();
-        let store = directory.path().join("store");
-        let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "8s"];
-        let ended = run(&[&args[..], &["--on", "local", "--rate", "50", "--seed", "1"]].concat(), &store);
-
-        let history = fs::read_to_string(store.join("latest/history.jsonl")).expect("it was recorded");
-        assert!(directory.path().join("ended").exists(), "{}", ended.transcript());
+        project.replace("kv.py", serve, &once);
+        let ended = project.run(&format!("{TEST} --on local --rate 50 --time-limit 8s"));
+        let history = project.read("store/latest/history.jsonl");
+        assert!(project.path("ended").exists(), "{}", ended.transcript());
         assert_eq!(history.contains(r#"{"died":"#), is_reported, "{end}: {}", ended.transcript());
     }
 }
@@ -100,17 +82,12 @@ fn soak_a_joining_node_may_exit_but_not_crash() {
 #[test]
 #[ignore = "soak: starts Python many times in the simulator"]
 fn soak_commands_of_a_definition_add_and_remove_nodes() {
-    let directory = TempDir::new().expect("there is a temporary directory");
-    write_system(directory.path(), CHANGES);
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let store = directory.path().join("store");
-    let doctor = run(&["doctor", &path("kv.toml"), "--on", "local"], &store);
-    assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
-    assert!(doctor.out.contains("the system reports: members n1 n2 n3 n4"), "{}", doctor.transcript());
+    let project = project(CHANGES);
+    let store = project.path("store");
+    project.run("doctor kv.toml --on local").assert_out(0, &["the system reports: members n1 n2 n3 n4"]);
 
     // Every change must end within its 15 s, which only virtual time guarantees on a busy machine.
-    let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "58s"];
-    let ended = run(&[&args[..], &["--on", "sim", "--rate", "5", "--seed", "1"]].concat(), &store);
+    let ended = project.run(&format!("{TEST} --on sim --rate 5 --time-limit 58s"));
     check_valid(&ended, &store, &["members"]);
     let made = installed(&store, "members");
     let changes = [r#""join":[4],"leave":[]"#, r#""join":[5],"leave":[2]"#, r#""join":[2],"leave":[4]"#];
@@ -130,18 +107,10 @@ const REPLACEMENT: &str = r#"[[1, {"fault": {"members": {"join": [4], "leave": [
 #[test]
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_members_change_on_ssh_hosts() {
-    // The hosts have the files of this machine, except those in /tmp.
-    let directory = TempDir::new_in("/var/tmp").expect("it can be written");
-    write_system(directory.path(), REPLACEMENT);
-    let hosts = SshHosts::up(directory.path());
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let store = directory.path().join("store");
-    let args =
-        ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "17s", "--nodes", "3"];
-    let hosts = hosts.args();
-    let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
-    let ended = run(&[&args[..], &["--on", "ssh", "--rate", "100", "--seed", "1"], &hosts].concat(), &store);
-    check_valid(&ended, &store, &["members"]);
+    let project = project(REPLACEMENT);
+    let hosts = SshHosts::up(project.0.path());
+    let options = format!("--on ssh --rate 100 --time-limit 17s --nodes 3 {}", hosts.args().join(" "));
+    check_valid(&project.run(&format!("{TEST} {options}")), &project.path("store"), &["members"]);
 }
 
 #[test]

@@ -1,9 +1,7 @@
 //! Checks a valid and an invalid history with every model of `tribunal check --model`.
 
+use crate::project::Project;
 use std::collections::BTreeSet;
-use std::fs;
-use std::process::Command;
-use tempfile::TempDir;
 
 /// The model with further arguments, a valid history and an invalid one, in compact notation.
 const HISTORIES: &[(&str, &str, &str)] = &[
@@ -50,56 +48,47 @@ const HISTORIES: &[(&str, &str, &str)] = &[
     ("torn-commit", "A:[wx1 wy1]; B:[rx=1 ry=1]", "A:[wx1 wy1][0,?]; B:[rx=1 ry=nil][2,3]"),
 ];
 
-fn check(directory: &TempDir, args: &str) -> (Option<i32>, String) {
-    let program = env!("CARGO_BIN_EXE_tribunal");
-    let output =
-        Command::new(program).arg("check").args(args.split(' ')).current_dir(directory.path()).output();
-    let output = output.expect("the program was built");
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
-}
-
 #[test]
 fn every_model_accepts_a_valid_history_and_rejects_an_invalid_one() {
-    let directory = TempDir::new().unwrap();
+    let project = Project::empty();
     let mut reached: BTreeSet<&str> = BTreeSet::new();
     for (model, fine, wrong) in HISTORIES {
         reached.insert(model.split(' ').next().unwrap());
         for (history, code) in [(fine, 0), (wrong, 1)] {
-            fs::write(directory.path().join("h.txt"), history).unwrap();
-            let (ended, text) = check(&directory, &format!("h.txt --format compact --model {model}"));
-            assert_eq!(ended, Some(code), "{model}: {history}: {text}");
+            project.write("h.txt", history);
+            let ended = project.run(&format!("check h.txt --format compact --model {model}"));
+            assert_eq!(ended.code, Some(code), "{model}: {history}: {}", ended.transcript());
         }
     }
     // These check something other than a history, or never report a violation; they are tested below.
     reached.extend(["atomicity", "log-pattern", "stats", "errors"]);
     let known: BTreeSet<&str> = checkers::catalog::MODELS.iter().map(|entry| entry.name).collect();
     assert_eq!(reached, known);
-    let list = Command::new(env!("CARGO_BIN_EXE_tribunal")).args(["list", "models"]).output().unwrap();
-    let list = String::from_utf8(list.stdout).unwrap();
+    let list = project.run("list models").out;
     assert!(known.iter().all(|name| list.contains(&format!("  {name} "))), "{list}");
 }
 
 #[test]
 fn statistics_are_unknown_if_there_is_nothing_to_count() {
-    let directory = TempDir::new().unwrap();
+    let project = Project::empty();
     for (model, history, code, what) in [
         ("stats", "A:w1; A:w2!; A:r1", 0, "3 calls"),
         ("stats", "A:w1; A:r1!", 2, "no call succeeded of: read"),
         ("errors", "A:w1", 0, "1 calls, no unrecognised errors"),
         ("errors", "(empty)", 2, "the history contains no calls"),
     ] {
-        fs::write(directory.path().join("h.txt"), history).unwrap();
-        let (ended, text) = check(&directory, &format!("h.txt --format compact --model {model}"));
-        assert!(ended == Some(code) && text.contains(what), "{model}: {history}: {text}");
+        project.write("h.txt", history);
+        project
+            .run(&format!("check h.txt --format compact --model {model}"))
+            .assert_transcript(code, &[what]);
     }
 }
 
 #[test]
 fn commits_are_checked_against_the_records_of_the_nodes() {
-    let directory = TempDir::new().unwrap();
-    let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
-    write("h.txt", "A:[wx7][0,1]");
+    let project = Project::empty();
+    let check = "check h.txt --format compact --model atomicity --records";
+    project.write("h.txt", "A:[wx7][0,1]");
     let voted = "{\"node\":1,\"txn\":7,\"step\":{\"began\":[2,3]}}\n{\"node\":2,\"txn\":7,\"step\":\"voted_yes\"}\n\
                  {\"node\":3,\"txn\":7,\"step\":\"voted_yes\",\"time\":5000}\n{\"node\":1,\"txn\":7,\"step\":{\"heard_yes\":2}}\n\
                  {\"node\":1,\"txn\":7,\"step\":{\"heard_yes\":3}}\n{\"node\":1,\"txn\":7,\"step\":\"committed\"}\n\n\
@@ -114,24 +103,19 @@ fn commits_are_checked_against_the_records_of_the_nodes() {
         (String::new(), 2, "no transaction was seen to commit"),
         (format!("{voted}{{\"node\":3}}"), 254, "records.jsonl: line 9: missing field `txn`"),
     ] {
-        write("records.jsonl", &records);
-        let (ended, text) =
-            check(&directory, "h.txt --format compact --model atomicity --records records.jsonl");
-        assert!(ended == Some(code) && text.contains(what), "{records}: {text}");
+        project.write("records.jsonl", &records);
+        project.run(&format!("{check} records.jsonl")).assert_transcript(code, &[what]);
     }
-    let (ended, text) = check(&directory, "h.txt --format compact --model atomicity --records gone");
-    assert!(ended == Some(254) && text.contains("gone"), "{text}");
+    project.run(&format!("{check} gone")).assert_transcript(254, &["gone"]);
 }
 
 #[test]
 fn logs_are_checked_as_files_or_run_directories() {
-    let directory = TempDir::new().unwrap();
-    for (node, log) in [("n1", "started\nlistening"), ("n2", "started\nthread 'x' panicked at y\n")] {
-        fs::create_dir_all(directory.path().join("nodes").join(node)).unwrap();
-        fs::write(directory.path().join("nodes").join(node).join("node.log"), log).unwrap();
-    }
-    fs::write(directory.path().join("empty.log"), "").unwrap();
-    fs::create_dir_all(directory.path().join("run/nodes/n3")).unwrap();
+    let project = Project::empty();
+    project.shell("mkdir -p nodes/n1 nodes/n2 run/nodes/n3");
+    project.write("nodes/n1/node.log", "started\nlistening");
+    project.write("nodes/n2/node.log", "started\nthread 'x' panicked at y\n");
+    project.write("empty.log", "");
     for (args, code, what) in [
         ("nodes/n1/node.log", 0, "none of 2 lines of 1 logs matches"),
         (".", 1, "Line 2 of the log of n2"),
@@ -142,7 +126,6 @@ fn logs_are_checked_as_files_or_run_directories() {
         ("nodes", 254, "read the logs of nodes"),
         (". --memory-budget 20", 254, "larger than --memory-budget"),
     ] {
-        let (ended, text) = check(&directory, &format!("{args} --model log-pattern"));
-        assert!(ended == Some(code) && text.contains(what), "{args}: {ended:?} {text}");
+        project.run(&format!("check {args} --model log-pattern")).assert_transcript(code, &[what]);
     }
 }

@@ -1,7 +1,11 @@
 //! Clusters in network namespaces, as root and as an unprivileged user.
 
 use crate::fault_plan::one_at_a_time;
-use crate::test_program::{ProgramResult, install, processes_of, run, tribunal, wait_until};
+use crate::project::Project;
+use crate::ssh_hosts::check_valid;
+use crate::test_program::{
+    Finish, ProgramResult, install, json_file, processes_of, run, run_line, terminate, wait_until,
+};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -39,20 +43,13 @@ fn run_with_faults(store: &Path, user: Option<u32>) -> ProgramResult {
     if let Some(user) = user {
         command.uid(user).gid(user);
     }
-    ProgramResult::of(command.output().expect("the program starts"))
+    command.result()
 }
 
 fn run_five_namespaces_under_faults(user: Option<u32>) {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run_with_faults(store.path(), user);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    let history =
-        fs::read_to_string(store.path().join("runs/latest/history.jsonl")).expect("it was recorded");
-    for kind in FAULTS {
-        let installed =
-            |line: &str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
-        assert!(history.lines().any(installed), "{kind} was never installed\n{}", ended.transcript());
-    }
+    check_valid(&ended, &store.path().join("runs"), &FAULTS);
     assert_eq!(traces(store.path()), Vec::<String>::new(), "the host is as it was");
 }
 
@@ -91,21 +88,20 @@ faults = ["kill", "crash"]
 /// Injects this fault into n1 and repairs it, and returns the notes of the nodes when the connection of n2 to
 /// it has ended.
 fn notes_after(intent: &str, kind: &str) -> Vec<String> {
-    let home = TempDir::new().expect("there is a temporary directory");
     let plan = format!(r#"[["2s", {intent}], ["3s", "repair:{kind}"]]"#);
     let program = include_str!("netns/machine.py");
-    for (name, text) in
-        [("machines.toml", MACHINES), ("machine.py", program), ("plan.json", &plan), ("notes", "")]
-    {
-        fs::write(home.path().join(name), text).expect("the directory is ours");
-    }
+    let project = Project::with(&[
+        ("machines.toml", MACHINES),
+        ("machine.py", program),
+        ("plan.json", &plan),
+        ("notes", ""),
+    ]);
 
     let args = "test machines.toml --on netns --plan plan.json --time-limit 120s --rate 1 --concurrency 1";
-    let mut command = tribunal(&args.split(' ').collect::<Vec<_>>(), &home.path().join("store"));
-    let mut test = command.current_dir(&home).spawn().expect("the program starts");
-    let notes = || fs::read_to_string(home.path().join("notes")).expect("it was created");
+    let mut test = project.command(args).spawn().expect("the program starts");
+    let notes = || project.read("notes");
     wait_until("the connection has ended", || notes().contains("closed") || notes().contains("reset"));
-    crate::test_program::terminate(&test);
+    terminate(&test);
     test.wait().expect("it ends");
     notes().lines().map(str::to_owned).collect()
 }
@@ -134,18 +130,13 @@ fn the_peer_of_a_reset_connection_gets_econnreset() {
 #[test]
 #[ignore = "real: needs root and network namespaces"]
 fn raft_survives_resets_of_the_connections_of_nodes_and_of_clients() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let plan = store.path().join("plan.json");
     let steps =
         r#"[[1, "connection:reset:all"], [2, "connection:reset-clients:all"], [3, "repair:connection"]]"#;
-    fs::write(&plan, steps).expect("the store is ours");
-
-    let plan = format!("--plan={}", plan.display());
-    let ended =
-        run(&["test", "raft", "--on", "netns", "--nodes", "3", "--time-limit", "4s", &plan], store.path());
+    let project = Project::with(&[("plan.json", steps)]);
+    let ended = project.run("test raft --on netns --nodes 3 --time-limit 4s --plan=plan.json");
     assert!(ended.transcript().contains("VALID under connection"), "{}", ended.transcript());
 
-    let verdict = crate::test_program::json_file(&store.path().join("latest/verdict.json"));
+    let verdict = json_file(&project.path("store/latest/verdict.json"));
     let results: Vec<&serde_json::Value> =
         verdict["faults"].as_array().unwrap().iter().map(|it| &it["result"]).collect();
     assert_eq!((&verdict["verdict"], results), (&"valid".into(), vec![&"installed".into(); 2]));
@@ -160,29 +151,15 @@ fn resets_are_refused_where_nodes_have_no_network_of_their_own() {
         assert!(output.contains("cannot inject connection") && output.contains(why), "{output}");
     }
 
-    let args = [
-        "test",
-        "raft",
-        "--on",
-        "sim",
-        "--time-limit",
-        "3s",
-        "--nemesis",
-        "kill,connection",
-        "--allow-missing",
-    ];
-    let output = run(&args, store.path()).transcript();
+    let line = "test raft --on sim --time-limit 3s --nemesis kill,connection --allow-missing";
+    let output = run_line(line, store.path()).transcript();
     assert!(output.contains("VALID under kill; left out: connection"), "{output}");
 }
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_power_cut_without_namespaces_tells_that_it_closes_connections() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let plan = store.path().join("plan.json");
-    fs::write(&plan, r#"[["0.5s", {"crash": "one"}]]"#).expect("the store is ours");
-    let plan = format!("--plan={}", plan.display());
-    let ended =
-        run(&["test", "raft", "--on", "local", "--nodes", "3", "--time-limit", "1s", &plan], store.path());
+    let project = Project::with(&[("plan.json", r#"[["0.5s", {"crash": "one"}]]"#)]);
+    let ended = project.run("test raft --on local --nodes 3 --time-limit 1s --plan=plan.json");
     assert!(ended.transcript().contains("were closed as by a kill"), "{}", ended.transcript());
 }

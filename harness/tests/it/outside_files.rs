@@ -1,6 +1,6 @@
 //! Faults of disks count only where they can act, and a run names the files that they cannot reach.
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::test_program::{ProgramResult, install_script, json_file};
 use serde_json::json;
 
@@ -186,8 +186,7 @@ fn the_files_of_an_earlier_run_are_named_as_the_cause_of_anomalies() {
         let first = project.expect(0, &test);
         assert!(first.err.contains("{{ home }}/state") && !first.err.contains(OLD), "{}", first.transcript());
 
-        let second = project.expect(1, &test);
-        assert!(second.err.contains(&format!("{{{{ home }}}}/state {OLD}")), "{}", second.transcript());
+        project.run(&test).assert_err(1, &[&format!("{{{{ home }}}}/state {OLD}")]);
 
         project.write("state", "");
         project.write("app.toml", &definition(&["state", "identity", habit], "[cluster]\nshared = ['.']"));

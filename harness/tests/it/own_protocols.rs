@@ -1,6 +1,6 @@
 //! The workloads `commit` and `election` on servers with a definition.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples");
 const COMMIT: &str = "test twopc.toml --on sim -w commit --rate 20 --time-limit 6s --nemesis-interval 1s";
@@ -82,9 +82,8 @@ fn wrong_records_of_a_sound_system_give_no_verdict() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and a C compiler"]
 fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
-    let project = Project::empty();
+    let project = Project::raft_in_c();
     let raft = format!("{EXAMPLES}/mistakes/raft");
-    project.shell(&format!("cp {raft}/raft.toml . && cc {raft}/*.c {raft}/../runtime/*.c -o server"));
     let test = "test raft.toml --on sim -w election --expect all --rate 100 --time-limit 6s --nemesis kill \
                 --nemesis-interval 1s --seed 1";
     project.expect(0, test);

@@ -1,6 +1,6 @@
 //! No command deletes or replaces what another has stored, and `runs` spares the commands in progress.
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::stale_read;
 use crate::test_program::{json_file, wait_until};
 use regex::Regex;
@@ -58,7 +58,7 @@ fn start(project: &Project, line: &str) -> Child {
 #[test]
 fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
     let project = Project::empty();
-    let failing = stale_read::test().join(" ");
+    let failing = stale_read::SMALL.to_owned();
     // `check` and `shrink` complete the results of the run that they are given, so that run is elsewhere.
     project.shell(&format!("$0 {failing} --store given || test $? = 1"));
     project.write("short.scenario", "test raft --on sim\nnodes 3\nold = leader\nold: write x 1 -> ok\n");
@@ -72,7 +72,7 @@ fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
         (0, format!("search raft --seeds 1 -- {short}")),
         (1, "replay given/latest".to_owned()),
         (0, "replay short.scenario".to_owned()),
-        (1, "shrink given/latest".to_owned()),
+        (1, "shrink given/latest --tries 1".to_owned()),
         (1, "check given/latest".to_owned()),
         (0, "runs".to_owned()),
     ];
@@ -115,7 +115,7 @@ fn expect_no_loss(project: &Project, code: i32, line: &str) {
 #[test]
 fn check_and_shrink_keep_the_results_that_they_replace() {
     let project = Project::empty();
-    project.expect(1, &stale_read::test().join(" "));
+    project.expect(1, stale_read::SMALL);
     let run = project.path("store/latest").canonicalize().unwrap();
     // Another release, or a check with another budget, has come to other results.
     fs::write(run.join("verdict.json"), r#"{"verdict": "unknown"}"#).unwrap();

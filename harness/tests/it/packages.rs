@@ -1,13 +1,12 @@
 //! The packages that `scripts/package` makes, each installed outside of the checkout.
 
-use crate::test_program::ProgramResult;
+use crate::test_program::Finish;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
 fn run(directory: &Path, command: &[&str]) -> String {
-    let output = Command::new(command[0]).args(&command[1..]).current_dir(directory).output();
-    let ended = ProgramResult::of(output.expect("the program starts"));
+    let ended = Command::new(command[0]).args(&command[1..]).current_dir(directory).result();
     assert_eq!(ended.code, Some(0), "{command:?}: {}", ended.transcript());
     ended.out
 }
@@ -17,8 +16,7 @@ fn test_raft(program: &Path) {
     let directory = TempDir::new().expect("there is a temporary directory");
     let mut test = Command::new(program);
     test.args(["test", "raft", "--time-limit", "3s", "--nemesis", "kill"]).env("PATH", "/usr/bin:/bin");
-    let ended = ProgramResult::of(test.current_dir(&directory).output().expect("the program starts"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    test.current_dir(&directory).result().assert_code(0);
     assert!(directory.path().join("store/latest/verdict.json").exists());
 }
 
@@ -83,8 +81,7 @@ fn a_program_for_another_processor_is_packed_without_running_it() {
         assert!(listed.lines().any(|package| package.ends_with(&ending)), "no {ending} in {listed}");
     }
     assert!(listed.contains("tribunal_harness-"), "`tribunal` is the name of another wheel: {listed}");
-    let dynamic = Command::new(script).args(["--program", "/bin/sh", "dynamic"]).current_dir(at).output();
-    let refused = ProgramResult::of(dynamic.expect("the script starts"));
+    let refused = Command::new(script).args(["--program", "/bin/sh", "dynamic"]).current_dir(at).result();
     assert!(refused.err.contains("is linked dynamically"), "{}", refused.transcript());
     let architecture = run(at, &["sh", "-c", "dpkg-deb -f packages/*.deb Architecture"]);
     assert_eq!(architecture.trim(), debian);

@@ -1,7 +1,7 @@
 //! The report page in a real browser.
 
 use crate::stale_read;
-use crate::test_program::run;
+use crate::test_program::{run, run_line};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -54,7 +54,7 @@ pub fn opened(page: &Path, script: &str) -> Value {
 fn the_page_opens_at_the_anomaly_and_finds_operations() {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run(&stale_read::test(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    ended.assert_code(1);
     // The read of the first anomaly and its completion, as in "  11177    36.935s  p116 → n2 read k42".
     let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     let (read, completion) = ended
@@ -126,8 +126,8 @@ fn soak_the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
 #[ignore = "soak: needs Chromium"]
 fn soak_the_clocks_of_a_long_run_are_drawn() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let args = ["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "3s"];
-    assert_eq!(run(&args, store.path()).code, Some(0));
+    let line = "test raft --on sim --seed 1 --time-limit 3s";
+    assert_eq!(run_line(line, store.path()).code, Some(0));
     // As many readings as those of five nodes in an hour.
     let reading = |number: u64| {
         let time = number * 10_000;
@@ -139,8 +139,7 @@ fn soak_the_clocks_of_a_long_run_are_drawn() {
     fs::write(latest.join("clocks.jsonl"), readings).expect("the store is ours");
     let page = latest.join("report.html");
     fs::remove_file(&page).expect("it was written");
-    let checked = run(&["check", latest.to_str().expect("it is text")], store.path());
-    assert_eq!(checked.code, Some(0), "{}", checked.transcript());
+    run(&["check", latest.to_str().expect("it is text")], store.path()).assert_code(0);
     let drawn = opened(&page, "report.timed(); return report.meta.clocks.length;");
     assert_eq!(drawn, json!(180_000));
 }
@@ -168,8 +167,7 @@ fn soak_values_of_a_history_are_never_interpreted() {
     let pages = directory.path().join("pages");
     let args =
         ["check", file.to_str().expect("it is text"), "--explain", pages.to_str().expect("it is text")];
-    let ended = run(&args, directory.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    run(&args, directory.path()).assert_code(1);
     let mut pages = fs::read_dir(&pages).expect("it was written").flatten().map(|entry| entry.path());
     let page =
         pages.find(|path| path.extension().is_some_and(|kind| kind == "html")).expect("there is a page");
@@ -185,7 +183,7 @@ fn soak_values_of_a_history_are_never_interpreted() {
 fn soak_the_page_of_a_sweep_leads_to_the_faults_of_its_finding() {
     let store = TempDir::new().expect("there is a temporary directory");
     let line = "sweep raft --bug no-sync --workload set --seeds 5 --no-shrink -- --black-box --time-limit 5s --nemesis crash:lost:all --nemesis-interval 1s";
-    let out = run(&line.split(' ').collect::<Vec<_>>(), store.path()).out;
+    let out = run_line(line, store.path()).out;
     let page = out.lines().find_map(|line| line.strip_prefix("report:")).expect("it names its page");
 
     let link = opened(Path::new(page.trim()), "return document.querySelector('.finding a').pathname");

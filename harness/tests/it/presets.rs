@@ -1,6 +1,6 @@
 //! Presets of definitions (`[[scenario]]`), and checks that compare replicas.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 /// Three nodes that only have a file. The check exists in the second preset.
 const FILES: &str = r#"name = "files"
@@ -73,7 +73,7 @@ fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
     // Thirty operations succeed before the kill, and the other 1,500 of the time limit find no node.
     let line = "test redis --on sim --set scenario=durable --nodes 1 --workload register --rate 100 --time-limit 15s --seed 1 \
                 --nemesis kill:lasting=30s --nemesis-interval 600ms";
-    let summary = Project::votes("").expect(0, line).out;
+    let summary = Project::empty().expect(0, line).out;
     assert!(
         summary.contains("VALID under kill") && summary.contains("extended:   from 15 s to "),
         "{summary}"
@@ -87,13 +87,13 @@ fn a_run_is_extended_until_an_operation_of_the_definition_has_enough_successes()
     // workload.
     let line = "test etcd-admin --on sim --nodes 1 --workload backup --rate 50 --time-limit 15s --seed 1 \
                 --nemesis kill:lasting=30s --nemesis-interval 1200ms";
-    assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));
+    assert!(Project::empty().expect(0, line).out.contains("VALID under kill"));
 }
 
 #[test]
 #[ignore = "real: needs Redis and namespaces"]
 fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
-    let project = Project::votes("");
+    let project = Project::empty();
     for (scenario, shown) in [("durable", "crash"), ("replica", "same state after the repairs: 3")] {
         let line = format!(
             "test redis --swarm --set scenario={scenario} --on sim --seed 2 --time-limit 6s --rate 20 --disk-model posix"
@@ -107,5 +107,5 @@ fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up
 fn soak_the_znodes_of_zookeeper_are_compared_after_a_follower_has_caught_up() {
     let line = "test zookeeper --set scenario=replicas --on netns --workload set --rate 20 --time-limit 5s --timeout 3s \
                 --seed 1 --nemesis kill:one --nemesis-interval 2s";
-    assert!(Project::votes("").expect(0, line).out.contains("same state after the repairs: 3"));
+    assert!(Project::empty().expect(0, line).out.contains("same state after the repairs: 3"));
 }

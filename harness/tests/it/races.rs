@@ -1,7 +1,7 @@
 //! What makes a swarm harsh: late answers, flapping links, streaks, paced and last faults, and the settings
 //! of protocols.
 
-use crate::test_program::{json_file, latest_digest, run};
+use crate::test_program::{json_file, latest_digest, run, run_line};
 use history::{Event, Fault, FaultKind, History, Phase, Time};
 use parking_lot::Mutex;
 use runner::run::Test;
@@ -130,8 +130,7 @@ fn links_flap_in_one_direction_and_the_plan_repeats_it() {
     let store = TempDir::new().unwrap();
     let digest = |options: &[&str]| {
         let test = "test raft --on sim --seed 1 --rate 30 --time-limit 3s".split(' ');
-        let ended = run(&test.chain(options.iter().copied()).collect::<Vec<_>>(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run(&test.chain(options.iter().copied()).collect::<Vec<_>>(), store.path()).assert_code(0);
         latest_digest(store.path())
     };
     let listed = digest(&["--nemesis", "partition:flap=100ms"]);
@@ -182,7 +181,7 @@ fn in_duels_a_deposed_leader_profits_from_a_forgotten_promise() {
             "test multipaxos --on sim --black-box --nodes 3 --workload append --set election_timeout=40ms --timeout 40ms \
              --late-answers 3s --nemesis-interval 120ms --time-limit 6s --seed 3 --nemesis {faults} {bug}"
         );
-        run(&words.split_whitespace().collect::<Vec<_>>(), TempDir::new().unwrap().path()).code
+        run_line(&words, TempDir::new().unwrap().path()).code
     };
     assert_eq!(["--bug promise-forgotten", ""].map(exit_code), [Some(1), Some(0)]);
 }
@@ -196,7 +195,7 @@ fn in_duels_two_leaders_each_remove_a_member() {
             "test raft --on sim --black-box --nodes 4 --workload list --set election_timeout=20ms --timeout 20ms \
              --nemesis-interval 80ms --time-limit 6s --seed 4 --nemesis {faults} {bug}"
         );
-        run(&words.split_whitespace().collect::<Vec<_>>(), TempDir::new().unwrap().path()).code
+        run_line(&words, TempDir::new().unwrap().path()).code
     };
     assert_eq!(["--bug change-before-own-commit", ""].map(exit_code), [Some(1), Some(0)]);
 }
@@ -207,7 +206,7 @@ fn a_fault_can_wait_for_a_message_that_its_protocol_wraps() {
         let words = format!(
             "test {protocol} --on sim --seed 1 --rate 30 --time-limit 3s --nemesis pause@received:{message}"
         );
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), TempDir::new().unwrap().path());
+        let ended = run_line(&words, TempDir::new().unwrap().path());
         assert!(ended.out.contains("VALID under pause"), "{}", ended.transcript());
     }
 }
@@ -217,7 +216,7 @@ fn in_a_tour_each_node_leads_in_turn() {
     let store = TempDir::new().unwrap();
     let words =
         "test raft --on sim --seed 1 --nodes 5 --rate 5 --time-limit 40s --nemesis partition:isolate:n1,tour";
-    assert_eq!(run(&Vec::from_iter(words.split(' ')), store.path()).code, Some(0));
+    assert_eq!(run_line(words, store.path()).code, Some(0));
 
     let changes = json_file(&store.path().join("latest/observations.json"))["leaders"].take();
     let changes: Vec<(u64, Vec<u16>)> = serde_json::from_value(changes).unwrap();
@@ -263,7 +262,7 @@ fn the_printed_command_of_a_swarm_repeats_its_run() {
     let mut all = String::new();
     for seed in 1..=12 {
         let words = format!("test raft --on sim --swarm --rate 30 --time-limit 2s --seed {seed}");
-        run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        run_line(&words, store.path());
         let digest = latest_digest(store.path());
         let test = json_file(&store.path().join("latest/test.json"));
         let words = test["again"].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
@@ -282,7 +281,7 @@ fn a_sweep_swarms_unless_its_options_say_what_to_run() {
     for (options, is_swarm) in [("--", true), ("--no-swarm --", false), ("-- --nemesis kill", false)] {
         let store = TempDir::new().unwrap();
         let words = format!("sweep raft --seeds 1 --json {options} --time-limit 2s --rate 30");
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        let ended = run_line(&words, store.path());
         assert_eq!(ended.out.contains("\"--swarm\""), is_swarm, "{}", ended.transcript());
         assert!(ended.out.contains("changes of leader"), "{}", ended.transcript());
     }
@@ -294,9 +293,7 @@ fn a_node_that_is_shutting_down_counts_as_one_that_has_lost_its_state() {
     let options = "--set election_timeout=30ms --set late_duplicates=200 --on sim --seed 2 --workload consensus --nodes 5 \
         --nemesis-interval 30ms --timeout 60ms --late-answers 3s --snapshot-every 10 --time-limit 6s \
         --nemesis partition@new-leader,kill:terminate:one,pause,packets:hold=commit,together";
-    let ended =
-        run(&["test", "viewstamped"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    run_line(&format!("test viewstamped {options}"), store.path()).assert_code(0);
 }
 
 #[test]
@@ -335,8 +332,7 @@ fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
         ),
     ] {
         let words = format!("test {options} --on sim --late-answers 3s");
-        let ended = run(&words.split(' ').collect::<Vec<_>>(), TempDir::new().unwrap().path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run_line(&words, TempDir::new().unwrap().path()).assert_code(0);
     }
 }
 
@@ -360,8 +356,6 @@ fn mistakes_are_refused_with_a_remedy() {
         ("--on sim --Late_Answers 1h", "at most 10m"),
         ("--on sim --set Election-Timeout=1ms", "6ms to 10s"),
     ] {
-        let ended =
-            run(&["test", "raft"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());
-        assert!(ended.code == Some(254) && ended.err.contains(remedy), "{options}: {}", ended.transcript());
+        run_line(&format!("test raft {options}"), store.path()).assert_err(254, &[remedy]);
     }
 }

@@ -3,23 +3,17 @@
 mod fields;
 mod tables;
 
+use crate::project::Project;
 use std::fs;
-use std::process::Command;
-use tempfile::TempDir;
 
 /// Checks a file. The output must have each of `texts`, or lack it if it begins with `!`.
 #[track_caller]
 fn expect(file: impl AsRef<[u8]>, options: &str, code: i32, texts: &[&str]) {
-    let directory = TempDir::new().expect("a temporary directory can be made");
-    fs::write(directory.path().join("h"), file).expect("it can be written");
-    fs::write(directory.path().join("map"), "process = \"who\"\n[function]\nHOLE = \"read\"\n")
-        .expect("it can be written");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
-    command.args(["check", "h"]).args(options.split_whitespace()).current_dir(directory.path());
-    let output = command.output().expect("the program was built");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(output.status.code(), Some(code), "{said}");
+    let project = Project::with(&[("map", "process = \"who\"\n[function]\nHOLE = \"read\"\n")]);
+    fs::write(project.path("h"), file).expect("it can be written");
+    let ended = project.run(&format!("check h {options}"));
+    let said = (ended.out + &ended.err).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(ended.code, Some(code), "{said}");
     for text in texts {
         assert!(
             text.strip_prefix('!').map_or(said.contains(text), |text| !said.contains(text)),

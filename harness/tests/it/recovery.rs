@@ -1,13 +1,13 @@
 //! Systems that never work again, and those that only seem so.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 const STALLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/stalls");
 const TEST: &str = "test stalls.toml --on sim --seed 1 --rate 20 --time-limit 8s --plan plan.json";
 const IN_MAINTENANCE: &str = "kill:primary@before-sync";
 
 fn stalls(fault: &str) -> Project {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell(&format!("cp '{STALLS}'/* . && cc -g -pthread stalls.c -o stalls"));
     let trigger = "[triggers]\nstoring = { call = 'write', file = 'position' }";
     project.write("stalls.toml", &(project.read("stalls.toml") + trigger));

@@ -1,6 +1,6 @@
 //! The life of a bug: its cause, its smallest run, and that run as a regression test.
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::search::{IN_C, sets};
 use crate::test_program::{json_file, terminate};
 use std::io::{BufRead, BufReader, Read};
@@ -11,7 +11,7 @@ const LOST_DECISION: &str = "test two-phase --bug decision-not-logged --on sim -
 
 /// Returns a project whose latest run has lost a decision in a crash, after a pause that has no part in that.
 fn with_lost_decision() -> Project {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.write(
         "plan.json",
         r#"[["100ms", "pause:n3"], ["101ms", "repair:pause"], ["1s", "crash:lost:all@received:commit"], ["2s", "repair:crash"]]"#,
@@ -26,7 +26,7 @@ fn with_lost_decision() -> Project {
 
 #[test]
 fn the_last_fault_of_a_shrunk_run_can_be_its_cause() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.write("plan.json", r#"[[0, "crash:n1"], ["205ms", "repair:crash"], [279894867, "crash:n2"]]"#);
     project.write(
         "calls.json",
@@ -88,7 +88,7 @@ fn a_lost_decision_is_explained_by_its_crash_and_becomes_a_regression_test() {
 
 #[test]
 fn a_node_that_is_down_receives_no_message() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.write("plan.json", r#"[["1s", "crash:n2"], ["3s", "repair:crash"]]"#);
     let options = "--on sim --seed 1 --nodes 3 --time-limit 4s --black-box --plan plan.json";
     project.expect(1, &format!("test two-phase --bug silence-is-yes {options}"));
@@ -160,7 +160,7 @@ fn soak_git_bisect_finds_the_commit_of_a_missing_sync_and_of_a_race() {
 
 #[test]
 fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_another() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let mut test = project.command("test raft --on sim --seed 4 --bug reads-without-quorum");
     assert_eq!(test.env_remove("TRIBUNAL_NEARBY_FAULTS").output().unwrap().status.code(), Some(1));
     let diagram = project.read("store/latest/sequence.txt");

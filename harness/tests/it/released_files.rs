@@ -10,7 +10,7 @@
 //! afterwards. The program of 0.3.0 has written its directories, except `jepsen`. Only its library can convert
 //! Jepsen's histories, so the `.jsonl` files there follow its writer, and its program has given their verdicts.
 
-use crate::test_program::{data_of_page, page_of_sweep, run};
+use crate::test_program::{data_of_page, meta_of_page, page_of_sweep, run};
 use history::{Event, FaultKind, NodeId, TimedEvent};
 use nemesis::{NemesisFile, Plan, Registry};
 use runner::store::observations::Observations;
@@ -128,9 +128,7 @@ fn a_mapping_is_applied() {
     let rest = "function=what,start=t0,end=t1,function.LEGE=write";
 
     let args = ["check", calls.to_str().unwrap(), "--map", rest, "--map-file", mapping.to_str().unwrap()];
-    let checked = run(&args, store.path());
-    assert_eq!(checked.code, Some(1), "{}", checked.transcript());
-    assert!(checked.out.contains("bob"), "{}", checked.transcript());
+    run(&args, store.path()).assert_out(1, &["bob"]);
 }
 
 #[test]
@@ -138,15 +136,15 @@ fn a_run_with_own_operations_checks_and_faults_is_checked_again() {
     let store = TempDir::new().unwrap();
     let checked = run(&["check", &copied("4db06a49/votes", &store)], store.path());
 
-    assert_eq!(checked.code, Some(2), "{}", checked.transcript());
-    for part in [
-        "50 events, digest b1d99e61de30eaff14b7e53d72423700",
-        "mark 3 installed, 1 skipped",
-        "successes: 15 vote",
-        "could not look: it printed \"ballot=1\"",
-    ] {
-        assert!(checked.out.contains(part), "{part}: {}", checked.transcript());
-    }
+    checked.assert_out(
+        2,
+        &[
+            "50 events, digest b1d99e61de30eaff14b7e53d72423700",
+            "mark 3 installed, 1 skipped",
+            "successes: 15 vote",
+            "could not look: it printed \"ballot=1\"",
+        ],
+    );
 }
 
 #[test]
@@ -162,11 +160,7 @@ fn a_portable_run_shows_its_bug_again() {
 fn checking_a_portable_run_names_the_command_for_it() {
     let store = TempDir::new().unwrap();
     let checked = run(&["check", sample("4db06a49/bug.tribunal").to_str().unwrap()], store.path());
-    assert!(
-        checked.code == Some(254) && checked.err.contains("`tribunal replay`"),
-        "{}",
-        checked.transcript()
-    );
+    checked.assert_err(254, &["`tribunal replay`"]);
 }
 
 #[test]
@@ -175,8 +169,7 @@ fn the_shards_of_a_sweep_are_merged() {
     let [first, second] = ["4db06a49/sweep-1", "4db06a49/sweep-2"].map(|name| copied(name, &store));
 
     let merged = run(&["merge", &first, &second], store.path());
-    assert_eq!(merged.code, Some(0), "{}", merged.transcript());
-    assert!(merged.out.contains("4 runs: 4 valid"), "{}", merged.out);
+    merged.assert_out(0, &["4 runs: 4 valid"]);
     let page = page_of_sweep(&merged.out);
     assert!(page.contains("follower 31, leader 12"), "{page}");
 }
@@ -190,12 +183,7 @@ fn a_comparison_serves_as_a_baseline() {
 
     let mut args = vec!["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().unwrap(), "--"];
     args.extend("--seed 1 --time-limit 1s --rate 10 --nodes 3 --nemesis none".split(' '));
-    let compared = run(&args, store.path());
-    assert!(
-        compared.code == Some(1) && compared.out.contains("instead of 1.00"),
-        "{}",
-        compared.transcript()
-    );
+    run(&args, store.path()).assert_out(1, &["instead of 1.00"]);
 }
 
 #[test]
@@ -210,9 +198,6 @@ fn the_messages_of_maelstrom_nodes_are_read() {
 
 #[test]
 fn a_run_of_a_scenario_keeps_its_evidence_traffic_and_cause() {
-    use base64::Engine;
-    use std::io::Read;
-
     let store = TempDir::new().unwrap();
     let copy = copied("969d79cd/kv", &store);
     let checked = run(&["check", &copy], store.path());
@@ -225,14 +210,7 @@ fn a_run_of_a_scenario_keeps_its_evidence_traffic_and_cause() {
         assert!(checked.out.contains(part), "{part}: {}", checked.transcript());
     }
 
-    let page = fs::read_to_string(Path::new(&copy).join("report.html")).unwrap();
-    let packed = page.split("application/octet-stream\">").nth(1).unwrap().split('<').next().unwrap();
-    let mut data = Vec::new();
-    flate2::read::GzDecoder::new(&base64::prelude::BASE64_STANDARD.decode(packed).unwrap()[..])
-        .read_to_end(&mut data)
-        .unwrap();
-    let shown: serde_json::Value =
-        serde_json::Deserializer::from_slice(&data[4..]).into_iter().next().unwrap().unwrap();
+    let shown = meta_of_page(&fs::read_to_string(Path::new(&copy).join("report.html")).unwrap());
     assert_eq!(
         (&shown["hits"][0]["request"], &shown["traffic"][0]["connects"]),
         (&"GET /0".into(), &17.into())
@@ -267,47 +245,26 @@ fn the_notation_of_faults_is_read_in_plans_and_nemesis_files() {
 
     let store = TempDir::new().unwrap();
     let file = sample("969d79cd/nemesis.toml").display().to_string();
-    let ended = run(
-        &[
-            "test",
-            "raft",
-            "--on",
-            "sim",
-            "--seed",
-            "3",
-            "--rate",
-            "5",
-            "--time-limit",
-            "20s",
-            "--nemesis-file",
-            &file,
-        ],
-        store.path(),
-    );
-    assert!(ended.code == Some(0) && ended.out.contains("VALID under "), "{}", ended.transcript());
+    let test = "test raft --on sim --seed 3 --rate 5 --time-limit 20s --nemesis-file";
+    let ended = run(&[test.split(' ').collect(), vec![file.as_str()]].concat(), store.path());
+    ended.assert_out(0, &["VALID under "]);
 }
 
 #[test]
 fn a_search_keeps_its_triage_its_strikes_its_corpus_and_its_known_findings() {
     let store = TempDir::new().unwrap();
     let [sweep, corpus] = ["sweep", "corpus"].map(|it| copied(&format!("417a6f0d/{it}"), &store));
-    let merged = run(&["merge", &sweep], store.path());
-    assert!(
-        merged.code == Some(1) && merged.out.contains("2 operations, 1 fault"),
-        "{}",
-        merged.transcript()
-    );
+    run(&["merge", &sweep], store.path()).assert_out(1, &["2 operations, 1 fault"]);
 
     let known = sample("417a6f0d/known-findings.toml").display().to_string();
-    let excused = run(&["merge", &sweep, "--known", &known], store.path());
-    assert!(excused.code == Some(0) && excused.out.contains("issue 7"), "{}", excused.transcript());
+    run(&["merge", &sweep, "--known", &known], store.path()).assert_out(0, &["issue 7"]);
 
     let last: serde_json::Value =
         serde_json::from_str(text("417a6f0d/sweep/results.jsonl").lines().last().unwrap()).unwrap();
     let words =
         |key: &str| last[key].as_array().unwrap().iter().filter_map(|it| it.as_str()).collect::<Vec<_>>();
     let struck = run(&[words("test"), vec!["--strike", &words("strikes").join(",")]].concat(), store.path());
-    assert_eq!(struck.code, Some(1), "{}", struck.transcript());
+    struck.assert_code(1);
 
     let search = ["search", "raft", "--seeds", "1", "--no-shrink", "--corpus", &corpus, "--"];
     let searched = run(&[&search, &words("test")[5..15]].concat(), store.path()).transcript();
@@ -321,8 +278,7 @@ fn a_search_keeps_its_triage_its_strikes_its_corpus_and_its_known_findings() {
 fn a_page_keeps_the_needed_faults_and_the_sequence_diagram_of_its_run() {
     let store = TempDir::new().unwrap();
     let copy = copied("0.2.0/two-phase", &store);
-    let checked = run(&["check", &copy], store.path());
-    assert_eq!(checked.code, Some(1), "{}", checked.transcript());
+    run(&["check", &copy], store.path()).assert_code(1);
 
     let data = data_of_page(&fs::read_to_string(Path::new(&copy).join("report.html")).unwrap());
     for part in [r#""runs":3882"#, "voted yes to t525"] {
@@ -335,11 +291,7 @@ fn a_known_finding_with_a_frequency_still_excuses_its_race() {
     let store = TempDir::new().unwrap();
     let known = sample("0.2.0/known-findings.toml").display().to_string();
     let excused = run(&["merge", &copied("0.2.0/sweep", &store), "--known", &known], store.path());
-    assert!(
-        excused.code == Some(0) && excused.out.contains("issue 8: still there, in 1 run"),
-        "{}",
-        excused.transcript()
-    );
+    excused.assert_out(0, &["issue 8: still there, in 1 run"]);
 }
 
 #[test]
@@ -356,13 +308,7 @@ fn the_stored_calls_to_an_api_repeat_their_race() {
         ["system.toml", "operations.json"].map(|it| copy.join(it).display().to_string());
     let options = "--on sim --seed 1 --set bug=unwatch --nemesis none --time-limit 11s --concurrency 2";
     let args = [vec!["test", &definition, "--operations", &calls], options.split(' ').collect()].concat();
-    let ended = run(&args, store.path());
-    assert!(
-        ended.code == Some(1)
-            && ended.out.contains("race of DELETE /boards/{board}/watchers/{user} with itself"),
-        "{}",
-        ended.transcript()
-    );
+    run(&args, store.path()).assert_out(1, &["race of DELETE /boards/{board}/watchers/{user} with itself"]);
 }
 
 #[test]
@@ -375,11 +321,7 @@ fn a_run_of_a_scenario_in_zones_is_checked_and_made_again_from_its_files() {
     let files = vec!["--scenario", &scenario, "--environment", &environment];
 
     for args in [vec!["check", &copy], [options.split(' ').collect(), files].concat()] {
-        let ended = run(&args, store.path());
-        assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-        for part in ["stale read on k0", "all 6 steps happened", "tokyo = n5"] {
-            assert!(ended.out.contains(part), "{part}: {}", ended.out);
-        }
+        run(&args, store.path()).assert_out(1, &["stale read on k0", "all 6 steps happened", "tokyo = n5"]);
     }
 }
 
@@ -387,12 +329,7 @@ fn a_run_of_a_scenario_in_zones_is_checked_and_made_again_from_its_files() {
 fn a_history_of_an_api_keeps_its_race() {
     let store = TempDir::new().unwrap();
     let checked = run(&["check", &copied("0.3.0/board", &store)], store.path());
-    assert!(
-        checked.code == Some(1)
-            && checked.out.contains("race of DELETE /boards/{board}/watchers/{user} with itself"),
-        "{}",
-        checked.transcript()
-    );
+    checked.assert_out(1, &["race of DELETE /boards/{board}/watchers/{user} with itself"]);
 }
 
 /// Reads a history, and returns its events as text. Writing them must give the bytes of the file.
@@ -419,7 +356,7 @@ fn a_run_keeps_its_custom_operations_named_faults_links_of_clients_and_triggers(
     let store = TempDir::new().unwrap();
     let copy = copied("0.3.0/shop", &store);
     let checked = run(&["check", &copy], store.path());
-    assert_eq!(checked.code, Some(2), "{}", checked.transcript());
+    checked.assert_code(2);
     assert_contains(
         &checked.out,
         &[
@@ -465,7 +402,7 @@ fn a_plan_keeps_the_leader_and_its_followers_as_ends_of_links() {
     let test = "test raft --on sim --seed 1 --nodes 3 --rate 15 --concurrency 1 --time-limit 1s --plan";
     let repeated = run(&[test.split(' ').collect(), vec![plan.as_str()]].concat(), store.path());
     for ended in [checked, repeated] {
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        ended.assert_code(0);
         assert_contains(&ended.out, &["partition 2 installed; kill 1 installed"]);
     }
     assert_eq!(
@@ -480,7 +417,7 @@ fn assert_verdict_of_both_formats(model: &str, code: i32, parts: &[&str]) {
     for format in ["edn", "jsonl"] {
         let file = sample(&format!("0.3.0/jepsen/{model}.{format}")).display().to_string();
         let checked = run(&["check", &file, "--model", model], store.path());
-        assert_eq!(checked.code, Some(code), "{}", checked.transcript());
+        checked.assert_code(code);
         assert_contains(&checked.out, parts);
     }
 }

@@ -1,7 +1,7 @@
 //! Container engines that run containers on another machine. The process ids that they report belong to
 //! unrelated processes here, which must not be touched.
 
-use crate::test_program::{install_script, run};
+use crate::test_program::{ProgramResult, install_script, run};
 use linux::cgroup::{AppliedLimit, Limit};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -84,7 +84,7 @@ esac
     }
 
     /// Runs the program with this engine.
-    fn run(&self, args: &[&str], store: &Path) -> crate::test_program::ProgramResult {
+    fn run(&self, args: &[&str], store: &Path) -> ProgramResult {
         let command = self.command();
         let command = ["--docker-command", command.to_str().expect("temporary paths are text")];
         run(&[args, &command].concat(), store)
@@ -111,7 +111,7 @@ fn containers_on_another_machine_are_refused_without_touching_local_processes() 
     let kinds = "partition,kill,pause,packets,clock,pressure";
     let args = ["test", "raft", "--on", "docker", "--containers", "a,b,c", "--time-limit", "5s"];
     let refused = mock.run(&[&args[..], &["--nemesis", kinds]].concat(), store.path());
-    assert_eq!(refused.code, Some(255), "{}", refused.transcript());
+    refused.assert_code(255);
     let pid = format!("process {}", bystander.0.id());
     for words in [pid.as_str(), "outside of the container", "DOCKER_HOST", "No process was touched", " pause"]
     {
@@ -130,13 +130,7 @@ fn the_doctor_detects_an_engine_on_another_machine() {
     let running = MockEngine::new(&bystander, "ps*) echo abc ;;");
     let idle = MockEngine::new(&bystander, "info*) echo docker-desktop 6.6.12-linuxkit ;;");
     for (mock, words) in [(running, "outside of the container"), (idle, "the machine docker-desktop")] {
-        let doctor = mock.run(&["doctor", "--on", "docker"], store.path());
-        assert_eq!(doctor.code, Some(2), "{}", doctor.transcript());
-        assert!(
-            doctor.out.contains("cannot be used") && doctor.out.contains(words),
-            "{}",
-            doctor.transcript()
-        );
+        mock.run(&["doctor", "--on", "docker"], store.path()).assert_out(2, &["cannot be used", words]);
     }
     assert_eq!(bystander.trace(), before);
 }
@@ -155,9 +149,7 @@ fn created_containers_on_another_machine_are_removed_without_touching_local_proc
     let before = bystander.trace();
     let program = program.to_str().expect("temporary paths are text");
     let args = ["test", "raft", "--on", "docker", "--static-binary", program, "--nemesis", "kill,pause"];
-    let refused = mock.run(&args, store.path());
-    assert_eq!(refused.code, Some(255), "{}", refused.transcript());
-    assert!(refused.err.contains("outside of the container"), "{}", refused.transcript());
+    mock.run(&args, store.path()).assert_err(255, &["outside of the container"]);
     assert_eq!(bystander.trace(), before);
     assert!(mock.changes().iter().any(|change| change.starts_with("rm --force")), "{:?}", mock.changes());
 }

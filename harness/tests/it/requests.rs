@@ -3,52 +3,25 @@
 
 mod effects;
 
-use crate::test_program::{ProgramResult, latest_digest, tribunal};
+use crate::project::Project;
+use crate::test_program::{Finish, latest_digest};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use tempfile::TempDir;
 
 const BINDINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bindings");
 
-/// A directory with the bank and its runs.
-struct Bank(TempDir);
-
-impl Bank {
-    fn new() -> Bank {
-        let bank = Bank(TempDir::new().expect("there is a temporary directory"));
-        for name in ["bank.py", "bank.toml", "test_fixture.py", "lost_replies.py", "secure_ledger.py"] {
-            let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/requests").join(name);
-            fs::copy(original, bank.0.path().join(name)).expect("the directory is ours");
-        }
-        bank
+/// Returns a project with the bank.
+fn bank() -> Project {
+    let bank = Project::with(&[]);
+    for name in ["bank.py", "bank.toml", "test_fixture.py", "lost_replies.py", "secure_ledger.py"] {
+        let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/requests").join(name);
+        fs::copy(original, bank.path(name)).expect("the directory is ours");
     }
-
-    fn command(&self, line: &str) -> Command {
-        let mut command =
-            tribunal(&line.split_whitespace().collect::<Vec<_>>(), &self.0.path().join("store"));
-        command.current_dir(&self.0);
-        command
-    }
-
-    #[track_caller]
-    fn expect(&self, code: i32, command: &mut Command, text: &str) -> ProgramResult {
-        let ended = ProgramResult::of(command.output().expect("the program starts"));
-        assert!(
-            ended.code == Some(code) && ended.transcript().contains(text),
-            "{command:?}: {}",
-            ended.transcript()
-        );
-        ended
-    }
-
-    fn latest(&self, name: &str) -> String {
-        fs::read_to_string(self.0.path().join("store/latest").join(name)).expect("the run has this file")
-    }
+    bank
 }
 
 /// Injects each fault of requests once. The front must see the same on every target.
-fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
+fn each_fault_does_what_it_says(bank: &Project, target: &str) {
     let cases = [
         ("lose", "ConnectionResetError", 1),
         ("status=429", "429", 1),
@@ -64,11 +37,11 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
         "test bank.toml --on {target} --set bug=patient --seed 1 --time-limit 15s --rate 10 --concurrency 2 --nemesis-interval 1s --nemesis {}",
         faults.join(",")
     );
-    bank.expect(0, &mut bank.command(&line), "VALID under request");
+    bank.run(&line).assert_transcript(0, &["VALID under request"]);
 
-    let history = bank.latest("history.jsonl");
-    let front = bank.latest("nodes/n2/node.log");
-    let ledger = bank.latest("nodes/n1/node.log");
+    let history = bank.read("store/latest/history.jsonl");
+    let front = bank.read("store/latest/nodes/n2/node.log");
+    let ledger = bank.read("store/latest/nodes/n1/node.log");
     for (variant, outcome, deliveries) in cases {
         let name = format!("\"variant\":\"{}\"", variant.split('=').next().unwrap_or_default());
         let result = history.lines().find(|line| line.contains(&name) && line.contains("\"installed\""));
@@ -102,33 +75,33 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn each_fault_of_requests_does_what_it_says_on_the_kernel() {
-    each_fault_does_what_it_says(&Bank::new(), "netns");
+    each_fault_does_what_it_says(&bank(), "netns");
 }
 
 #[test]
 #[ignore = "real: needs Python, curl and namespaces"]
 fn each_fault_of_requests_does_the_same_in_the_simulator_and_repeats_exactly() {
-    let bank = Bank::new();
+    let bank = bank();
     each_fault_does_what_it_says(&bank, "sim");
-    let digest = latest_digest(&bank.0.path().join("store"));
-    bank.expect(0, &mut bank.command("replay store/latest"), "the same, event for event");
-    assert_eq!(digest, latest_digest(&bank.0.path().join("store")));
+    let digest = latest_digest(&bank.path("store"));
+    bank.run("replay store/latest").assert_transcript(0, &["the same, event for event"]);
+    assert_eq!(digest, latest_digest(&bank.path("store")));
 }
 
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn faults_of_connections_reach_only_their_links() {
-    let bank = Bank::new();
+    let bank = bank();
     for target in ["netns", "sim"] {
         let faults = ["refuse:front/ledger", "stall:front/ledger:port=7000", "half-open:worker/ledger"];
         let faults = faults.map(|fault| format!("connection:{fault}:lasting=2500ms")).join(",");
         let line = format!(
             "test bank.toml --on {target} --seed 1 --time-limit 10s --rate 10 --concurrency 2 --nemesis {faults}"
         );
-        bank.expect(0, &mut bank.command(&line), "VALID");
+        bank.run(&line).assert_transcript(0, &["VALID"]);
 
-        let front = bank.latest("nodes/n2/node.log");
-        let worker = bank.latest("nodes/n3/node.log");
+        let front = bank.read("store/latest/nodes/n2/node.log");
+        let worker = bank.read("store/latest/nodes/n3/node.log");
         assert!(
             front.contains("ConnectionRefusedError") && front.contains("TimeoutError"),
             "{target}: {front}"
@@ -142,22 +115,18 @@ fn faults_of_connections_reach_only_their_links() {
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
-    let bank = Bank::new();
-    let definition = bank.0.path().join("bank.toml");
-    let by_name = fs::read_to_string(&definition)
-        .unwrap()
-        .replace("\"{{ roles.ledger[0].ip }}\"]\nports", "\"ledger\"]\nports");
-    fs::write(definition, by_name).unwrap();
+    let bank = bank();
+    bank.replace("bank.toml", "\"{{ roles.ledger[0].ip }}\"]\nports", "\"ledger\"]\nports");
 
     for target in ["netns", "sim"] {
         let faults = "dns:fail:front:lasting=1s,dns:late=400ms:front:lasting=2s";
         let line = format!(
             "test bank.toml --on {target} --seed 1 --time-limit 8s --rate 10 --concurrency 2 --nemesis {faults}"
         );
-        bank.expect(0, &mut bank.command(&line), "VALID under dns");
+        bank.run(&line).assert_transcript(0, &["VALID under dns"]);
 
-        let history = bank.latest("history.jsonl");
-        let front = bank.latest("nodes/n2/node.log");
+        let history = bank.read("store/latest/history.jsonl");
+        let front = bank.read("store/latest/nodes/n2/node.log");
         assert!(
             history.contains("front: the lookup of ledger has failed")
                 && history.contains("ledger was delayed"),
@@ -167,44 +136,37 @@ fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
             .iter()
             .all(|outcome| front.contains(&format!("GET /limit {outcome}")));
         assert!(has_all, "{target}: {front}");
-        assert!(bank.latest("nodes/n2/etc-hosts").contains(" ledger"), "{target}: the file is restored");
+        assert!(
+            bank.read("store/latest/nodes/n2/etc-hosts").contains(" ledger"),
+            "{target}: the file is restored"
+        );
     }
 }
 
 #[test]
 #[ignore = "real: needs Python, curl and namespaces"]
 fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
-    let bank = Bank::new();
+    let bank = bank();
     let line = "test bank.toml --on sim --seed 1 --time-limit 20s --rate 10 --concurrency 2";
-    bank.expect(0, &mut bank.command(line), "each node worked within");
-    bank.expect(
-        1,
-        &mut bank.command(&format!("{line} --set bug=charges-again")),
-        "nothing is charged twice\n",
-    );
+    bank.run(line).assert_transcript(0, &["each node worked within"]);
+    bank.run(&format!("{line} --set bug=charges-again"))
+        .assert_transcript(1, &["nothing is charged twice\n"]);
 
     let stuck = format!("{line} --set worker=gives-up --nemesis connection:reset:worker/ledger");
-    bank.expect(1, &mut bank.command(&stuck), "worker is running, but has stopped working");
-    bank.expect(1, &mut bank.command("check store/latest"), "the worker comes back");
+    bank.run(&stuck).assert_transcript(1, &["worker is running, but has stopped working"]);
+    bank.run("check store/latest").assert_transcript(1, &["the worker comes back"]);
     // A later kill would start the worker anew.
-    bank.expect(1, &mut bank.command(&format!("{stuck},kill:worker,sparse")), "has stopped working");
-    bank.expect(
-        2,
-        &mut bank.command(&stuck.replace("--rate 10", "--rate 2")),
-        "operations succeeded after the last repair",
-    );
-    bank.expect(
-        2,
-        &mut bank
-            .command(&stuck.replace("gives-up", "no-work").replace("connection:reset:worker/ledger", "none")),
-        "has ever matched",
-    );
+    bank.run(&format!("{stuck},kill:worker,sparse")).assert_transcript(1, &["has stopped working"]);
+    bank.run(&stuck.replace("--rate 10", "--rate 2"))
+        .assert_transcript(2, &["operations succeeded after the last repair"]);
+    let idle = stuck.replace("gives-up", "no-work").replace("connection:reset:worker/ledger", "none");
+    bank.run(&idle).assert_transcript(2, &["has ever matched"]);
 }
 
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
-    let bank = Bank::new();
+    let bank = bank();
     let mut command = bank.command("steps bank.toml --on netns --set bug=charges-again --set worker=no-work --nemesis request:lose,request:lose-reply");
     command.args([
         "--",
@@ -213,12 +175,9 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
         "echo given $0; curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/$$",
         "--api-token=open-sesame",
     ]);
-    let ended = bank.expect(1, &mut command, "2 requests between nodes; 4 runs");
-    let log = Command::new("grep")
-        .args(["-rh", "--include=command.log", "given", "store"])
-        .current_dir(&bank.0)
-        .output();
-    let log = ProgramResult::of(log.unwrap()).out;
+    let ended = command.result();
+    ended.assert_transcript(1, &["2 requests between nodes; 4 runs"]);
+    let log = bank.shell("grep -rh --include=command.log given store");
     assert!(log.contains("given --api-token=") && !(log + &ended.out).contains("sesame"), "{}", ended.out);
 
     let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("BREAKS")).collect();
@@ -236,41 +195,35 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
 #[test]
 #[ignore = "real: needs Python, curl and namespaces"]
 fn steps_in_the_simulator_tries_pairs_and_statuses_that_follow_the_execution() {
-    let bank = Bank::new();
+    let bank = bank();
     let mut command = bank.command("steps bank.toml --on sim --pairs --set bug=charges-again --set worker=no-work --nemesis request:status:executed=true");
     command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/7"]);
-    let out = bank
-        .expect(
-            1,
-            &mut command,
-            "; then front → ledger: POST /charges/7  status:executed=true  BREAKS: nothing is charged twice",
-        )
-        .out;
-    assert!(!out.contains("unknown") && out.contains("--step 3:request:status"), "{out}");
+    let ended = command.result();
+    let pair =
+        "; then front → ledger: POST /charges/7  status:executed=true  BREAKS: nothing is charged twice";
+    ended.assert_transcript(1, &[pair]);
+    assert!(!ended.out.contains("unknown") && ended.out.contains("--step 3:request:status"), "{}", ended.out);
 }
 
 #[test]
 #[ignore = "real: needs root, Python, pytest and curl"]
 fn the_faults_of_a_test_in_python_end_with_it() {
-    let bank = Bank::new();
+    let bank = bank();
     let mut command =
         bank.command("up bank.toml --on netns -- pytest -q -p tribunal -p no:cacheprovider test_fixture.py");
-    bank.expect(
-        0,
-        command.env("PYTHONPATH", format!("{BINDINGS}/python")).env("PYTHONDONTWRITEBYTECODE", "1"),
-        "5 passed",
-    );
+    command.env("PYTHONPATH", format!("{BINDINGS}/python")).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.result().assert_transcript(0, &["5 passed"]);
 }
 
 #[test]
 #[ignore = "soak: compiles programs in Go and Java"]
 fn soak_the_examples_for_go_and_java_inject_and_repair_a_fault() {
-    let bank = Bank::new();
+    let bank = bank();
     let mut command = bank.command("up bank.toml --on netns -- sh -ec");
     let classes = bank.0.path().display();
     command.arg(format!(
         "cd {BINDINGS}/go; go test -count=1 .; cd ../junit; export CLASSPATH=/usr/share/java/junit4.jar:{classes}; \
          javac -d {classes} *.java; java org.junit.runner.JUnitCore LedgerTest"
     ));
-    bank.expect(0, command.env("GOTOOLCHAIN", "local").env("GOPROXY", "off"), "OK (1 test)");
+    command.env("GOTOOLCHAIN", "local").env("GOPROXY", "off").result().assert_transcript(0, &["OK (1 test)"]);
 }

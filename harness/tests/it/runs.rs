@@ -1,7 +1,7 @@
 //! Recorded runs: their results, lists of them, and repetitions.
 
 use crate::stale_read;
-use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal};
+use crate::test_program::{Finish, json_file, run, run_line, terminate, tribunal};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -24,7 +24,7 @@ fn runs_are_listed_and_deleted_by_verdict_and_age() {
     fs::create_dir_all(&other).expect("the store is ours");
     let listed = |args: &[&str]| {
         let ended = run(&[&["runs"], args].concat(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        ended.assert_code(0);
         ended.out
     };
     let all = listed(&[]);
@@ -41,16 +41,12 @@ fn runs_are_listed_and_deleted_by_verdict_and_age() {
 #[test]
 fn a_simulated_run_is_replayed_event_for_event() {
     let store = store();
-    let stale = run(&stale_read::test(), store.path());
-    assert_eq!(stale.code, Some(1), "{}", stale.transcript());
+    stale_read::record(store.path());
     let latest = fs::canonicalize(store.path().join("latest")).expect("there is a run");
     let again = run(&["replay", latest.to_str().expect("it is text")], store.path());
-    assert_eq!(again.code, Some(1), "{}", again.transcript());
-    assert!(again.out.contains("the history is the same, event for event"), "{}", again.transcript());
-    let refused = run(&["replay", latest.to_str().expect("it is text"), "--times", "3"], store.path());
-    assert_eq!(refused.code, Some(254), "{}", refused.transcript());
-    let nothing = run(&["replay", "/proc/self/status"], store.path());
-    assert_eq!(nothing.code, Some(254), "{}", nothing.transcript());
+    again.assert_out(1, &["the history is the same, event for event"]);
+    run(&["replay", latest.to_str().expect("it is text"), "--times", "3"], store.path()).assert_code(254);
+    run(&["replay", "/proc/self/status"], store.path()).assert_code(254);
 }
 
 #[test]
@@ -59,8 +55,7 @@ fn a_simulated_run_branches_several_times_and_each_branch_repeats_exactly() {
     let test = |branches: &[&str]| {
         let args =
             ["test", "raft", "--on", "sim", "--seed", "6", "--time-limit", "10s", "--swarm", "--rate", "50"];
-        let ended = run(&[&args[..], branches].concat(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run(&[&args[..], branches].concat(), store.path()).assert_code(0);
         fs::read_to_string(store.path().join("latest/history.jsonl")).unwrap()
     };
     let original = test(&[]);
@@ -123,7 +118,7 @@ fn an_error_in_a_branch_does_not_prevent_the_others() {
     fs::write(&file, "in the way").expect("the store is ours");
     let replay = ["replay", latest.to_str().expect("it is text"), "--until", "9s", "--branches", "2"];
     let ended = run(&[&replay[..], &["--store", file.to_str().expect("it is text")]].concat(), store.path());
-    assert_eq!(ended.code, Some(255), "{}", ended.transcript());
+    ended.assert_code(255);
     let lines = "branch 1: no verdict\nbranch 2: no verdict\nan anomaly in 0 of 0 branches; errors: 2\n";
     assert!(ended.out.ends_with(lines), "{}", ended.transcript());
 }
@@ -175,7 +170,7 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
         fs::write(&file, json!({"tribunal_run": 1, "files": files}).to_string()).expect("the store is ours");
         let refused = run(&["replay", file.to_str().expect("it is text")], store.path());
         let expected = format!("it uses {what}, and was copied or changed");
-        assert!(refused.code == Some(254) && refused.err.contains(&expected), "{}", refused.transcript());
+        refused.assert_err(254, &[&expected]);
     }
 }
 
@@ -183,12 +178,10 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
 fn an_anomaly_is_shrunk_to_a_few_operations_that_fail_on_any_machine() {
     let store = store();
     // Each attempt of the search repeats the run, so the default tier begins with a small one.
-    let small = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --rate 100 --bug stale-local-reads --nemesis partition \
-                 --nemesis-interval 200ms";
-    let args = tiers::scaled(small.split(' ').collect(), stale_read::test());
+    let args = tiers::scaled(stale_read::SMALL.split(' ').collect(), stale_read::test());
     assert_eq!(run(&args, store.path()).code, Some(1));
     let shrunk = run(&["shrink", store.path().to_str().expect("it is text")], store.path());
-    assert_eq!(shrunk.code, Some(1), "{}", shrunk.transcript());
+    shrunk.assert_code(1);
     let smallest = json_file(&store.path().join("latest/verdict.json"));
     let operations = smallest["numbers"]["operations"].as_u64().expect("they are counted");
     let faults = smallest["faults"].as_array().expect("they are listed").len();
@@ -199,8 +192,7 @@ fn an_anomaly_is_shrunk_to_a_few_operations_that_fail_on_any_machine() {
     fs::rename(store.path().join("latest/bug.tribunal"), &file).expect("there is a portable file");
     drop(store);
     let again = run(&["replay", file.to_str().expect("it is text")], elsewhere.path());
-    assert_eq!(again.code, Some(1), "{}", again.transcript());
-    assert!(again.out.contains("the history is the same"), "{}", again.transcript());
+    again.assert_out(1, &["the history is the same"]);
 }
 
 #[test]
@@ -208,8 +200,7 @@ fn a_valid_run_shrinks_to_nothing() {
     let store = store();
     assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let refused = run(&["shrink", store.path().to_str().expect("it is text")], store.path());
-    assert_eq!(refused.code, Some(254), "{}", refused.transcript());
-    assert!(refused.err.contains("its verdict is valid"), "{}", refused.transcript());
+    refused.assert_err(254, &["its verdict is valid"]);
 }
 
 #[test]
@@ -224,8 +215,7 @@ fn soak_real_runs_are_repeated_with_the_same_operations_and_faults() {
     let node = latest.join("nodes/n1");
     assert!(node.join("node.log").exists() && !node.join("data").exists(), "only its log is kept");
     let again = run(&["replay", latest.to_str().expect("it is text"), "--times", "2"], store.path());
-    assert_eq!(again.code, Some(0), "{}", again.transcript());
-    assert!(again.out.contains("an anomaly in 0 of 2 runs: 0 %"), "{}", again.transcript());
+    again.assert_out(0, &["an anomaly in 0 of 2 runs: 0 %"]);
     let calls = |run: &Path| {
         let history = fs::read_to_string(run.join("history.jsonl")).expect("there is a history");
         let calls = history.lines().filter_map(|line| line.split_once("\"call\":"));
@@ -237,8 +227,7 @@ fn soak_real_runs_are_repeated_with_the_same_operations_and_faults() {
     };
     let repeated = fs::canonicalize(store.path().join("latest")).expect("there is a run");
     assert!(repeated != latest && calls(&latest) == calls(&repeated), "the same calls are made");
-    let kept = run(&[&args[..], &interval, &["--keep-data"]].concat(), store.path());
-    assert_eq!(kept.code, Some(0), "{}", kept.transcript());
+    run(&[&args[..], &interval, &["--keep-data"]].concat(), store.path()).assert_code(0);
     assert!(store.path().join("latest/nodes/n1/data").exists());
 }
 
@@ -252,8 +241,7 @@ fn soak_a_run_on_real_processes_is_shrunk_and_kept() {
     assert_eq!(run(&[&args[..], &["--nemesis", "kill"]].concat(), store.path()).code, Some(1));
     let place = store.path().to_str().expect("it is text");
     let shrunk = run(&["shrink", place, "--time-budget", "25s", "--tries", "2"], store.path());
-    assert_eq!(shrunk.code, Some(1), "{}", shrunk.transcript());
-    assert!(shrunk.out.contains("portable:   "), "{}", shrunk.transcript());
+    shrunk.assert_out(1, &["portable:   "]);
     // The first run and the smallest one are left.
     let listed = run(&["runs"], store.path());
     assert!(listed.out.contains("2 runs, "), "{}", listed.transcript());
@@ -268,15 +256,13 @@ fn a_search_without_a_result_leaves_the_links_to_the_latest_run() {
     let original = store.path().join("raft-register/20261219T023529.003");
     fs::create_dir_all(&original).expect("the store is ours");
     fs::copy(recorded.join("history.jsonl"), original.join("history.jsonl")).expect("the store is ours");
-    let text = fs::read_to_string(recorded.join("test.json")).expect("it was recorded");
-    let mut test: Value = serde_json::from_str(&text).expect("it is JSON");
+    let mut test = json_file(&recorded.join("test.json"));
     test["again"] = json!(["test", "raft", "--on", "local", "--nodes", "3", "--time-limit", "2s"]);
     fs::write(original.join("test.json"), test.to_string()).expect("the store is ours");
     let latest = store.path().join("latest");
     symlink("raft-register/20261219T023529.003", &latest).expect("the store is ours");
     let shrunk = run(&["shrink", latest.to_str().expect("it is text"), "--time-budget", "5s"], store.path());
-    assert_eq!(shrunk.code, Some(2), "{}", shrunk.transcript());
-    assert!(shrunk.err.contains("did not lead to the anomaly again"), "{}", shrunk.transcript());
+    shrunk.assert_err(2, &["did not lead to the anomaly again"]);
     assert!(latest.join("history.jsonl").exists(), "{:?}", fs::read_link(latest));
 }
 
@@ -286,8 +272,8 @@ fn ci_systems_get_annotations_a_summary_and_junit() {
     let summary = store.path().join("summary.md");
     let mut command = tribunal(&stale_read::test(), store.path());
     command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", &summary);
-    let ended = ProgramResult::of(command.output().expect("the program starts"));
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    let ended = command.result();
+    ended.assert_code(1);
     let annotation =
         "\n::error title=invalid%3A raft with the bug reads-without-quorum on sim%2C workload register::";
     assert!(ended.out.contains(annotation), "{}", ended.transcript());
@@ -298,7 +284,7 @@ fn ci_systems_get_annotations_a_summary_and_junit() {
     );
     let mut command = tribunal(&stale_read::sweep(), &store.path().join("sweep"));
     command.env("GITHUB_ACTIONS", "true");
-    let ended = ProgramResult::of(command.output().expect("the program starts"));
+    let ended = command.result();
     let annotation =
         "\n::error title=invalid  raft with reads-without-quorum%3A linearizable%3A stale read::";
     assert_eq!(ended.out.matches(annotation).count(), 1, "{}", ended.transcript());
@@ -315,9 +301,8 @@ fn a_link_of_the_user_stays_and_a_named_pipe_does_not_hold_up_the_list() {
     fs::create_dir_all(&stranger).unwrap();
     nix::unistd::mkfifo(&stranger.join("test.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();
 
-    let ended =
-        run(&["test", "raft", "--on", "sim", "--time-limit", "2s", "--nemesis", "none"], store.path());
-    assert!(ended.code == Some(0) && ended.err.contains("which is no run"), "{}", ended.transcript());
+    let ended = run_line("test raft --on sim --time-limit 2s --nemesis none", store.path());
+    ended.assert_err(0, &["which is no run"]);
     assert_eq!(fs::read_link(&latest).unwrap().to_str(), Some("/mnt/releases/v2"));
     assert!(run(&["runs"], store.path()).out.contains("raft"));
 }

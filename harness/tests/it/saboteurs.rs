@@ -5,7 +5,7 @@
 
 mod excuses;
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::test_program::{ProgramResult, run};
 
 /// The columns. `saboteurs/service.py` says what each means.
@@ -78,7 +78,7 @@ fn run_lines(project: &Project, lines: &[&str]) -> ProgramResult {
     let mut last = None;
     for line in lines {
         let line = line.replace("SWEEP", project.shell("echo store/sweep-*").trim());
-        last = Some(ProgramResult::of(project.command(&line).output().expect("the program starts")));
+        last = Some(project.run(&line));
     }
     last.expect("a row has a command")
 }

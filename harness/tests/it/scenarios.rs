@@ -1,7 +1,7 @@
 //! Scenarios: files of steps, which `test --scenario` follows.
 
-use crate::applications::Project;
 use crate::containers::static_program;
+use crate::project::Project;
 use crate::saboteurs;
 use crate::ssh_hosts::SshHosts;
 use crate::test_program::json_file;
@@ -81,8 +81,7 @@ fn a_run_is_checked_and_replayed_without_the_file_of_its_scenario() {
     project.expect(1, "check store/latest");
     assert_eq!(project.reports()["scenario"]["summary"], reports["scenario"]["summary"]);
 
-    let replayed = project.expect(1, "replay store/latest");
-    assert!(replayed.out.contains("the history is the same"), "{}", replayed.transcript());
+    project.run("replay store/latest").assert_out(1, &["the history is the same"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `tribunal search`, and faults at places.
 
-use crate::applications::Project;
-use crate::test_program::{ProgramResult, terminate};
+use crate::project::Project;
+use crate::test_program::terminate;
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 const RACES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
+const HISTORY: &str = "store/latest/history.jsonl";
 pub const IN_C: &str = "cc -g -pthread sets.c -o server";
 const IN_PYTHON: &str = r#"printf '#!/bin/sh\nexec ./sets.py "$@"' > server && chmod +x server"#;
 const BUILDS: [&str; 4] = [
@@ -19,7 +20,7 @@ const BUILDS: [&str; 4] = [
 ];
 
 pub fn sets(build: &str) -> Project {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell(&format!("cp '{RACES}'/sets.* . && {build}"));
     project
 }
@@ -32,10 +33,6 @@ fn listed(directory: PathBuf, beginning: &str) -> Vec<PathBuf> {
     );
     all.sort();
     all
-}
-
-fn history(project: &Project) -> String {
-    fs::read_to_string(project.path("store/latest/history.jsonl")).expect("the run has a history")
 }
 
 /// Returns what follows a label in a summary.
@@ -52,7 +49,7 @@ fn report(project: &Project, summary: &str) -> String {
 
 #[test]
 fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damage() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let search = |options: &str| {
         project.expect(0, &format!("search raft --jobs 1 {options} -- --nodes 3 --rate 20 --time-limit 4s"))
     };
@@ -70,24 +67,14 @@ fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damag
     else {
         panic!()
     };
-    assert!(
-        project
-            .expect(2, &format!("merge {first} --corpus both"))
-            .transcript()
-            .contains("1 part has no result")
-    );
+    project.run(&format!("merge {first} --corpus both")).assert_transcript(2, &["1 part has no result"]);
     let merged = project.expect(0, &format!("merge {first} {second} --corpus both")).out;
     assert!(
         strikes(&merged) == parts[0] + parts[1]
             && after(&report(&project, &merged), "struck:").contains("leader"),
         "{merged}"
     );
-    assert!(
-        project
-            .expect(254, &format!("sweep --resume {first}"))
-            .transcript()
-            .contains("tribunal search --resume")
-    );
+    project.run(&format!("sweep --resume {first}")).assert_transcript(254, &["tribunal search --resume"]);
 
     fs::write(&listed(project.path("both"), "")[0], "{\"tribunal_corpus\":1,\"records\":1}\n{\"tri").unwrap();
     let again = search("--seeds 1 --corpus both");
@@ -100,16 +87,10 @@ fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damag
 
 #[test]
 fn a_strike_hits_a_protocol_in_its_role_and_is_refused_where_it_cannot() {
-    let project = Project::votes("");
+    let project = Project::empty();
+    let options = "--on sim --seed 1 --rate 20 --time-limit 4s --nemesis none";
     let test = |code, strike: &str| {
-        project
-            .expect(
-                code,
-                &format!(
-                    "test raft --on sim --seed 1 --rate 20 --time-limit 4s --nemesis none --strike {strike}"
-                ),
-            )
-            .transcript()
+        project.expect(code, &format!("test raft {options} --strike {strike}")).transcript()
     };
     assert!(test(0, "2s:crash@leader:disk-sync").contains("VALID under crash"));
     assert!(
@@ -117,12 +98,7 @@ fn a_strike_hits_a_protocol_in_its_role_and_is_refused_where_it_cannot() {
             .contains("no node reached their places in time; the first: follower:apend")
     );
     assert!(test(254, "2s:crash@function:main").contains("a server with a definition"));
-    assert!(
-        project
-            .expect(254, "search raft -- --on local")
-            .transcript()
-            .contains("only the simulator has places")
-    );
+    project.run("search raft -- --on local").assert_transcript(254, &["only the simulator has places"]);
 }
 
 #[test]
@@ -133,7 +109,7 @@ fn a_hold_shows_a_race_in_each_language_and_changes_nothing_before_it() {
         let test = |code, strikes: &str| {
             let options = "--on sim --seed 1 --set program=./server --set bug=race --rate 20 --time-limit 2s --nemesis none";
             project.expect(code, &format!("test sets.toml {options} --strike {strikes}"));
-            history(&project)
+            project.read(HISTORY)
         };
 
         let calm = test(0, "none");
@@ -165,9 +141,9 @@ fn a_library_a_log_and_an_assertion_have_places_and_a_program_keeps_its_own_trap
         .expect(2, &format!("test app.toml --on sim --time-limit 2s --nemesis none --strike {strikes}"));
     assert!(ended.out.contains("no unexpected exits"), "{}", ended.out);
     assert!(
-        places.iter().all(|place| history(&project).contains(&format!("held for 20 ms at {place}"))),
+        places.iter().all(|place| project.read(HISTORY).contains(&format!("held for 20 ms at {place}"))),
         "{}",
-        history(&project)
+        project.read(HISTORY)
     );
 }
 
@@ -177,19 +153,19 @@ fn faults_of_a_list_wait_for_places_and_a_call_fails_at_its_own() {
     let project = sets(IN_C);
     let test = "test sets.toml --on sim --seed 1 --set program=./server --rate 20 --time-limit 8s";
     project.expect(0, &format!("{test} --nemesis hold,kill@held,crash@rename:checkpoint,sparse"));
-    assert!(history(&project).contains("n1 has reached rename:checkpoint (sets.c:"));
+    assert!(project.read(HISTORY).contains("n1 has reached rename:checkpoint (sets.c:"));
 
     project.expect(
         0,
         &format!("{test} --nemesis none --strike 1s:disk:sync-errors:lasting=25ms@sync:checkpoint"),
     );
-    assert!(history(&project).contains("SIGABRT"), "{}", history(&project));
+    assert!(project.read(HISTORY).contains("SIGABRT"), "{}", project.read(HISTORY));
 }
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Redis"]
 fn a_kill_during_the_first_start_shows_a_half_made_store() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let test = |code, ending: &str| {
         let script = format!(
             "cd {{{{ data }}}}; [ -e store ] || {{ for it in a b; do echo $it >>{ending}; }}; grep -q b store && exec redis-server"
@@ -218,8 +194,8 @@ fn a_pattern_matches_the_methods_of_a_class_or_is_reported() {
 
     let strikes = "0s:hold:for=20ms@function:Store.*,0s:hold:for=20ms@function:Stroe.*";
     let line = format!("test app.toml --on sim --time-limit 1s --nemesis none --strike {strikes} -- sleep 1");
-    let said = ProgramResult::of(project.command(&line).output().unwrap()).transcript();
-    assert!(history(&project).contains("Store.put (a.py:"), "{said}");
+    let said = project.run(&line).transcript();
+    assert!(project.read(HISTORY).contains("Store.put (a.py:"), "{said}");
     assert!(said.lines().any(|it| it.contains("Stroe.*") && it.contains("no function")), "{said}");
 }
 
@@ -228,7 +204,7 @@ fn found(project: &Project, bug: &str, options: &str) -> String {
     let line = format!(
         "search sets.toml --fail-fast --jobs 1 --seeds 300 {options} -- --set program=./server --set bug={bug}"
     );
-    project.expect(1, &line.replace("  ", " ")).out
+    project.expect(1, &line).out
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! Secrets reach no stored file and no output, and checks see what the service has sent.
 
-use crate::test_program::{ProgramResult, tribunal, wait_until};
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult, wait_until};
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use tempfile::TempDir;
 
 /// A service that repeats its requests, in its responses, its log and its data.
 const SERVICE: &str = r#"
@@ -58,20 +57,17 @@ command = ["python3", "check.py", "{{ history }}", "{{ settings.report }}"]
 /// The parts of the secrets that no encoding changes, and the middle of `ann:sesame&ö` in base64.
 const SECRETS: [&str; 6] = ["sesame", "OnNlc2FtZS", "mellon", "xyzzy", "swordfish", "rosebud"];
 
-struct Project(TempDir);
+/// A project with the service, whose commands have secrets.
+struct Echo(Project);
 
-impl Project {
-    fn new() -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
-        for (name, text) in [("service.py", SERVICE), ("check.py", CHECK), ("echo.toml", DEFINITION)] {
-            fs::write(project.0.path().join(name), text).expect("the directory is ours");
-        }
-        project
+impl Echo {
+    fn new() -> Echo {
+        Echo(Project::with(&[("service.py", SERVICE), ("check.py", CHECK), ("echo.toml", DEFINITION)]))
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = tribunal(&line.split_whitespace().collect::<Vec<_>>(), Path::new("store"));
-        command.current_dir(self.0.path()).env("VAULT_TOKEN", "swordfish").env_remove("CI");
+        let mut command = self.0.command(line);
+        command.env("TRIBUNAL_STORE", "store").env("VAULT_TOKEN", "swordfish").env_remove("CI");
         command
     }
 
@@ -84,8 +80,8 @@ impl Project {
 
     /// Runs a command, and asserts its exit code and that it has left no secret.
     fn expect(&self, code: i32, command: &mut Command) -> ProgramResult {
-        let ended = ProgramResult::of(command.output().expect("the program starts"));
-        assert_eq!(ended.code, Some(code), "{}", ended.transcript());
+        let ended = command.result();
+        ended.assert_code(code);
         assert!(!SECRETS.iter().any(|secret| ended.transcript().contains(secret)), "{}", ended.transcript());
         assert_eq!(self.files_with_secrets(), Vec::<String>::new());
         ended
@@ -93,23 +89,19 @@ impl Project {
 
     fn files_with_secrets(&self) -> Vec<String> {
         let mut grep = Command::new("grep");
-        grep.arg("-rlF").args(SECRETS.iter().flat_map(|secret| ["-e", secret])).arg(self.store());
+        grep.arg("-rlF").args(SECRETS.iter().flat_map(|secret| ["-e", secret])).arg(self.0.path("store"));
         let found = grep.output().expect("there is grep").stdout;
         String::from_utf8_lossy(&found).lines().map(str::to_owned).collect()
-    }
-
-    fn store(&self) -> PathBuf {
-        self.0.path().join("store")
     }
 }
 
 #[test]
 #[ignore = "real: needs python3"]
 fn a_service_that_repeats_arguments_and_secrets_is_checked_as_it_answered() {
-    let project = Project::new();
+    let project = Echo::new();
     project.expect(0, &mut project.test("--time-limit 3s"));
 
-    let masked = fs::read_to_string(project.store().join("latest/masked.txt")).expect("something was masked");
+    let masked = project.0.read("store/latest/masked.txt");
     for name in ["history.jsonl", "node.log", "echo.conf", "data/requests"] {
         assert!(masked.contains(name), "{name} is not in {masked}");
     }
@@ -124,7 +116,7 @@ fn a_service_that_repeats_arguments_and_secrets_is_checked_as_it_answered() {
 #[test]
 #[ignore = "real: needs python3"]
 fn an_anomaly_and_a_failed_start_quote_no_secret() {
-    let project = Project::new();
+    let project = Echo::new();
     let ended = project.expect(1, &mut project.test("--time-limit 2s --set report=all"));
     assert!(ended.out.contains("'key': '******"), "{}", ended.transcript());
 
@@ -135,11 +127,11 @@ fn an_anomaly_and_a_failed_start_quote_no_secret() {
 #[test]
 #[ignore = "real: needs python3"]
 fn a_command_gets_its_secret_again_from_the_environment() {
-    let project = Project::new();
+    let project = Echo::new();
     // It fails only after its two trials, so that the run is recorded.
     let script = "echo \"$1\" >> arguments; echo \"refused: $1\"; [ $(wc -l < arguments) -le 2 ]";
-    let arguments = project.0.path().join("arguments");
-    fs::write(project.0.path().join("suite.sh"), script).expect("the directory is ours");
+    let arguments = project.0.path("arguments");
+    project.0.write("suite.sh", script);
     let first = project.expect(2, &mut project.test("--time-limit 2s -- sh suite.sh --api-key=rosebud"));
     assert!(first.transcript().contains("refused: --api-key=*******"), "{}", first.transcript());
     fs::remove_file(&arguments).expect("the suite has run");
@@ -155,9 +147,8 @@ fn a_command_gets_its_secret_again_from_the_environment() {
 
 #[test]
 fn an_error_in_a_command_line_or_a_definition_quotes_no_secret() {
-    let project = Project::new();
-    let mistyped = format!("{DEFINITION}\npassword = 'rosebud' x");
-    fs::write(project.0.path().join("mistyped.toml"), mistyped).expect("the directory is ours");
+    let project = Echo::new();
+    project.0.write("mistyped.toml", &format!("{DEFINITION}\npassword = 'rosebud' x"));
     for line in ["test echo.toml password=rosebud", "test mistyped.toml", "compare mistyped.toml"] {
         let ended = project.expect(254, &mut project.command(line));
         assert!(ended.err.contains("*******"), "{}", ended.transcript());
@@ -168,10 +159,10 @@ fn an_error_in_a_command_line_or_a_definition_quotes_no_secret() {
 #[ignore = "real: needs python3"]
 fn a_common_password_leaves_the_files_of_a_run_readable() {
     for password in ["1", "valid", "echo"] {
-        let project = Project::new();
+        let project = Echo::new();
         project.expect(0, &mut project.test(&format!("--time-limit 1s --set admin_password={password}")));
         project.expect(0, &mut project.command("check store/latest"));
-        let verdict = fs::read_to_string(project.store().join("latest/verdict.json")).expect("it is checked");
+        let verdict = project.0.read("store/latest/verdict.json");
         assert!(!verdict.contains('*'), "{verdict}");
     }
 }
@@ -179,12 +170,10 @@ fn a_common_password_leaves_the_files_of_a_run_readable() {
 #[test]
 #[ignore = "real: needs python3"]
 fn a_run_without_its_definition_asks_for_the_secrets_in_it() {
-    let project = Project::new();
-    let definition = project.0.path().join("echo.toml");
-    let with_default = DEFINITION.replace("admin_password = \"\"", "admin_password = 'rosebud'");
-    fs::write(&definition, with_default).expect("the directory is ours");
+    let project = Echo::new();
+    project.0.replace("echo.toml", "admin_password = \"\"", "admin_password = 'rosebud'");
     project.expect(0, &mut project.test("--time-limit 1s"));
-    fs::remove_file(definition).expect("the directory is ours");
+    fs::remove_file(project.0.path("echo.toml")).expect("the directory is ours");
 
     let ended = project.expect(255, &mut project.command("replay store/latest"));
     assert!(ended.err.contains("TRIBUNAL_SET_ADMIN_PASSWORD"), "{}", ended.transcript());
@@ -193,7 +182,7 @@ fn a_run_without_its_definition_asks_for_the_secrets_in_it() {
 #[test]
 #[ignore = "real: needs python3"]
 fn the_secrets_of_a_killed_run_are_masked() {
-    let project = Project::new();
+    let project = Echo::new();
     let mut test = project.test("--time-limit 10m");
     let mut controller =
         test.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts");

@@ -1,13 +1,25 @@
 //! The pages of `tribunal serve`.
 
 use crate::stale_read;
-use crate::test_program::{run, tribunal};
+use crate::test_program::{Finish, run, run_line, tribunal};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
+
+/// Records a valid run in a store.
+fn record(store: &Path) {
+    run_line("test raft --on sim --time-limit 3s --seed 1", store).assert_code(0);
+}
+
+/// Returns the rest of the first link in a page that begins so.
+fn link_in<'p>(page: &'p str, beginning: &str) -> &'p str {
+    let rest = page.split(&format!("<a href=\"{beginning}")).nth(1);
+    rest.and_then(|rest| rest.split('"').next()).unwrap_or_else(|| panic!("{page}"))
+}
 
 /// A server that ends with the test.
 pub struct Server {
@@ -108,14 +120,12 @@ fn runs_are_listed_shown_and_deleted_only_if_allowed() {
 #[test]
 fn a_run_in_a_renamed_directory_is_shown() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let args = ["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "1"];
-    assert_eq!(run(&args, store.path()).code, Some(0));
+    record(store.path());
     let latest = fs::canonicalize(store.path().join("latest")).expect("there is a run");
     fs::rename(&latest, latest.with_file_name("50 % slower + #7")).expect("the store is ours");
     let server = Server::start(&store, &[]);
     let (_, list) = server.get("/");
-    let address = list.split("<a href=\"").nth(1).and_then(|rest| rest.split('"').next());
-    let address = address.unwrap_or_else(|| panic!("{list}"));
+    let address = link_in(&list, "");
     let (status, page) = server.get(address);
     assert!(status == 200 && page.contains("valid: raft on sim"), "{address}");
 }
@@ -132,14 +142,12 @@ fn a_server_shows_runs_as_soon_as_there_is_a_store() {
         page.contains(&hint)
     };
     assert!(is_empty(), "there is no store");
-    let args = ["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "1"];
-    assert_eq!(run(&args, &store).code, Some(0));
+    record(&store);
     assert!(!is_empty() && server.get("/").1.contains("raft-register/"));
     fs::remove_dir_all(&store).expect("it is ours");
     assert!(is_empty(), "the store was removed");
     // For a command, a store that does not exist is misspelt.
-    let listed = run(&["runs"], &store);
-    assert!(listed.code == Some(254) && listed.err.contains("--store DIR"), "{}", listed.transcript());
+    run(&["runs"], &store).assert_err(254, &["--store DIR"]);
 }
 
 #[test]
@@ -148,12 +156,10 @@ fn the_runs_of_a_sweep_have_a_list_of_their_own() {
     assert_eq!(run(&stale_read::sweep(), store.path()).code, Some(1));
     let server = Server::start(&store, &["--allow-delete"]);
     let (_, all) = server.get("/");
-    let list = all.split("<a href=\"/?sweep=").nth(1).and_then(|rest| rest.split('"').next());
-    let sweep = list.unwrap_or_else(|| panic!("{all}")).to_owned();
+    let sweep = link_in(&all, "/?sweep=");
     assert!(all.contains("<td>1 invalid</td>") && !all.contains("/run/"), "{all}");
     let (_, runs) = server.get(&format!("/?sweep={sweep}"));
-    let run = runs.split("<a href=\"/run/").nth(1).and_then(|rest| rest.split('"').next());
-    let run = run.unwrap_or_else(|| panic!("{runs}"));
+    let run = link_in(&runs, "/run/");
     assert!(run.starts_with(&format!("{sweep}/runs/1/raft-register/")), "{run}");
     let (status, page) = server.get(&format!("/run/{run}"));
     assert!(status == 200 && page.contains("invalid: raft with the bug"), "{}", &page[..500]);
@@ -169,8 +175,7 @@ fn the_runs_of_a_sweep_have_a_list_of_their_own() {
 #[test]
 fn an_unfinished_run_is_shown_and_loaded_again() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let args = ["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "1"];
-    assert_eq!(run(&args, store.path()).code, Some(0));
+    record(store.path());
     // As it is while the run is in progress.
     let latest = fs::canonicalize(store.path().join("latest")).expect("there is a run");
     for file in ["verdict.json", "report.html"] {
@@ -214,7 +219,7 @@ fn links_do_not_lead_out_of_the_store() {
     let directory = store.path().join(&place);
     let secret = outside.path().join("node.log");
     fs::write(&secret, "sesame").expect("it can be written");
-    let link = |to: &std::path::Path, name: &str| {
+    let link = |to: &Path, name: &str| {
         let _missing = fs::remove_file(directory.join(name));
         std::os::unix::fs::symlink(to, directory.join(name)).expect("the store is ours");
     };
@@ -235,13 +240,12 @@ fn links_do_not_lead_out_of_the_store() {
 #[test]
 fn the_links_behind_the_printed_address_have_keys() {
     let store = TempDir::new().expect("there is a temporary directory");
-    run(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"], store.path());
+    run_line("test raft --on sim --time-limit 1s --seed 1", store.path());
     let server = Server::start(&store, &["--allow-delete"]);
 
     let (_, list) = server.get(&server.path);
     assert!(list.contains(&format!("formaction=\"{}delete\"", server.path)), "{list}");
-    let address =
-        list.split("<a href=\"").nth(1).and_then(|rest| rest.split('"').next()).expect("it has a run");
+    let address = link_in(&list, "");
     let (key, place) = address.split_once("/run/").expect("it is the address of a run");
     assert!(!key.is_empty() && !server.path.starts_with(key), "scripts of the page can read {address}");
     assert_eq!(server.get(address).0, 200);
@@ -255,7 +259,7 @@ fn the_links_behind_the_printed_address_have_keys() {
 #[ignore = "real: needs root"]
 fn another_user_needs_the_printed_address_or_the_right_to_read_the_store() {
     let store = TempDir::new_in("/tmp").expect("there is a temporary directory");
-    run(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"], store.path());
+    run_line("test raft --on sim --time-limit 1s --seed 1", store.path());
     let place = fs::read_link(store.path().join("latest")).expect("there is a run").display().to_string();
     let server = Server::start(&store, &["--allow-delete"]);
 
@@ -271,9 +275,7 @@ fn another_user_needs_the_printed_address_or_the_right_to_read_the_store() {
         [status(base, &[]), status(&page, &[]), status(&format!("{base}delete"), &["-d", &form])]
     };
     let change_mode = |mode: &[&str]| {
-        assert!(
-            Command::new("chmod").args(mode).arg(store.path()).status().expect("there is chmod").success()
-        );
+        Command::new("chmod").args(mode).arg(store.path()).result().assert_code(0);
     };
 
     change_mode(&["-R", "a+rX"]);

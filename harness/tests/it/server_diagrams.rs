@@ -1,7 +1,7 @@
 //! Sequence diagrams of servers in the simulator.
 
-use crate::applications::Project;
-use crate::test_program::{ProgramResult, data_of_page, json_file};
+use crate::project::Project;
+use crate::test_program::{Finish, data_of_page, json_file};
 use serde_json::Value;
 
 const FORGETFUL: &str = r#"
@@ -36,11 +36,7 @@ fn has_value(row: &Value) -> bool {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and a C compiler"]
 fn a_binary_value_is_followed_to_the_nodes_that_sync_it_and_a_valid_run_has_no_diagram() {
-    let project = Project::empty();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/mistakes");
-    project.shell(&format!(
-        "cp {examples}/raft/raft.toml . && cc {examples}/raft/*.c {examples}/runtime/*.c -o server"
-    ));
+    let project = Project::raft_in_c();
     let line = "test raft.toml --on sim --seed 2 --concurrency 12 --rate 60 --keys 1 --time-limit 4s --nemesis-interval 1s \
                 --nemesis partition:isolate:leader:lasting=2s";
 
@@ -63,8 +59,7 @@ fn the_bytes_of_a_server_have_no_secret_and_stay_text_in_the_page() {
     project.write("forgetful.py", include_str!("server_diagrams/forgetful.py"));
     let mut command =
         project.command("test app.toml --on sim --seed 1 --rate 30 --keys 1 --time-limit 1s --nemesis none");
-    let ended = ProgramResult::of(command.env("PEER_PASSWORD", "open-sesame").output().expect("it starts"));
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    command.env("PEER_PASSWORD", "open-sesame").result().assert_code(1);
 
     let diagram = project.read("store/latest/sequence.txt");
     assert!(diagram.contains("<script>*********** "), "{diagram}");

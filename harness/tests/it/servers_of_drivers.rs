@@ -1,8 +1,6 @@
 //! Drivers and built-in definitions agree with their servers: behind a pooler, with unusual settings, and at a
 //! failover right after the start.
 
-use crate::applications::Project;
-
 /// PostgreSQL behind a PgBouncer that resets the session after each transaction.
 const POOLED: &str = r#"
 name = "pooled"
@@ -11,6 +9,7 @@ client = { driver = "postgres", port = "pool" }
 guarantees = { append = "serializable", register = "linearizable" }
 
 [[process]]
+use crate::project::Project;
 use = "postgres"
 
 [[process]]
@@ -76,9 +75,7 @@ fn a_change_on_a_writable_replica_of_redis_is_ok() {
     let options = "--on sim --seed 1 --workload set --nemesis none --rate 50 --time-limit 2s";
 
     project.expect(0, &format!("test redis {options}"));
-    let ended = project.expect(1, &format!("test writable.toml {options}"));
-
-    assert!(ended.out.contains("lost element"), "{}", ended.transcript());
+    project.run(&format!("test writable.toml {options}")).assert_out(1, &["lost element"]);
 }
 
 #[test]

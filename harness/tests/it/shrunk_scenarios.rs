@@ -1,6 +1,6 @@
 //! Scenarios that `shrink` writes, and scenarios as regression tests.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 const OLD_LEADER: &str = "old = leader
 old: write x 1 -> ok
@@ -12,7 +12,7 @@ old: read x
 
 #[test]
 fn a_shrunk_run_becomes_a_scenario_that_fails_until_its_bug_is_fixed() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.expect(
         1,
         "test raft --on sim --nodes 3 --seed 3 --time-limit 5s --rate 20 --nemesis partition --nemesis-interval 1s \
@@ -30,7 +30,7 @@ fn a_shrunk_run_becomes_a_scenario_that_fails_until_its_bug_is_fixed() {
 
 #[test]
 fn a_run_of_a_scenario_is_repeated_and_loses_the_steps_that_it_does_not_need() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let steps = OLD_LEADER.replace("old: read x", "old: read x, 5 times");
     project.write("long.scenario", &format!("n1: write y -> ok\nwait 1s\n{steps}kill:new\nrepair\n"));
     project.expect(1, "test raft --on sim --seed 1 --scenario long.scenario --bug reads-without-quorum");
@@ -48,7 +48,7 @@ fn a_run_of_a_scenario_is_repeated_and_loses_the_steps_that_it_does_not_need() {
 
 #[test]
 fn a_violated_must_keeps_the_steps_on_which_it_rests() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let steps = "leader: write x 1 -> ok\nleader: read y\nleader: read x must be 2\nleader: write y -> ok\n";
     project.write("must.scenario", steps);
     project.expect(1, "test raft --on sim --seed 1 --scenario must.scenario");
@@ -59,7 +59,7 @@ fn a_violated_must_keeps_the_steps_on_which_it_rests() {
 
 #[test]
 fn a_scenario_whose_step_does_not_happen_is_undecided_and_one_without_a_system_is_an_error() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let steps = "n1: write x -> ok\nkill:all\nnew = leader, within 50ms\n";
     project.write("stuck.scenario", &format!("test raft --on sim --nodes 3\n{steps}"));
     let said = project.expect(2, "replay stuck.scenario").out;
@@ -71,7 +71,7 @@ fn a_scenario_whose_step_does_not_happen_is_undecided_and_one_without_a_system_i
 
 #[test]
 fn a_scenario_starts_the_programs_of_a_definition_only_with_consent() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.shell("mkdir bugs");
     let definition = format!(
         "name = \"marker\"\nnodes = 1\n[[process]]\nname = \"idle\"\nsetup = [\"touch\", {:?}]\nstart = [\"sleep\", \"600\"]",
@@ -90,7 +90,7 @@ fn a_scenario_starts_the_programs_of_a_definition_only_with_consent() {
 
 #[test]
 fn a_small_time_means_seconds_for_a_call_as_for_a_fault() {
-    let project = Project::votes("");
+    let project = Project::empty();
     project.write("plan.json", r#"[[1, "kill:n3"]]"#);
     let call = r#"{"time": 2, "client": 0, "node": 1, "call": {"read": {"key": 0}}}"#;
     project.write("calls.json", &format!(r#"{{"main": [{call}], "final": []}}"#));

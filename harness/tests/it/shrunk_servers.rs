@@ -1,6 +1,6 @@
 //! `shrink` for runs of servers, and real runs that are repeated in the simulator.
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::test_program::json_file;
 
 #[test]
@@ -22,11 +22,7 @@ fn a_run_of_real_processes_is_replayed_and_shrunk_in_the_simulator() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and a C compiler"]
 fn the_needed_faults_of_a_server_are_stored_with_its_run_and_with_the_smallest() {
-    let project = Project::empty();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/mistakes");
-    project.shell(&format!(
-        "cp {examples}/raft/raft.toml . && cc {examples}/raft/*.c {examples}/runtime/*.c -o server"
-    ));
+    let project = Project::raft_in_c();
     project.write(
         "plan.json",
         r#"[["1s", "partition:isolate:leader"], ["3s", "repair:partition"], ["4s", "kill:n1"]]"#,

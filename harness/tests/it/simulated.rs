@@ -77,6 +77,14 @@ pub trait TestOptions: Into<Test> {
 
 impl TestOptions for Test {}
 
+/// Returns the reports of a run as an error, unless it is valid.
+pub fn require_valid(result: &Simulated) -> Result<(), String> {
+    match result.verdict {
+        Verdict::Valid => Ok(()),
+        verdict => Err(format!("{verdict}: {:#?}", result.reports)),
+    }
+}
+
 /// Returns whether a report says whether the run has tested what was planned.
 pub fn is_about_coverage(report: &Report) -> bool {
     ["coverage", "evidence"].contains(&report.checker.as_str())
@@ -127,11 +135,7 @@ fn correct_raft_is_valid_under_all_faults() {
         let test = stress_test("raft", seed).interval_ms(interval).seconds(tiers::scaled(20, 60));
         // So do frequent snapshots, after which logs often lack the entries that other nodes need.
         let test = if seed % 3 == 0 { test.snapshot_every(4 + seed % 8) } else { test };
-        let result = test.simulated();
-        match result.verdict {
-            Verdict::Valid => Ok(()),
-            verdict => Err(format!("{verdict}: {:#?}", result.reports)),
-        }
+        require_valid(&test.simulated())
     });
 }
 

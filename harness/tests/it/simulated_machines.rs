@@ -1,6 +1,6 @@
 //! On `--on sim`, each node of a definition is a machine of its own.
 
-use crate::test_program::{ProgramResult, install, json_file, latest_digest};
+use crate::test_program::{Finish, ProgramResult, install, json_file, latest_digest};
 use std::fs;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
@@ -59,7 +59,7 @@ impl Site {
         command.args(["-ec", line]).current_dir(self.path("project")).uid(self.user).gid(self.user);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.path("private"));
 
-        let ended = ProgramResult::of(command.output().expect("there is a shell"));
+        let ended = command.result();
         assert!(matches!(ended.code, Some(0..=2)), "{line}: {}", ended.transcript());
         ended
     }

@@ -1,7 +1,8 @@
 //! Systems with a definition on `--on sim`.
 
 use crate::drivers::create_certificates;
-use crate::test_program::{ProgramResult, install, json_file, latest_digest, run, tribunal};
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult, install, json_file, latest_digest, run_line, tribunal};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -16,16 +17,11 @@ fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
-fn expect(line: &str, store: &Path, code: i32, text: &str) -> ProgramResult {
-    let ended = run(&words(line), store);
-    assert!(ended.code == Some(code) && ended.transcript().contains(text), "{line}: {}", ended.transcript());
-    ended
-}
-
 /// Writes the example of this name into a new directory.
 fn example(name: &str) -> TempDir {
     let directory = TempDir::new().expect("there is a temporary directory");
-    expect(&format!("init --example {name} {}/{name}", directory.path().display()), directory.path(), 0, "");
+    run_line(&format!("init --example {name} {}/{name}", directory.path().display()), directory.path())
+        .assert_code(0);
     directory
 }
 
@@ -83,7 +79,7 @@ fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noti
         let arguments = [&words(line)[..], &words(options), &["--", "bash", "-ec", suite]].concat();
         let mut command = tribunal(&arguments, &store);
         command.current_dir(directory.path().join("kv")).env("OF_USER", "1");
-        ProgramResult::of(command.output().expect("the program starts"))
+        command.result()
     };
 
     let asks = "test $OF_USER -a -e kv.toml -a $(stat -fc %a .) = 33554432; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3; sleep 1";
@@ -115,19 +111,13 @@ fn a_run_with_tls_repeats_exactly() {
         [client]\ndriver = 'etcd'\ntls = { ca = 'ca.pem', server_name = 'n1' }\n[guarantees]\nset = 'yes'";
     let file = directory.path().join("tls.toml");
     fs::write(&file, definition).expect("the directory is ours");
-    assert!(
-        Command::new("chmod")
-            .args(["-R", "a+rX"])
-            .arg(directory.path())
-            .status()
-            .is_ok_and(|it| it.success())
-    );
+    Command::new("chmod").args(["-R", "a+rX"]).arg(directory.path()).result().assert_code(0);
 
     let ended = twice(&format!(
         "{} --seed 1 --time-limit 2s --rate 20 --concurrency 2 --nemesis none",
         file.display()
     ));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    ended.assert_code(0);
 }
 
 #[test]
@@ -146,10 +136,9 @@ fn what_the_simulator_cannot_follow_is_named_and_is_no_verdict() {
         ("a.c -no-pie -Wl,-Ttext-segment=0x70000000", "n1: its memory cannot be changed", "--on netns"),
         ("a.c", "cannot start node n1", "on n1, the system call io_uring_setup is absent"),
     ] {
-        let compiled =
-            std::process::Command::new("cc").args(options.split(' ')).current_dir(&directory).status();
-        assert!(compiled.is_ok_and(|status| status.success()));
-        let ended = expect(&format!("test {} --on sim", file.display()), directory.path(), 255, why);
+        Command::new("cc").args(options.split(' ')).current_dir(&directory).result().assert_code(0);
+        let ended = run_line(&format!("test {} --on sim", file.display()), directory.path());
+        ended.assert_transcript(255, &[why]);
         assert!(ended.err.contains(further) && !ended.out.contains("INVALID"), "{}", ended.transcript());
     }
 }
@@ -168,14 +157,14 @@ fn crash_points_are_refused_where_they_cannot_be_reached() {
             "before-write, before-sync, before-rename, before-send",
         ),
     ] {
-        expect(line, store.path(), 254, why);
+        run_line(line, store.path()).assert_transcript(254, &[why]);
     }
 }
 
 #[test]
 #[ignore = "real: needs Redis and namespaces"]
 fn shrinking_warns_if_the_message_of_a_check_has_changed() {
-    let project = crate::applications::Project::votes(
+    let project = Project::votes(
         r#"name = "store"
         nodes = 1
         client.driver = "redis"
@@ -201,11 +190,12 @@ fn the_cause_of_a_lost_write_is_found_long_before_the_read_that_shows_it() {
     let store = TempDir::new().expect("there is a temporary directory");
     let test = "test raft --on sim --nodes 3 --seed 3 --time-limit 5s --rate 20 --nemesis partition --nemesis-interval 1s";
     let replay = format!("replay {}/latest --cause=4", store.path().display());
-    expect(test, store.path(), 0, "VALID");
-    expect(&replay, store.path(), 255, "the run has no anomaly");
+    run_line(test, store.path()).assert_transcript(0, &["VALID"]);
+    run_line(&replay, store.path()).assert_transcript(255, &["the run has no anomaly"]);
 
-    expect(&format!("{test} --bug acknowledged-before-commit"), store.path(), 1, "5.412s  p12 ← ok 44");
-    expect(&replay, store.path(), 1, "cause:      Between 4.209s and 4.210s");
+    run_line(&format!("{test} --bug acknowledged-before-commit"), store.path())
+        .assert_transcript(1, &["5.412s  p12 ← ok 44"]);
+    run_line(&replay, store.path()).assert_transcript(1, &["cause:      Between 4.209s and 4.210s"]);
 
     let cause = json_file(&store.path().join("latest/cause.json"));
     let moments = cause["moments"].as_array().expect("it is a list");
@@ -239,12 +229,9 @@ fn soak_a_sweep_over_crash_points_finds_the_lost_write_of_a_single_etcd_member()
     let line = "sweep etcd --crash-points --seeds 10 --fail-fast -- --nodes 1";
 
     let path = format!("{}/bin:/usr/bin:/bin", old.display());
-    let found = ProgramResult::of(
-        tribunal(&words(line), store.path()).env("PATH", path).output().expect("it starts"),
-    );
-    assert!(found.code == Some(1) && found.out.contains("operations, 1 fault"), "{}", found.transcript());
+    tribunal(&words(line), store.path()).env("PATH", path).result().assert_out(1, &["operations, 1 fault"]);
 
-    expect(line, store.path(), 0, "10 valid");
+    run_line(line, store.path()).assert_transcript(0, &["10 valid"]);
 }
 
 #[test]
@@ -253,5 +240,5 @@ fn soak_a_standby_connects_again_if_its_primary_loses_power_during_the_handshake
     let line = "test postgres --on sim --seed 1 --set scenario=standbys --workload set --rate 10 --time-limit 10s --nemesis none \
                 --strike 1s:kill:n3:lasting=50ms@sync:*,\
                 1s:crash:n1:lasting=25ms:held=300ms:after=280ms@function:replication_scanner_is_replication_command";
-    expect(line, TempDir::new().unwrap().path(), 0, "VALID under kill, crash");
+    run_line(line, TempDir::new().unwrap().path()).assert_transcript(0, &["VALID under kill, crash"]);
 }

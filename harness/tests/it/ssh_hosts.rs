@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 /// Asserts that the run was valid and each of these faults took effect.
 pub fn check_valid(ended: &ProgramResult, store: &Path, kinds: &[&str]) {
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    ended.assert_code(0);
     for kind in kinds {
         assert!(!installed(store, kind).is_empty(), "{kind} was never installed\n{}", ended.transcript());
     }
@@ -63,11 +63,14 @@ pub fn run_membership_changes(ssh_args: &[&str], store: &Path) {
 
 /// Five SSH hosts in network namespaces of this machine, with their files in this directory. They are removed
 /// on drop.
-pub struct SshHosts(pub PathBuf);
+pub struct SshHosts {
+    directory: PathBuf,
+    options: Vec<String>,
+}
 
 impl Drop for SshHosts {
     fn drop(&mut self) {
-        let _ = script("down", &[&self.0]);
+        let _ = script("down", &[&self.directory]);
     }
 }
 
@@ -77,22 +80,26 @@ impl SshHosts {
         let directory = directory.join("machines");
         // After an error the script removes what it has created.
         script("up", &[&directory]).expect("the hosts can be created");
-        SshHosts(directory)
+        SshHosts::within(directory)
     }
 
     /// Creates the hosts in this directory, with systemd and the units in the directory `units`.
     pub fn with_units(directory: &Path, units: &Path) -> SshHosts {
         let directory = directory.join("machines");
         script("up", &[&directory, units]).expect("the hosts can be created");
-        SshHosts(directory)
+        SshHosts::within(directory)
+    }
+
+    fn within(directory: PathBuf) -> SshHosts {
+        let [hosts, key, known] =
+            ["hosts", "key", "known_hosts"].map(|name| directory.join(name).display().to_string());
+        let options = ["--hosts", &hosts, "--key", &key, "--known-hosts", &known, "--ssh-user", "root"];
+        SshHosts { directory, options: options.map(str::to_owned).to_vec() }
     }
 
     /// Returns the options of `tribunal` for connecting to the hosts.
-    pub fn args(&self) -> Vec<String> {
-        let file = |name: &str| self.0.join(name).to_str().expect("temporary paths are text").to_owned();
-        let [hosts, key, known] = ["hosts", "key", "known_hosts"].map(file);
-        let args = ["--hosts", &hosts, "--key", &key, "--known-hosts", &known, "--ssh-user", "root"];
-        args.map(str::to_owned).to_vec()
+    pub fn args(&self) -> Vec<&str> {
+        self.options.iter().map(String::as_str).collect()
     }
 }
 
@@ -113,7 +120,6 @@ fn five_ssh_hosts_are_valid_under_every_fault() {
     let store = TempDir::new().expect("there is a temporary directory");
     let machines = SshHosts::up(store.path());
     let ssh_args = machines.args();
-    let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
     let faults = ["cut", "kill", "terminate", "crash", "pause", "impair", "skew", "sicken"];
     let [plan, time] = one_at_a_time(&faults, store.path());
     let args = ["test", "raft", "--on", "ssh", "--rate", "100", "--seed", "3", &plan, &time];
@@ -121,14 +127,8 @@ fn five_ssh_hosts_are_valid_under_every_fault() {
     check_valid(&ended, &store.path().join("runs"), &faults);
     check_both_power_cuts(&store.path().join("runs"));
     let doctor = run(&[&["doctor", "--on", "ssh"][..], &ssh_args].concat(), store.path());
-    assert!(
-        doctor.code == Some(0) && doctor.out.contains("m5         packets    yes"),
-        "{}",
-        doctor.transcript()
-    );
-    assert!(doctor.out.contains("members    no      needs spare hosts"), "{}", doctor.transcript());
-    let cleaned = run(&[&["clean"][..], &ssh_args].concat(), store.path());
-    assert_eq!(cleaned.code, Some(0), "{}", cleaned.transcript());
+    doctor.assert_out(0, &["m5         packets    yes", "members    no      needs spare hosts"]);
+    run(&[&["clean"][..], &ssh_args].concat(), store.path()).assert_code(0);
 }
 
 #[test]
@@ -136,24 +136,15 @@ fn five_ssh_hosts_are_valid_under_every_fault() {
 fn soak_spare_hosts_join_and_members_leave() {
     let store = TempDir::new().expect("there is a temporary directory");
     let machines = SshHosts::up(store.path());
-    let ssh_args = [vec!["--on".to_owned(), "ssh".to_owned()], machines.args()].concat();
-    let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
+    let ssh_args = [vec!["--on", "ssh"], machines.args()].concat();
     let doctor = run(&[&["doctor", "--nodes", "3"][..], &ssh_args].concat(), store.path());
-    assert!(
-        doctor.code == Some(0) && doctor.out.contains("m5         members    yes"),
-        "{}",
-        doctor.transcript()
-    );
+    doctor.assert_out(0, &["m5         members    yes"]);
     run_membership_changes(&ssh_args, store.path());
 
     let none = run(&[&["test", "raft", "--nemesis", "members"][..], &ssh_args].concat(), store.path());
-    assert!(none.code == Some(254) && none.err.contains("needs spare hosts"), "{}", none.transcript());
+    none.assert_err(254, &["needs spare hosts"]);
     let many = run(&[&["test", "raft", "--nodes", "6"][..], &ssh_args].concat(), store.path());
-    assert!(
-        many.code == Some(254) && many.err.contains("6 nodes need 6 hosts, but there are 5"),
-        "{}",
-        many.transcript()
-    );
+    many.assert_err(254, &["6 nodes need 6 hosts, but there are 5"]);
 }
 
 /// One node loses recent data, one log is truncated, and one has a flipped bit.
@@ -172,7 +163,6 @@ fn soak_data_on_ssh_hosts_is_damaged_and_restored() {
     let plan = store.path().join("damages.json");
     fs::write(&plan, DAMAGE_PLAN).expect("the store is ours");
     let ssh_args = machines.args();
-    let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
     let args = ["test", "raft", "--on", "ssh", "--time-limit", "10s", "--seed", "6", "--plan"];
     let plan = [plan.to_str().expect("temporary paths are text")];
     let ended = run(&[&args[..], &plan, &ssh_args].concat(), store.path());
@@ -213,8 +203,7 @@ fn a_malformed_hosts_file_is_refused_before_anything_happens() {
         ([&on_ssh[..], &["--hosts", &nowhere]].concat(), "cannot read the hosts in /nowhere/hosts"),
         ([&on_ssh[..], &["--hosts", &names, "--ssh-config", &proxy]].concat(), "sets ProxyJump"),
     ] {
-        let ended = run(&args, &store.path().join("runs"));
-        assert!(ended.code == Some(254) && ended.err.contains(why), "{args:?}: {}", ended.transcript());
+        run(&args, &store.path().join("runs")).assert_err(254, &[why]);
         assert!(!store.path().join("runs").exists(), "{args:?}");
     }
 }

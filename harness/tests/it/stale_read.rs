@@ -15,6 +15,10 @@ pub static SEEDS: LazyLock<String> = LazyLock::new(|| format!("{SEED}-{SEED}"));
 /// The options of the run, without its seed and its bug.
 pub const OPTIONS: [&str; 4] = ["--time-limit", "10s", "--nemesis-interval", "1s"];
 
+/// A much smaller run with stale reads, which is quickly shrunk.
+pub const SMALL: &str = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --rate 100 --bug stale-local-reads \
+                         --nemesis partition --nemesis-interval 200ms";
+
 /// The option without which the run is valid.
 const BUG: [&str; 2] = ["--bug", "reads-without-quorum"];
 

@@ -4,12 +4,10 @@ mod limits;
 mod links;
 mod tidy;
 
-use crate::test_program::{ProgramResult, json_file, tribunal};
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult, json_file};
 use serde_json::json;
 use std::fs;
-use std::path::Path;
-use std::process::Command;
-use tempfile::TempDir;
 
 /// A system whose node leaves the file `started` in the project, prints commands to terminals and to GitHub,
 /// and exits.
@@ -27,51 +25,41 @@ faults = []
 
 const TEST: &str = "test broken.toml --on local --nodes 1 --nemesis none";
 
-/// A directory with a definition, in which commands are run.
-struct Project(TempDir);
-
 impl Project {
-    fn new() -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
-        let text = DEFINITION.replace("PROJECT", project.path().to_str().expect("it is text"));
-        fs::write(project.path().join("broken.toml"), text).expect("it can be written");
+    fn broken() -> Project {
+        let project = Project::with(&[]);
+        project.write(
+            "broken.toml",
+            &DEFINITION.replace("PROJECT", project.0.path().to_str().expect("it is text")),
+        );
         project
     }
 
-    fn path(&self) -> &Path {
-        self.0.path()
-    }
-
-    fn run(&self, line: &str) -> ProgramResult {
-        let mut command = tribunal(&line.split(' ').collect::<Vec<_>>(), Path::new("store"));
+    fn run_in_ci(&self, line: &str) -> ProgramResult {
+        let mut command = self.command(line);
         command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", "summary.md");
-        ProgramResult::of(command.current_dir(self.path()).output().expect("the program starts"))
-    }
-
-    fn shell(&self, script: &str) {
-        let done = Command::new("sh").args(["-ec", script]).current_dir(self.path()).status();
-        assert!(done.expect("there is a shell").success(), "{script}");
+        command.env("TRIBUNAL_STORE", "store").result()
     }
 
     fn starts_node(&self, line: &str) {
-        let ended = self.run(line);
-        assert!(fs::remove_file(self.path().join("started")).is_ok(), "{line}: {}", ended.transcript());
+        let ended = self.run_in_ci(line);
+        assert!(fs::remove_file(self.path("started")).is_ok(), "{line}: {}", ended.transcript());
     }
 
     fn is_refused(&self, line: &str) {
-        let ended = self.run(line);
+        let ended = self.run_in_ci(line);
         let shows_command = ended.err.contains("/started; printf") && ended.err.contains("--trust");
         assert!(ended.code == Some(254) && shows_command, "{line}: {}", ended.transcript());
-        assert!(!self.path().join("started").exists(), "{line}");
+        assert!(!self.path("started").exists(), "{line}");
     }
 }
 
 #[test]
 fn only_own_and_trusted_runs_start_their_programs() {
-    let project = Project::new();
+    let project = Project::broken();
     project.starts_node(TEST);
     // A history, since none is recorded without a node.
-    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.run_in_ci("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
     project.shell("mv store/broken-register/2* own; cp simulated/latest/history.jsonl own; cp -a own copy");
     project.starts_node("replay own");
     for line in ["replay copy", "replay copy/history.jsonl --times 2", "shrink copy"] {
@@ -79,12 +67,11 @@ fn only_own_and_trusted_runs_start_their_programs() {
     }
     project.starts_node("replay copy --trust");
 
-    let text =
-        |name: &str| fs::read_to_string(project.path().join("own").join(name)).expect("it was recorded");
+    let text = |name: &str| project.read(&format!("own/{name}"));
     let files =
         ["test.json", "history.jsonl", "system.toml"].map(|name| (name.to_owned(), json!(text(name))));
     let portable = json!({"tribunal_run": 1, "files": serde_json::Map::from_iter(files)});
-    fs::write(project.path().join("bug.tribunal"), portable.to_string()).expect("it can be written");
+    project.write("bug.tribunal", &portable.to_string());
     project.shell("rm broken.toml; echo '# changed' >> own/system.toml");
     project.is_refused("replay own");
     project.is_refused("replay bug.tribunal");
@@ -93,23 +80,23 @@ fn only_own_and_trusted_runs_start_their_programs() {
 
 #[test]
 fn a_downloaded_swarm_of_a_protocol_is_replayed_without_consent() {
-    let project = Project::new();
-    project.run("test raft --on sim --swarm --seed 1 --time-limit 1s --set election_timeout=30ms");
+    let project = Project::broken();
+    project.run_in_ci("test raft --on sim --swarm --seed 1 --time-limit 1s --set election_timeout=30ms");
     project.shell("cp -aL store/latest copy");
 
-    let ended = project.run("replay copy");
+    let ended = project.run_in_ci("replay copy");
 
     assert!(matches!(ended.code, Some(0 | 2)) && !ended.err.contains("--trust"), "{}", ended.transcript());
 }
 
 #[test]
 fn a_run_without_a_seal_is_own_if_its_directory_is_as_old() {
-    let project = Project::new();
+    let project = Project::broken();
     project.starts_node(TEST);
-    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.run_in_ci("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
     project.shell("mv store/broken-register/2* old; cp simulated/latest/history.jsonl old");
-    let directory = project.path().join("old");
-    let file = project.path().join("old/test.json");
+    let directory = project.path("old");
+    let file = project.path("old/test.json");
     let born = fs::metadata(directory).and_then(|found| found.created()).expect("the time of birth is known");
     let born = jiff::Zoned::try_from(born).expect("it is a usual time");
     let mut test = json_file(&file);
@@ -126,7 +113,7 @@ fn a_run_without_a_seal_is_own_if_its_directory_is_as_old() {
 
 #[test]
 fn only_own_and_trusted_sweeps_are_resumed() {
-    let project = Project::new();
+    let project = Project::broken();
     project.starts_node("sweep broken.toml --seeds 1 -- --on local --nodes 1 --nemesis none");
     project.shell("mv store/sweep-* own; cp -a own copy");
     project.starts_node("sweep --resume own");
@@ -136,9 +123,10 @@ fn only_own_and_trusted_sweeps_are_resumed() {
 
 #[test]
 fn the_links_of_a_downloaded_sweep_are_not_followed() {
-    let project = Project::new();
-    let ended = project.run("sweep raft --seeds 1 --no-swarm -- --on sim --time-limit 2s --nemesis none");
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    let project = Project::broken();
+    let ended =
+        project.run_in_ci("sweep raft --seeds 1 --no-swarm -- --on sim --time-limit 2s --nemesis none");
+    ended.assert_code(0);
     project.shell("mkdir -p mine/1; echo kept > mine/1/file");
 
     for (name, target) in
@@ -148,20 +136,16 @@ fn the_links_of_a_downloaded_sweep_are_not_followed() {
             "rm -rf copy; mkdir -p copy/smallest; cp store/sweep-*/sweep.json copy; ln -s \"$PWD/{target}\" copy/{name}"
         ));
 
-        let ended = project.run("sweep --resume copy");
+        let ended = project.run_in_ci("sweep --resume copy");
         project.shell("test \"$(cat mine/1/file)\" = kept");
-        assert!(
-            ended.code == Some(254) && ended.err.contains(&format!("{name} is a link")),
-            "{}",
-            ended.transcript()
-        );
+        ended.assert_err(254, &[&format!("{name} is a link")]);
     }
 }
 
 #[test]
 fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
-    let project = Project::new();
-    let ended = project.run(TEST);
+    let project = Project::broken();
+    let ended = project.run_in_ci(TEST);
     let output = ended.transcript();
     assert!(ended.code == Some(255) && output.contains("forged") && !output.contains('\x1b'), "{output}");
     let commands: Vec<&str> = output.lines().filter(|line| line.trim_start().starts_with("::")).collect();
@@ -172,40 +156,39 @@ fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
     project.shell("grep -q 'cannot start node n1' summary.md");
     project.shell("grep -q '<error message=\"cannot start node n1' store/*/2*/junit.xml");
 
-    let runs = fs::read_dir(project.path().join("store/broken-register")).expect("there is a run");
+    let runs = fs::read_dir(project.path("store/broken-register")).expect("there is a run");
     let run = runs.flatten().next().expect("there is a run").path();
     let starting = fs::File::open(&run).expect("it is there");
     starting.lock_shared().expect("it can be locked, as by a test in progress");
-    assert_eq!(project.run("runs --delete").code, Some(255));
+    assert_eq!(project.run_in_ci("runs --delete").code, Some(255));
     starting.unlock().expect("it is locked");
-    assert!(project.run("runs --delete").code == Some(0) && !run.exists());
+    assert!(project.run_in_ci("runs --delete").code == Some(0) && !run.exists());
 }
 
 #[test]
 fn the_scripts_of_a_portable_file_are_shown_and_kept_for_the_next_replay() {
-    let project = Project::new();
+    let project = Project::broken();
     project.starts_node(TEST);
-    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.run_in_ci("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
     project.shell("mv store/broken-register/2* own; cp simulated/latest/history.jsonl own; rm broken.toml");
-    let text =
-        |name: &str| fs::read_to_string(project.path().join("own").join(name)).expect("it was recorded");
+    let text = |name: &str| project.read(&format!("own/{name}"));
     let start = DEFINITION.lines().find(|line| line.starts_with("start")).expect("it starts a process");
     let definition = DEFINITION.replace(start, "start = ['sh', '{{ home }}/bin/node.sh']");
     let portable = json!({
         "tribunal_run": 1,
         "files": {"test.json": text("test.json"), "history.jsonl": text("history.jsonl"), "system.toml": definition},
-        "scripts": {"bin/node.sh": format!("touch {}/started; printf x; exit 3", project.path().display())},
+        "scripts": {"bin/node.sh": format!("touch {}/started; printf x; exit 3", project.0.path().display())},
     });
-    fs::write(project.path().join("bug.tribunal"), portable.to_string()).expect("it can be written");
+    project.write("bug.tribunal", &portable.to_string());
     project.is_refused("replay bug.tribunal");
     project.starts_node("replay bug.tribunal --trust");
 
     // The unpacked files are gone by now, so the command that repeats the new run must not name them.
     project.shell("mv store/broken-register/2* again; cp simulated/latest/history.jsonl again");
-    let named = json_file(&project.path().join("again/test.json"))["again"][1].to_string();
+    let named = json_file(&project.path("again/test.json"))["again"][1].to_string();
     assert!(named.contains("store/broken-register/2") && named.ends_with("/system.toml\""), "{named}");
     project.starts_node("replay again");
 
-    let ended = project.run("replay own");
+    let ended = project.run_in_ci("replay own");
     assert!(ended.err.contains("the definition broken.toml is not here"), "{}", ended.transcript());
 }

@@ -2,7 +2,7 @@
 
 mod runners;
 
-use crate::applications::Project;
+use crate::project::Project;
 use crate::test_program::ProgramResult;
 use std::os::unix::net::UnixListener;
 
@@ -166,7 +166,7 @@ fn a_suite_reaches_a_socket_outside_the_test_only_if_it_is_named() {
 
 #[test]
 fn oversized_known_findings_and_corpora_are_not_read() {
-    let project = Project::votes("");
+    let project = Project::empty();
     let options = "raft --seeds 1 --jobs 1";
     let search = format!("search {options} --corpus corpus -- --nodes 3 --rate 20 --time-limit 4s");
     project.expect(0, &search);

@@ -1,7 +1,10 @@
 //! Sweeps over many tests, and comparisons of systems.
 
+use crate::project::Project;
 use crate::stale_read;
-use crate::test_program::{ProgramResult, processes_with, run, terminate, tribunal, wait_until};
+use crate::test_program::{
+    Finish, ProgramResult, processes_with, run, run_line, terminate, tribunal, wait_until,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,9 +24,9 @@ const OPTIONS: [&str; 8] = [
     "--nemesis-interval=200ms",
 ];
 
-fn sweep(seeds: &str, more: &[&str]) -> Vec<String> {
-    let words = [&["sweep", "raft", "--seeds", seeds], more, &OPTIONS].concat();
-    words.into_iter().map(str::to_owned).collect()
+/// Returns the arguments of a sweep with thirty seeds.
+fn sweep<'w>(more: &[&'w str]) -> Vec<&'w str> {
+    [&["sweep", "raft", "--seeds", "30"], more, &OPTIONS].concat()
 }
 
 /// Returns the verdicts of the only sweep in a store by test, and its directory.
@@ -38,9 +41,15 @@ fn verdicts(store: &Path) -> (BTreeMap<String, String>, PathBuf) {
     (verdicts, sweep)
 }
 
+fn wait_for_results(store: &Path) {
+    wait_until("some tests ended", || {
+        fs::read_dir(store).is_ok_and(|mut entries| entries.next().is_some()) && verdicts(store).0.len() > 3
+    });
+}
+
 #[test]
 fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
-    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::empty();
     let sweep = |code, store: &str, more: &str| {
         project
             .expect(code, &format!("sweep raft --store {store} {more} {}", OPTIONS[2..].join(" ")))
@@ -87,7 +96,7 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
 
 #[test]
 fn a_run_is_shrunk_although_its_partitions_name_nodes_that_have_joined() {
-    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::empty();
     let test = "test raft --on sim --bug stale-local-reads --seed 1 --nodes 3 --time-limit 3s --rate 50 --plan plan.json";
     project.write("plan.json", r#"[[1.5, "partition:isolate:n4"]]"#);
     assert!(project.expect(254, test).err.contains("n4 is not in a cluster of 3 nodes"));
@@ -101,51 +110,33 @@ fn a_run_is_shrunk_although_its_partitions_name_nodes_that_have_joined() {
 fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
     let stores = [(); 4].map(|()| TempDir::new().expect("there is a temporary directory"));
     let [whole, killed, one, other] = &stores;
-    let words = |words: &[String]| -> Vec<String> { words.to_vec() };
-    let start = |words: &[String], store: &TempDir| {
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        run(&words, store.path())
-    };
-    let ended = start(&words(&sweep("30", tiers::scaled(&["--no-shrink"][..], &[]))), whole);
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(
-        ended.out.contains("× invalid  raft with stale-local-reads: linearizable: stale read"),
-        "{}",
-        ended.out
-    );
+    let ended = run(&sweep(tiers::scaled(&["--no-shrink"][..], &[])), whole.path());
+    ended.assert_out(1, &["× invalid  raft with stale-local-reads: linearizable: stale read"]);
     let is_shrunk = ended.out.lines().any(|line| line.contains("smallest:") && line.contains("bug.tribunal"));
     assert_eq!(is_shrunk, tiers::is_soak(), "{}", ended.out);
     let (expected, _) = verdicts(whole.path());
     assert_eq!(expected.len(), 30);
-    let latest = start(&["shrink".to_owned(), whole.path().join("latest").display().to_string()], whole);
-    assert!(latest.code == Some(254) && latest.err.contains("sets no `latest`"), "{}", latest.transcript());
+    let latest = run(&["shrink", whole.path().join("latest").to_str().expect("it is text")], whole.path());
+    latest.assert_err(254, &["sets no `latest`"]);
 
-    let arguments = sweep("30", &["--jobs", "1"]);
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let mut child = tribunal(&arguments, killed.path())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("it starts");
-    wait_until("some tests ended", || {
-        fs::read_dir(killed.path()).is_ok_and(|mut entries| entries.next().is_some())
-            && verdicts(killed.path()).0.len() > 3
-    });
+    let mut command = tribunal(&sweep(&["--jobs", "1"]), killed.path());
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+    wait_for_results(killed.path());
     child.kill().expect("it is our child");
     child.wait().expect("it is our child");
     let (some, directory) = verdicts(killed.path());
     assert!(some.len() < 30, "it was killed in time");
     let resumed =
         run(&["sweep", "--no-shrink", "--resume", directory.to_str().expect("it is text")], killed.path());
-    assert_eq!(resumed.code, Some(1), "{}", resumed.transcript());
+    resumed.assert_code(1);
     assert_eq!(verdicts(killed.path()).0, expected);
 
     for (store, part) in [(one, "1/2"), (other, "2/2")] {
-        start(&sweep("30", &["--no-shrink", "--shard", part]), store);
+        run(&sweep(&["--no-shrink", "--shard", part]), store.path());
     }
     let parts = [one, other].map(|store| verdicts(store.path()).1.display().to_string());
     let merged = run(&["merge", &parts[0], &parts[1]], whole.path());
-    assert_eq!(merged.code, Some(1), "{}", merged.transcript());
+    merged.assert_code(1);
     assert_eq!(merged.out.lines().next(), ended.out.lines().find(|line| line.starts_with("30 runs")));
     let half = run(&["merge", &parts[0]], whole.path());
     assert!(half.err.contains("15 tests have no result"), "{}", half.transcript());
@@ -158,7 +149,7 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
     let start = |args: &[&str], password: &str| {
         let mut command = tribunal(args, store.path());
         command.env("GITHUB_ACTIONS", "true").env("TRIBUNAL_SSH_PASSWORD", password);
-        let ended = ProgramResult::of(command.output().expect("the program starts"));
+        let ended = command.result();
         assert!(!ended.transcript().contains("sesame"), "{}", ended.transcript());
         let found = Command::new("grep").args(["-r", "sesame"]).arg(store.path()).output();
         assert_eq!(ProgramResult::of(found.expect("there is grep")).transcript(), "exit Some(1)\n");
@@ -166,38 +157,19 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
     };
     let password = ["--password", "sesame"];
     let ended = start(&[&stale_read::sweep()[..], &password].concat(), "sesame");
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(
-        ended.out.contains(&format!("--password '…' --seed {}", stale_read::SEED)),
-        "{}",
-        ended.transcript()
-    );
+    ended.assert_out(1, &[&format!("--password '…' --seed {}", stale_read::SEED)]);
 
     let (expected, directory) = verdicts(store.path());
     fs::remove_file(directory.join("results.jsonl")).expect("it was written");
     let resume = ["sweep", "--no-shrink", "--resume", directory.to_str().expect("it is text")];
     let refused = start(&resume, "");
     let advice = "set the environment variable TRIBUNAL_SSH_PASSWORD";
-    assert!(refused.code == Some(255) && refused.err.contains(advice), "{}", refused.transcript());
-    let resumed = start(&resume, "sesame");
-    assert_eq!(resumed.code, Some(1), "{}", resumed.transcript());
+    refused.assert_err(255, &[advice]);
+    start(&resume, "sesame").assert_code(1);
     assert_eq!(verdicts(store.path()).0, expected);
 
-    let compare = [
-        "compare",
-        "raft",
-        "--scenarios",
-        "random",
-        "--runs",
-        "1",
-        "--",
-        "--time-limit",
-        "10s",
-        "--rate",
-        "40",
-    ];
-    let compared = start(&[&compare[..], &password].concat(), "sesame");
-    assert_eq!(compared.code, Some(0), "{}", compared.transcript());
+    let compare = "compare raft --scenarios random --runs 1 -- --time-limit 10s --rate 40 --password sesame";
+    start(&compare.split(' ').collect::<Vec<_>>(), "sesame").assert_code(0);
 }
 
 #[test]
@@ -213,13 +185,12 @@ fn the_combinations_in_the_documentation_run() {
     fs::write(&file, suite).expect("the store is ours");
     let ended =
         run(&["sweep", "--combinations", file.to_str().expect("it is text")], &store.path().join("results"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert!(ended.out.contains("4 runs: 4 valid"), "{}", ended.transcript());
+    ended.assert_out(0, &["4 runs: 4 valid"]);
 }
 
 #[test]
 fn shards_with_options_before_and_after_the_separator_are_parts_of_one_sweep() {
-    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::empty();
     let options = "--nodes 3 --time-limit 1s --nemesis none";
     project.expect(0, &format!("sweep {options} raft --check-budget 9s --seeds 2 --shard 1/2 --store new"));
     project.expect(0, &format!("sweep raft --seeds 2 --shard 2/2 --store old -- {options} --time-budget 9s"));
@@ -233,10 +204,9 @@ fn shards_with_options_before_and_after_the_separator_are_parts_of_one_sweep() {
 
 #[test]
 fn a_sweep_of_a_scenario_draws_no_faults_of_its_own() {
-    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::empty();
     project.write("one.scenario", "old = leader\nold: write x 1 -> ok\nold: read x\n");
-    let ended = project.expect(0, "sweep raft --scenario one.scenario --seeds 2");
-    assert!(ended.out.contains("2 runs: 2 valid"), "{}", ended.transcript());
+    project.run("sweep raft --scenario one.scenario --seeds 2").assert_out(0, &["2 runs: 2 valid"]);
 }
 
 #[test]
@@ -261,8 +231,7 @@ fn a_mistake_ends_a_sweep_at_once() {
 fn an_anomaly_is_reported_although_the_tests_are_quiet() {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run(&[&stale_read::sweep()[..], &["--quiet"]].concat(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(ended.out.contains("1 run: 0 valid, 1 invalid"), "{}", ended.transcript());
+    ended.assert_out(1, &["1 run: 0 valid, 1 invalid"]);
 }
 
 #[test]
@@ -280,7 +249,7 @@ fn the_runs_of_a_sweep_are_listed_on_request_and_deleted_without_its_results() {
     }
     let listed = |args: &[&str]| {
         let ended = run(&[&["runs"], args].concat(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        ended.assert_code(0);
         ended.out
     };
     let all = listed(&[]);
@@ -297,7 +266,7 @@ fn the_runs_of_a_sweep_are_listed_on_request_and_deleted_without_its_results() {
     assert_eq!(run(&["merge", name], store.path()).code, Some(1), "its results remain");
     let refused = run(&["runs", store.path().to_str().expect("it is text"), "--delete"], store.path());
     let why = "Name a directory that `tribunal sweep` created";
-    assert!(refused.code == Some(254) && refused.err.contains(why), "{}", refused.transcript());
+    refused.assert_err(254, &[why]);
 }
 
 #[test]
@@ -319,8 +288,7 @@ workloads = ["unheard-of"]
     fs::write(&suite, text).expect("the store is ours");
     let suite = suite.to_str().expect("it is text");
     let ended = run(&["sweep", "--combinations", suite, "--jobs", "1", "--no-shrink"], store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(ended.out.contains("1 run: 0 valid, 1 invalid"), "{}", ended.transcript());
+    ended.assert_out(1, &["1 run: 0 valid, 1 invalid"]);
     let missing = ended.err.contains("1 test was not run") && ended.err.contains("--workload unheard-of");
     assert!(missing, "{}", ended.transcript());
 }
@@ -331,14 +299,9 @@ fn an_interrupted_sweep_is_not_valid() {
     let mut command =
         tribunal(&["sweep", "raft", "--seeds", "100000", "--", "--time-limit", "2s"], store.path());
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    wait_until("some tests ended", || {
-        fs::read_dir(store.path()).is_ok_and(|mut entries| entries.next().is_some())
-            && verdicts(store.path()).0.len() > 3
-    });
+    wait_for_results(store.path());
     terminate(&child);
-    let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
-    assert_eq!(ended.code, Some(2), "{}", ended.transcript());
-    assert!(ended.out.contains(" 0 invalid, "), "{}", ended.transcript());
+    ProgramResult::of(child.wait_with_output().expect("it is our child")).assert_out(2, &[" 0 invalid, "]);
 }
 
 /// Starts a sweep with one test of ten minutes on real processes, and waits until its nodes run.
@@ -377,75 +340,40 @@ fn a_signal_to_a_sweep_ends_its_tests_on_real_processes() {
     terminate(&child);
     wait_until("the sweep ends", || child.try_wait().expect("it is our child").is_some());
     let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
-    assert_eq!(ended.code, Some(2), "{}", ended.transcript());
-    assert!(ended.err.contains("1 test was not run; continue with --resume"), "{}", ended.transcript());
+    ended.assert_err(2, &["1 test was not run; continue with --resume"]);
 }
 
 #[test]
 fn systems_are_compared_under_the_same_faults() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let compared = run(
+    let project = Project::empty();
+    let compared =
+        project.run("compare raft primary-backup --scenarios random -- --time-limit 10s --rate 40");
+    compared.assert_out(
+        0,
         &[
-            "compare",
-            "raft",
-            "primary-backup",
-            "--scenarios",
-            "random",
-            "--",
-            "--time-limit",
-            "10s",
-            "--rate",
-            "40",
+            "latency under faults, 99 %, ms",
+            "messages per successful operation",
+            "bytes between nodes per successful operation",
+            "disk syncs per successful operation",
+            "faults: partition",
         ],
-        store.path(),
     );
-    assert_eq!(compared.code, Some(0), "{}", compared.transcript());
-    for row in [
-        "latency under faults, 99 %, ms",
-        "messages per successful operation",
-        "bytes between nodes per successful operation",
-        "disk syncs per successful operation",
-        "faults: partition",
-    ] {
-        assert!(compared.out.contains(row), "{row}: {}", compared.transcript());
-    }
-    let data = store.path().join("compare.json");
-    let baseline = store.path().join("baseline.json");
-    let text = fs::read_to_string(&data).expect("it was written");
+    let text = project.read("store/compare.json");
     let mut earlier: Value = serde_json::from_str(&text).expect("it is JSON");
     // Earlier versions recorded only the options after `--`.
     earlier["options"] = json!(["--time-limit", "10s", "--rate", "40"]);
-    fs::write(&baseline, earlier.to_string()).expect("the store is ours");
-    let again = |baseline: &Path| {
-        let path = baseline.to_str().expect("it is text");
-        run(
-            &[
-                "compare",
-                "raft",
-                "--baseline",
-                path,
-                "--",
-                "--time-limit",
-                "10s",
-                "--rate",
-                "40",
-                "--workload",
-                "register",
-            ],
-            store.path(),
-        )
-    };
-    let same = again(&baseline);
+    project.write("baseline.json", &earlier.to_string());
+    let again = "compare raft --baseline baseline.json -- --time-limit 10s --rate 40 --workload register";
+    let same = project.run(again);
     assert_eq!(same.code, Some(0), "the same seeds give the same values: {}", same.transcript());
     assert!(!same.err.contains("baseline"), "it had the same options: {}", same.transcript());
     // A baseline with much shorter outages.
     let mut better: Value = serde_json::from_str(&text).expect("it is JSON");
     better["systems"][0]["values"]["outage_ms"] = serde_json::json!([1.0, 2.0]);
     // An editor on Windows has added a byte order mark.
-    fs::write(&baseline, format!("\u{feff}{better}")).expect("the store is ours");
-    let worse = again(&baseline);
-    assert_eq!(worse.code, Some(1), "{}", worse.transcript());
-    assert!(worse.out.contains("worse than the baseline: raft: longest outage"), "{}", worse.transcript());
+    project.write("baseline.json", &format!("\u{feff}{better}"));
+    let worse = project.run(again);
+    worse.assert_out(1, &["worse than the baseline: raft: longest outage"]);
 }
 
 #[test]
@@ -459,18 +387,15 @@ fn a_directory_is_refused_as_a_baseline() {
 #[test]
 fn a_comparison_leaves_the_links_to_the_latest_run() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let test = ["test", "raft", "--on", "sim", "--time-limit", "3s", "--seed", "1"];
-    assert_eq!(run(&test, store.path()).code, Some(0));
+    let line = "test raft --on sim --time-limit 3s --seed 1";
+    assert_eq!(run_line(line, store.path()).code, Some(0));
     let latest = || {
         let links = ["latest", "raft-register/latest"].map(|link| store.path().join(link));
         links.map(|link| fs::canonicalize(link).expect("there is a run"))
     };
     let before = latest();
-    let compared = run(
-        &["compare", "raft", "--scenarios", "random", "--runs", "1", "--", "--time-limit", "3s"],
-        store.path(),
-    );
-    assert_eq!(compared.code, Some(0), "{}", compared.transcript());
+    let compared = run_line("compare raft --scenarios random --runs 1 -- --time-limit 3s", store.path());
+    compared.assert_code(0);
     assert_eq!(latest(), before);
 }
 

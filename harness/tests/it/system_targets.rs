@@ -45,9 +45,7 @@ fn soak_the_example_runs_in_containers_of_its_image() {
     static_program();
     let image = PythonImage::make();
     let example = Example::new();
-    let refused = test(&example, &["--on", "docker"]);
-    assert_eq!(refused.code, Some(254), "{}", refused.transcript());
-    assert!(refused.err.contains("names no image"), "{}", refused.transcript());
+    test(&example, &["--on", "docker"]).assert_err(254, &["names no image"]);
     let kinds = "partition,kill,pause,packets,clock,crash:lost";
     let ended = test(&example, &["--on", "docker", "--image", &image.0, "--nemesis", kinds]);
     check_valid(&ended, &example.store(), &["cut", "kill", "pause", "impair", "skew", "crash"]);
@@ -141,7 +139,7 @@ fn soak_running_containers_of_docker_compose_are_tested_with_a_definition() {
     let containers = ComposeContainers::start(&image.0, &example);
     let names = containers.names();
     let refused = test(&example, &["--on", "docker", "--containers", &names.join(","), "--nemesis", "clock"]);
-    assert!(refused.code == Some(254) && refused.err.contains("clocks"), "{}", refused.transcript());
+    refused.assert_err(254, &["clocks"]);
 
     let file = containers.file.display().to_string();
     let on = ["--on", "docker", "--compose", &file];
@@ -157,7 +155,7 @@ fn soak_running_containers_of_docker_compose_are_tested_with_a_definition() {
     let refused = test(&example, &[&on[..], &["--nemesis", "none"]].concat());
     let project = &containers.project;
     let remedy = format!("not running: {}; `docker compose -p {project} -f {file} up -d` starts", names[1]);
-    assert!(refused.code == Some(254) && refused.err.contains(&remedy), "{}", refused.transcript());
+    refused.assert_err(254, &[&remedy]);
     let other = example.path("kv/kv.toml").display().to_string();
     let refused = test(&example, &["--on", "docker", "--compose", &other, "--nemesis", "none"]);
     assert!(refused.err.contains("there are no containers of this file"), "{}", refused.transcript());
@@ -170,7 +168,6 @@ fn soak_the_example_runs_on_ssh_hosts() {
     let example = Example::within(Path::new("/var/tmp"));
     let hosts = SshHosts::up(&example.path(""));
     let args = hosts.args();
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let faults = ["--on", "ssh", "--nodes", "3", "--nemesis", "partition,kill,pause,clock"];
     let ended = test(&example, &[&faults[..], &args].concat());
     check_valid(&ended, &example.store(), &["cut", "kill", "pause", "skew"]);
@@ -230,7 +227,6 @@ fn soak_services_of_systemd_are_tested_on_ssh_hosts() {
     let example = Example::within(Path::new("/var/tmp"));
     let hosts = SshHosts::with_units(&example.path(""), &write_units(&example));
     let args = hosts.args();
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let ssh = [&["--on", "ssh", "--nodes", "3"][..], &args].concat();
     let ended = test(&example, &[&ssh[..], &["--nemesis", "partition,kill,pause,clock"]].concat());
     check_valid(&ended, &example.store(), &["cut", "kill", "pause", "skew"]);
@@ -246,13 +242,7 @@ fn soak_services_of_systemd_are_tested_on_ssh_hosts() {
         (["--set", "unit=triggered.service"], 255, "triggered.socket would start triggered.service again"),
         (["--nemesis", "crash"], 254, "systemd manages the data"),
     ] {
-        let refused = test(&example, &[&ssh[..], &more].concat());
-        assert!(
-            refused.code == Some(code) && refused.err.contains(why),
-            "{more:?}: {}",
-            refused.transcript()
-        );
+        test(&example, &[&ssh[..], &more].concat()).assert_err(code, &[why]);
     }
-    let refused = test(&example, &["--on", "local"]);
-    assert!(refused.code == Some(254) && refused.err.contains("--on ssh"), "{}", refused.transcript());
+    test(&example, &["--on", "local"]).assert_err(254, &["--on ssh"]);
 }

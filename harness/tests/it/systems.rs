@@ -2,7 +2,8 @@
 //! and mistakes.
 
 use crate::fault_plan::one_at_a_time;
-use crate::test_program::{ProgramResult, processes_with, run, tribunal};
+use crate::ssh_hosts::check_valid;
+use crate::test_program::{Finish, ProgramResult, processes_with, run, run_line, tribunal};
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -25,8 +26,7 @@ impl Example {
         let directory = TempDir::new_in(parent).expect("there is a temporary directory");
         let example = Example { directory };
         let kv = example.path("kv").display().to_string();
-        let ended = run(&["init", &kv], &example.store());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run(&["init", &kv], &example.store()).assert_code(0);
         example
     }
 
@@ -75,10 +75,10 @@ impl Example {
         let common = ["test", &definition, "--on", "local", "--time-limit", time, "--rate", "200"];
         let mut command = tribunal(&[&common, args].concat(), &self.store());
         command.env("http_proxy", format!("http://{address}")).env_remove("no_proxy").env_remove("NO_PROXY");
-        let ended = ProgramResult::of(command.output().expect("the program starts"));
+        let ended = command.result();
         proxy.set_nonblocking(true).expect("it is ours");
         assert!(proxy.accept().is_err(), "a request went to the proxy: {}", ended.transcript());
-        assert_eq!(left_behind(self.directory.path()), Vec::<String>::new(), "{}", ended.transcript());
+        assert_eq!(processes_with(self.directory.path(), ""), Vec::<String>::new(), "{}", ended.transcript());
         ended
     }
 }
@@ -86,14 +86,9 @@ impl Example {
 /// Checks that a run shows a lost update. Clients notice it as a second update of the same value, or as a
 /// read of a value that had been replaced, whichever comes first.
 pub fn assert_update_lost(ended: &ProgramResult) {
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    ended.assert_code(1);
     let is_named = ["lost update", "stale read"].iter().any(|name| ended.out.contains(name));
     assert!(is_named, "{}", ended.transcript());
-}
-
-/// Returns the processes of a run that are still there.
-fn left_behind(directory: &Path) -> Vec<String> {
-    processes_with(directory, "")
 }
 
 #[test]
@@ -102,14 +97,9 @@ fn the_example_is_linearizable_under_faults() {
     let example = Example::new();
     let [plan, _] = one_at_a_time(&["kill", "pause", "skew"], &example.path(""));
     let ended = example.test(&[&plan]);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    check_valid(&ended, &example.store(), &["kill", "pause", "skew"]);
     let latest = example.store().join("latest");
     let history = fs::read_to_string(latest.join("history.jsonl")).unwrap();
-    for kind in ["kill", "pause", "skew"] {
-        let installed =
-            |line: &str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
-        assert!(history.lines().any(installed), "{kind} was never installed\n{}", ended.transcript());
-    }
     // The example reports no leader, so the run must not wait for one.
     let began = |phase: &str| {
         let line = history.lines().find(|line| line.contains(&format!(r#"{{"phase":"{phase}"}}"#)));
@@ -120,8 +110,7 @@ fn the_example_is_linearizable_under_faults() {
     assert!(healing < 15_000_000_000, "{healing} ns: as long as a run waits for a leader");
     let test = fs::read_to_string(latest.join("test.json")).unwrap();
     assert!(test.contains(r#""system":"kv""#) || test.contains(r#""system": "kv""#), "{test}");
-    let checked = run(&["check", latest.to_str().unwrap()], &example.store());
-    assert_eq!(checked.code, Some(0), "{}", checked.transcript());
+    run(&["check", latest.to_str().unwrap()], &example.store()).assert_code(0);
 }
 
 #[test]
@@ -134,10 +123,9 @@ fn soak_the_commands_of_the_documentation_test_the_example() {
     let run_in_shell = |commands: &str| {
         let script =
             format!("set -e\ntribunal() {{ {} \"$@\"; }}\n{commands}", env!("CARGO_BIN_EXE_tribunal"));
-        let output =
-            Command::new("sh").args(["-c", &script]).current_dir(&directory).env("CI", "false").output();
-        let ended = ProgramResult::of(output.expect("there is a shell"));
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        let ended =
+            Command::new("sh").args(["-c", &script]).current_dir(&directory).env("CI", "false").result();
+        ended.assert_code(0);
         ended.out
     };
     let printed = run_in_shell(&commands.replace("test kv/kv.toml", "test kv/kv.toml --seed 1"));
@@ -174,9 +162,7 @@ fn the_reason_is_printed_if_a_repeated_or_compared_cluster_does_not_start() {
     for args in
         [vec!["replay", &latest, "--times", "2"], [&["compare", &definition, "--"], &options[..]].concat()]
     {
-        let ended = run(&args, &example.store());
-        assert_eq!(ended.code, Some(255), "{}", ended.transcript());
-        assert!(ended.err.contains("gone.py"), "{}", ended.transcript());
+        run(&args, &example.store()).assert_err(255, &["gone.py"]);
     }
 }
 
@@ -204,7 +190,7 @@ fn clients_may_start_slowly() {
         "{history}"
     );
     assert_eq!(fs::read(example.path("kv/starts")).unwrap().len(), 4, "one program for each client");
-    assert_eq!(left_behind(&example.path("")), Vec::<String>::new());
+    assert_eq!(processes_with(&example.path(""), ""), Vec::<String>::new());
 }
 
 #[test]
@@ -260,13 +246,9 @@ fn a_port_that_is_taken_and_a_user_that_is_refused_are_named() {
     let address = taken.local_addr().expect("it is bound").to_string();
     let example = Example::new();
     example.change("{{ ip }}:{{ port.client }}", &address);
-    let ended = example.test(&["--nemesis", "none"]);
-    assert_eq!(ended.code, Some(255), "{}", ended.transcript());
-    assert!(ended.err.contains("Address already in use"), "{}", ended.transcript());
-    let args = ["test", "postgres", "--nodes", "1", "--client-option", "user=nobody", "--time-limit", "5s"];
-    let ended = run(&args, &example.store());
-    assert_eq!(ended.code, Some(255), "{}", ended.transcript());
-    assert!(ended.err.contains("role \"nobody\" does not exist"), "{}", ended.transcript());
+    example.test(&["--nemesis", "none"]).assert_err(255, &["Address already in use"]);
+    let line = "test postgres --nodes 1 --client-option user=nobody --time-limit 5s";
+    run_line(line, &example.store()).assert_err(255, &["role \"nobody\" does not exist"]);
 }
 
 #[test]
@@ -275,9 +257,7 @@ fn a_node_that_never_gets_ready_ends_the_run_with_the_reason() {
     let example = Example::new();
     example.change("[client]", "[cluster]\nstart_seconds = 6\n\n[client]");
     example.change("\"python3\", \"kv.py\",", "\"sh\", \"-c\", \"echo loading; sleep 60\",");
-    let ended = example.test(&["--nemesis", "none"]);
-    assert_eq!(ended.code, Some(255), "{}", ended.transcript());
-    assert!(ended.err.contains("kv is not ready") && ended.err.contains("loading"), "{}", ended.transcript());
+    example.test(&["--nemesis", "none"]).assert_err(255, &["kv is not ready", "loading"]);
 }
 
 #[test]
@@ -288,12 +268,11 @@ fn the_first_rule_of_a_definition_applies_to_a_run_that_had_none() {
         r#""python3", "kv.py","#,
         r#""sh", "-c", 'echo PANIC; exec "$@"', "sh", "python3", "kv.py","#,
     );
-    let ended = example.test(&["--nemesis", "none", "--timeout", "30s"]);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    example.test(&["--nemesis", "none", "--timeout", "30s"]).assert_code(0);
 
     example.change("[client]", "[[check]]\nname = 'no panic'\nlog = 'PANIC'\n\n[client]");
     let checked = run(&["check", example.store().join("latest").to_str().unwrap()], &example.store());
-    assert!(checked.code == Some(1) && checked.out.contains("no panic"), "{}", checked.transcript());
+    checked.assert_out(1, &["no panic"]);
 }
 
 #[test]
@@ -320,18 +299,16 @@ fn etcd_keeps_its_guarantees_under_faults() {
     for workload in tiers::scaled(&["register"][..], &["register", "append"]) {
         let args = ["test", "etcd", "--on", "netns", "--nodes", "3", "--workload", workload, "--seed", "3"];
         let [plan, time] = one_at_a_time(&["cut", "kill", "pause", "skew"], store.path());
-        let ended = run(&[&args[..], &[&plan, &time]].concat(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run(&[&args[..], &[&plan, &time]].concat(), store.path()).assert_code(0);
     }
-    assert_eq!(left_behind(store.path()), Vec::<String>::new());
+    assert_eq!(processes_with(store.path(), ""), Vec::<String>::new());
 }
 
 /// Runs the test of a shipped system, which must be valid and leave no process behind.
 fn check_short_run(command: &str) {
     let store = TempDir::new().expect("there is a temporary directory");
-    let ended = run(&command.split(' ').collect::<Vec<_>>(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert_eq!(left_behind(store.path()), Vec::<String>::new());
+    run_line(command, store.path()).assert_code(0);
+    assert_eq!(processes_with(store.path(), ""), Vec::<String>::new());
 }
 
 #[test]
@@ -372,6 +349,5 @@ fn soak_consul_is_linearizable_with_consistent_reads() {
     let store = TempDir::new().expect("there is a temporary directory");
     let faults =
         ["--nemesis", "partition,kill", "--nemesis-interval", "3s", "--time-limit", "15s", "--seed", "4"];
-    let ended = run(&[&["test", "consul"], &faults[..]].concat(), store.path());
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    run(&[&["test", "consul"], &faults[..]].concat(), store.path()).assert_code(0);
 }

@@ -30,6 +30,8 @@ pub fn tribunal(args: &[&str], store: &Path) -> Command {
     command.args(args).env("TRIBUNAL_STORE", store).env_remove("RUST_LOG");
     // Containers and hosts get the dynamically linked program, as they do after `cargo install`.
     command.env_remove("TRIBUNAL_STATIC");
+    // It would hide that a node does not flush its output.
+    command.env_remove("PYTHONUNBUFFERED");
     // Looking for the needed faults repeats each invalid run many times.
     command.env("TRIBUNAL_NEARBY_FAULTS", "1");
     // Saved virtual machines belong to this build, not into the user's cache. `clean` would remove those of
@@ -41,7 +43,27 @@ pub fn tribunal(args: &[&str], store: &Path) -> Command {
 
 /// Runs the program and waits for its exit.
 pub fn run(args: &[&str], store: &Path) -> ProgramResult {
-    ProgramResult::of(tribunal(args, store).output().expect("the program starts"))
+    tribunal(args, store).result()
+}
+
+/// Runs the program with the words of a line, and waits for its exit.
+pub fn run_line(line: &str, store: &Path) -> ProgramResult {
+    run(&line.split_whitespace().collect::<Vec<_>>(), store)
+}
+
+/// Returns a shell that finds the program on its `PATH` and has no other variable. It prints errors to
+/// standard output.
+pub fn session(line: &str, directory: &Path) -> Command {
+    let programs = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().expect("it is in a folder");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(directory).env_clear().env("PATH", path);
+    shell
+}
+
+/// Parses each line of a text as JSON.
+pub fn json_lines(text: &str) -> Vec<serde_json::Value> {
+    text.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
 /// Reads a JSON file that the program has written.
@@ -67,15 +89,43 @@ pub fn data_of_page(page: &str) -> String {
     String::from_utf8_lossy(&data).into_owned()
 }
 
+/// Returns the description of the run with which the data of a page begins.
+pub fn meta_of_page(page: &str) -> serde_json::Value {
+    let data = data_of_page(page);
+    let json = &data[data.find(r#"{""#).expect("the page has data")..];
+    serde_json::Deserializer::from_str(json).into_iter().next().expect("it has a value").expect("it is JSON")
+}
+
+/// Returns the history of the latest run in a store, which is empty until there is one.
+pub fn history_so_far(store: &Path) -> String {
+    std::fs::read_to_string(store.join("latest/history.jsonl")).unwrap_or_default()
+}
+
 /// Returns the digest of the latest run in a store.
 pub fn latest_digest(store: &Path) -> String {
     json_file(&store.join("latest/verdict.json"))["digest"].as_str().expect("it has a digest").to_owned()
 }
 
+/// Sends a signal to a process that a test has started, or to one of its descendants.
+pub fn send(pid: u32, signal: Signal) {
+    kill(Pid::from_raw(pid.cast_signed()), signal).expect("it runs");
+}
+
 /// Sends SIGTERM to a process that a test has started.
 pub fn terminate(child: &Child) {
-    let pid = child.id().try_into().expect("process ids are small");
-    kill(Pid::from_raw(pid), Signal::SIGTERM).expect("it is our child");
+    send(child.id(), Signal::SIGTERM);
+}
+
+/// Runs commands to their end.
+pub trait Finish {
+    /// Runs the command and waits for its exit.
+    fn result(&mut self) -> ProgramResult;
+}
+
+impl Finish for Command {
+    fn result(&mut self) -> ProgramResult {
+        ProgramResult::of(self.output().unwrap_or_else(|error| panic!("{:?}: {error}", self.get_program())))
+    }
 }
 
 /// The exit code and the output of a run of the program under test.
@@ -105,6 +155,36 @@ impl ProgramResult {
     pub fn transcript(&self) -> String {
         format!("exit {:?}\n{}{}", self.code, self.out, self.err)
     }
+
+    /// Asserts the exit code.
+    #[track_caller]
+    pub fn assert_code(&self, code: i32) {
+        assert!(self.code == Some(code), "expected exit {code}, but {}", self.transcript());
+    }
+
+    /// Asserts the exit code, and that standard output has these texts.
+    #[track_caller]
+    pub fn assert_out(&self, code: i32, texts: &[&str]) {
+        self.assert_in(&self.out, code, texts);
+    }
+
+    /// Asserts the exit code, and that standard error has these texts.
+    #[track_caller]
+    pub fn assert_err(&self, code: i32, texts: &[&str]) {
+        self.assert_in(&self.err, code, texts);
+    }
+
+    /// Asserts the exit code, and that each of these texts is in one of the outputs.
+    #[track_caller]
+    pub fn assert_transcript(&self, code: i32, texts: &[&str]) {
+        self.assert_in(&self.transcript(), code, texts);
+    }
+
+    #[track_caller]
+    fn assert_in(&self, output: &str, code: i32, texts: &[&str]) {
+        let is_right = self.code == Some(code) && texts.iter().all(|text| output.contains(text));
+        assert!(is_right, "expected exit {code} with {texts:?}, but {}", self.transcript());
+    }
 }
 
 /// Returns the command lines of nodes with `path` in them; a node's data directory is an argument.
@@ -116,15 +196,18 @@ pub fn processes_of(path: &Path) -> Vec<String> {
 pub fn processes_with(path: &Path, words: &str) -> Vec<String> {
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let path = path.to_str().expect("temporary paths are text");
-    let processes = std::fs::read_dir("/proc").expect("there is /proc").flatten();
-    let line = |process: std::fs::DirEntry| {
-        process.file_name().to_str()?.parse::<u32>().ok()?;
-        // A zombie has an empty command line.
-        let line =
-            String::from_utf8_lossy(&std::fs::read(process.path().join("cmdline")).ok()?).replace('\0', " ");
-        if line.contains(path) && line.contains(words) { Some(line) } else { None }
+    let lines = command_lines().into_iter().map(|(_, line)| line);
+    lines.filter(|line| line.contains(path) && line.contains(words)).collect()
+}
+
+/// Returns the ids and the command lines of all processes. A zombie has an empty command line.
+pub fn command_lines() -> Vec<(u32, String)> {
+    let read = |process: std::fs::DirEntry| {
+        let pid = process.file_name().to_str()?.parse().ok()?;
+        let line = std::fs::read(process.path().join("cmdline")).ok()?;
+        Some((pid, String::from_utf8_lossy(&line).replace('\0', " ")))
     };
-    processes.filter_map(line).collect()
+    std::fs::read_dir("/proc").expect("there is /proc").flatten().filter_map(read).collect()
 }
 
 /// Waits until `done` returns true. Panics with `what` after a time that only a defect reaches, also on a

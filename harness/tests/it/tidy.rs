@@ -3,7 +3,7 @@
 mod imports;
 
 use crate::manual::root;
-use crate::test_program::ProgramResult;
+use crate::test_program::Finish;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::fs;
@@ -278,9 +278,8 @@ struct Dependency {
 /// Runs cargo in the workspace, without network, and returns its output.
 fn cargo(args: &str) -> String {
     let mut cargo = Command::new(env!("CARGO"));
-    let output = cargo.args(args.split(' ')).arg("--frozen").current_dir(root()).output();
-    let ended = ProgramResult::of(output.expect("there is cargo"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    let ended = cargo.args(args.split(' ')).arg("--frozen").current_dir(root()).result();
+    ended.assert_code(0);
     ended.out
 }
 

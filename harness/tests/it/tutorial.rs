@@ -4,11 +4,10 @@
 //! output, with any text in place of `…`. A command without such lines must succeed. A block that has a path
 //! after its language is written to that file.
 
-use crate::test_program::ProgramResult;
+use crate::test_program::{Finish, ProgramResult, session};
 use regex::Regex;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use tempfile::TempDir;
 
 /// Returns whether `output` contains the lines that a page shows.
@@ -22,16 +21,12 @@ fn is_shown(shown: &str, output: &str) -> bool {
 }
 
 fn run_in_shell(line: &str, directory: &Path) -> ProgramResult {
-    let programs = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().expect("it is in a folder");
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("exec 2>&1; {}", line.replace("cargo run --", "tribunal"))]);
-    shell.current_dir(directory).env_clear().env("PATH", path);
+    let mut shell = session(&line.replace("cargo run --", "tribunal"), directory);
     // Compilers need them.
     shell.envs(
         std::env::vars().filter(|(name, _)| ["HOME", "CARGO_HOME", "RUSTUP_HOME"].contains(&name.as_str())),
     );
-    ProgramResult::of(shell.output().expect("there is a shell"))
+    shell.result()
 }
 
 /// Follows pages, given by their paths in the repository, in one empty directory, and returns it.

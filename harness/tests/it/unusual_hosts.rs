@@ -1,7 +1,7 @@
 //! SSH hosts as users have them: with other login shells, greetings, firewalls and hardening.
 
-use crate::applications::Project;
-use crate::test_program::ProgramResult;
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult};
 use std::process::Command;
 
 const TEST: &str = "test raft --seed 1 --time-limit 1s --rate 100 --nemesis none";
@@ -12,17 +12,12 @@ fn run_in(project: &Project, setup: &str, line: &str) -> ProgramResult {
     let mut command = Command::new("bash");
     command.args(["with-hosts.sh", setup, env!("CARGO_BIN_EXE_tribunal")]).args(line.split(' '));
     command.current_dir(project.path("")).env("TRIBUNAL_STORE", project.path("store")).env_remove("RUST_LOG");
-    ProgramResult::of(command.output().expect("there is a shell"))
+    command.result()
 }
 
 #[track_caller]
 fn expect(code: i32, setup: &str, line: &str, texts: &[&str]) {
-    let ended = run_in(&Project::empty(), setup, line);
-    let transcript = ended.transcript();
-    assert_eq!(ended.code, Some(code), "{setup}: {transcript}");
-    for text in texts {
-        assert!(transcript.contains(text), "{setup}: {text:?} is missing: {transcript}");
-    }
+    run_in(&Project::empty(), setup, line).assert_transcript(code, texts);
 }
 
 /// Returns the setup of a firewall with this rule on the second host.
@@ -69,14 +64,10 @@ fn only_the_ports_that_a_definition_needs_must_be_open() {
     let project =
         crate::first_server::project(&format!("nodes = 2\n{}", crate::first_server::CLIENT), &[("", "")]);
     let closed = run_in(&project, &firewall("tcp dport 7000 reject"), "doctor app.toml");
-    assert!(
-        closed.code == Some(2) && closed.err.contains("10.57.0.2:7000 from this"),
-        "{}",
-        closed.transcript()
-    );
+    closed.assert_err(2, &["10.57.0.2:7000 from this"]);
 
     let open = run_in(&project, &firewall("ip saddr 10.57.0.1 reject"), "doctor app.toml");
-    assert!(open.code == Some(0) && open.err.contains("10.57.0.2:7000 from m1"), "{}", open.transcript());
+    open.assert_err(0, &["10.57.0.2:7000 from m1"]);
 }
 
 #[test]

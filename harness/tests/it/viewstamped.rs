@@ -1,6 +1,6 @@
 //! Viewstamped Replication keeps its state in memory: what happens when nodes lose it.
 
-use crate::simulated::{TestOptions, each_seed, stress_test};
+use crate::simulated::{TestOptions, each_seed, require_valid, stress_test};
 use checkers::Verdict;
 use history::{Event, FailReason, Fault, Outcome, Phase};
 use runner::run::Test;
@@ -15,8 +15,7 @@ fn blackout(seed: u64, of: &str) -> Test {
 fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
     for of in ["all", "majority"] {
         each_seed(1..=tiers::scaled(1, 10), |seed| {
-            let test = blackout(seed, of);
-            let result = test.simulated();
+            let result = blackout(seed, of).simulated();
             if result.reports.iter().any(|report| report.verdict == Verdict::Invalid) {
                 return Err(format!("a wrong answer: {:#?}", result.reports));
             }
@@ -50,9 +49,5 @@ fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
 
 #[test]
 fn a_minority_recovers_its_state_from_the_others() {
-    each_seed(1..=tiers::scaled(1, 10), |seed| {
-        let test = blackout(seed, "minority");
-        let result = test.simulated();
-        if result.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{:#?}", result.reports)) }
-    });
+    each_seed(1..=tiers::scaled(1, 10), |seed| require_valid(&blackout(seed, "minority").simulated()));
 }

@@ -1,6 +1,6 @@
 //! Runs in virtual machines: the same seed gives the same history, also for real systems.
 
-use crate::test_program::{ProgramResult, run, tribunal, wait_at_most};
+use crate::test_program::{Finish, ProgramResult, run, tribunal, wait_at_most};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::fs;
@@ -37,8 +37,8 @@ fn run_in_machine(system: &str, seed: &str, kernel: &str, store: &Path) -> (Prog
 }
 
 fn finish(test: &mut Command, store: &Path) -> (ProgramResult, PathBuf) {
-    let ended = ProgramResult::of(test.output().expect("the program starts"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    let ended = test.result();
+    ended.assert_code(0);
     let directory = store.join("latest").canonicalize().expect("the run was recorded");
     (ended, directory)
 }
@@ -82,8 +82,7 @@ fn soak_a_seed_repeats_runs_of_etcd_and_postgresql_exactly() {
     for (system, workload) in [("etcd", "register"), ("postgres", "append")] {
         let args = ["test", system, "--on", "vm", "--kernel", &kernel, "--seed", "1", "--workload", workload];
         let short = ["--nodes", "1", "--nemesis", "none", "--time-limit", "1s"];
-        let ended = run(&[&args[..], &short].concat(), store.path());
-        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        run(&[&args[..], &short].concat(), store.path()).assert_code(0);
         let replayed = run(&["replay", store.path().join("latest").to_str().unwrap()], store.path());
         assert!(
             replayed.out.contains("the history is the same, event for event"),
@@ -120,7 +119,7 @@ fn soak_an_interrupted_run_is_undecided_and_keeps_its_history() {
         // As a terminal does.
         killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
         let ended = ProgramResult::of(child.wait_with_output().unwrap());
-        assert_eq!(ended.code, Some(2), "{}", ended.transcript());
+        ended.assert_code(2);
         (ended, history(&store.path().join("latest")))
     };
     let (at_once, _) = interrupt_at("");
@@ -180,7 +179,7 @@ fn soak_a_shell_sees_the_recorded_run_at_the_chosen_time() {
     assert!(ended.out.contains("history.jsonl") && ended.out.contains("slept"), "{text}");
     assert!(ended.err.contains("/missing"), "{text}");
     let refused = run(&["replay", directory.to_str().unwrap(), "--until", "10m", "--shell"], store.path());
-    assert!(refused.code == Some(255) && refused.err.contains("it ended at"), "{}", refused.transcript());
+    refused.assert_err(255, &["it ended at"]);
     assert_eq!(store.path().join("latest").canonicalize().unwrap(), directory, "a shell leaves no run");
 }
 
@@ -199,7 +198,7 @@ fn soak_a_lost_write_of_redis_is_repeated_exactly() {
         .iter()
         .map(|seed| run(&[&command[..], &["--seed", seed]].concat(), store.path()));
     let ended = runs.find(|ended| ended.code != Some(0)).expect("a seed shows the anomaly");
-    assert!(ended.code == Some(1) && ended.out.contains("lost element"), "{}", ended.transcript());
+    ended.assert_out(1, &["lost element"]);
     assert_replay_is_exact(&store.path().join("latest").canonicalize().unwrap(), store.path(), &kernel);
 }
 
@@ -222,8 +221,7 @@ fn soak_the_smallest_run_with_an_anomaly_is_exact_too() {
     let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--seed", "1", "--nodes", "1"];
     let bug =
         ["--workload", "append", "--bug", "own-appends-unseen", "--nemesis", "none", "--time-limit", "1s"];
-    let ended = run(&[&args[..], &bug].concat(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    run(&[&args[..], &bug].concat(), store.path()).assert_code(1);
     let recorded = store.path().join("latest").canonicalize().unwrap();
     // Time for one attempt.
     let shrunk = run(&["shrink", recorded.to_str().unwrap(), "--time-budget", "1s"], store.path());
@@ -246,9 +244,8 @@ fn soak_delayed_threads_show_a_race_that_repeats_exactly() {
     let program = store.path().join("counter");
     fs::copy(source.join("counter.toml"), &definition).unwrap();
     let compiled =
-        Command::new("rustc").arg("-O").arg(source.join("counter.rs")).arg("-o").arg(program).output();
-    let compiled = ProgramResult::of(compiled.expect("there is rustc"));
-    assert_eq!(compiled.code, Some(0), "{}", compiled.transcript());
+        Command::new("rustc").arg("-O").arg(source.join("counter.rs")).arg("-o").arg(program).result();
+    compiled.assert_code(0);
     let args = ["test", definition.to_str().unwrap(), "--on", "vm", "--kernel", &kernel];
     let rest =
         ["--delay-threads", "--keys", "1", "--concurrency", "6", "--nemesis", "none", "--time-limit", "2s"];
@@ -256,8 +253,7 @@ fn soak_delayed_threads_show_a_race_that_repeats_exactly() {
     // Another build takes another course, in which a seed may not show the race.
     let mut ended =
         (1..=8).map(|seed| run(&[&args[..], &rest, &["--seed", &seed.to_string()]].concat(), &runs));
-    let ended = ended.find(|ended| ended.code != Some(0)).expect("a seed shows the race");
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
+    ended.find(|ended| ended.code != Some(0)).expect("a seed shows the race").assert_code(1);
     assert_replay_is_exact(&runs.join("latest").canonicalize().unwrap(), &runs, &kernel);
 }
 
@@ -272,8 +268,7 @@ fn soak_a_run_of_another_machine_is_not_repeated() {
     let digest = text.split(r#""image_digest": ""#).nth(1).and_then(|rest| rest.split('"').next()).unwrap();
     fs::write(&file, text.replace(digest, "0")).unwrap();
     let refused = run(&["replay", directory.to_str().unwrap()], store.path());
-    assert!(refused.code == Some(255) && refused.err.contains("--inexact"), "{}", refused.transcript());
-    assert!(refused.err.contains("programs in the machine have changed"), "{}", refused.transcript());
+    refused.assert_err(255, &["--inexact", "programs in the machine have changed"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs in virtual machines with programs that no package of the host contains.
 
-use crate::test_program::{ProgramResult, install_script, tribunal};
+use crate::test_program::{Finish, install_script, tribunal};
 use crate::vm::kernel;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -58,6 +58,5 @@ fn soak_a_virtual_environment_of_python_works_in_a_machine() {
     let store = folder.path().join("store");
     let mut test = tribunal(&[&args[..], &rest].concat(), &store);
     let path = format!("{}:{}", environment.join("bin").display(), std::env::var("PATH").unwrap());
-    let ended = ProgramResult::of(test.env("PATH", path).output().expect("the program starts"));
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    test.env("PATH", path).result().assert_code(0);
 }

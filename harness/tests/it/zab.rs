@@ -1,7 +1,8 @@
 //! Local reads of Zab are sequentially consistent but not linearizable.
 
+use crate::project::Project;
 use crate::simulated::{TestOptions, each_seed, stress_test};
-use crate::test_program;
+
 use checkers::{Budget, Checker, Linearizable, Verdict};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -31,14 +32,9 @@ fn local_reads_are_sequentially_consistent_and_not_linearizable() {
 
 #[test]
 fn zab_violates_linearizability_if_it_is_expected() {
-    let store = tempfile::tempdir().expect("a directory");
-    let run_with = |expect: &[&str]| {
-        let args = ["test", "zab", "--on", "sim", "--seed", "1", "--time-limit", "10s"];
-        let faults = ["--nemesis", "partition,packets", "--nemesis-interval", "1s"];
-        test_program::run(&[&args[..], &faults, expect].concat(), store.path())
-    };
-    let documented = run_with(&[]);
-    assert_eq!(documented.code, Some(0), "{}", documented.transcript());
-    let strict = run_with(&["--expect", "linearizable"]);
-    assert!(strict.code == Some(1) && strict.transcript().contains("stale read"), "{}", strict.transcript());
+    let project = Project::empty();
+    let test =
+        "test zab --on sim --seed 1 --time-limit 10s --nemesis partition,packets --nemesis-interval 1s";
+    project.expect(0, test);
+    project.run(&format!("{test} --expect linearizable")).assert_transcript(1, &["stale read"]);
 }

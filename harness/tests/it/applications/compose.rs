@@ -3,7 +3,7 @@
 use super::Project;
 use crate::containers::docker;
 use crate::system_targets::PythonImage;
-use crate::test_program::{json_file, wait_at_most};
+use crate::test_program::{history_so_far, json_file, wait_at_most};
 use std::fs;
 use std::process::Stdio;
 
@@ -67,8 +67,7 @@ fn soak_no_containers_of_a_compose_file_are_left_after_a_kill_and_no_volume_of_t
         let mut test =
             project.command("test docker-compose.yml -- true").stdout(Stdio::null()).spawn().unwrap();
         wait_at_most(300, "it has come so far", || match awaited {
-            "" => fs::read_to_string(project.path("store/latest/history.jsonl"))
-                .is_ok_and(|it| it.contains("injected")),
+            "" => history_so_far(&project.path("store")).contains("injected"),
             name => objects_of(test.id()).iter().any(|it| it.ends_with(name)),
         });
         test.kill().unwrap();
@@ -99,7 +98,7 @@ fn soak_containers_of_a_compose_file_get_operations_faults_by_hand_and_their_res
     );
     assert!(ended.err.contains("as its restart policy says"), "{}", ended.transcript());
 
-    let written = fs::read_to_string(project.path("tribunal.toml")).unwrap();
+    let written = project.read("tribunal.toml");
     let rest = super::VOTES.split_once("[client]").unwrap().1;
     let rest = rest.split("[[check]]\nname = \"no panic\"").next().unwrap();
     project.write("tribunal.toml", &format!("{written}[client]\nrole = 'web'\nport = 7000{rest}"));
@@ -152,7 +151,7 @@ volumes:
         "ci.yaml",
         "services: { db: { environment: { MODE: ci }, stop_signal: QUIT, stop_grace_period: 2m } }",
     );
-    let read = |name: &str| fs::read_to_string(project.path(name)).unwrap();
+    let read = |name: &str| project.read(name);
 
     let ended = project.expect(0, "up --compose compose.yaml -- true");
     assert_eq!([read("seen/mode"), read("ledger/accounts")], ["override", "the only copy"]);

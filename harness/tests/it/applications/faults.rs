@@ -154,7 +154,7 @@ fn soak_clients_are_balanced_at_random_or_follow_the_leader() {
     for (balance, used) in [("random", [true, true]), ("leader", [false, true])] {
         let project = Project::votes(&VOTES.replace("round-robin", balance).replace("cluster.init", leader));
         project.expect(0, &format!("test app.toml {QUIET} --concurrency 1"));
-        let history = fs::read_to_string(project.path("store/latest/history.jsonl")).unwrap();
+        let history = project.read("store/latest/history.jsonl");
         assert_eq!(
             [2, 3].map(|node| history.contains(&format!("\"node\":{node},\"call\""))),
             used,

@@ -1,7 +1,7 @@
 //! What a run leaves behind and what it reports if it is killed or cut off, or its store fails.
 
 use super::Project;
-use crate::test_program::{ProgramResult, processes_with, terminate, wait_until};
+use crate::test_program::{Finish, ProgramResult, processes_with, terminate, wait_until};
 use linux::process::Process;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -167,7 +167,7 @@ fn a_fault_is_installed_only_if_its_evidence_differs_from_that_without_it() {
     let script = "for name in typo silent upgrade:n1 shared:all shared:all by-status roll:n1; do
         $0 fault $name >>results; echo $? >>codes; done";
     up(&project, "--on local", script).wait().unwrap();
-    let [codes, results] = ["codes", "results"].map(|name| fs::read_to_string(project.path(name)).unwrap());
+    let [codes, results] = ["codes", "results"].map(|name| project.read(name));
     assert_eq!(codes.replace('\n', " "), "2 2 2 0 0 0 0 ", "{results}");
     assert_eq!(results.matches("the same result as without the fault").count(), 3, "{results}");
 }
@@ -185,7 +185,7 @@ fn with_small_store(project: &Project, script: &str) -> ProgramResult {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-ec", &script, PROGRAM]).current_dir(project.0.path());
     command.env("TMPDIR", project.0.path()).env("TRIBUNAL_STORE", project.path("store"));
-    ProgramResult::of(command.output().expect("there is unshare"))
+    command.result()
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_sweep_reports_a_violation_that_its_store_has_no_room_for() {
         &project,
         "$0 sweep app.toml --seeds 1-1 --no-swarm -- --on local --nemesis none --time-limit 2s -- true",
     );
-    assert!(ended.code == Some(1) && ended.out.contains("nothing is oversold"), "{}", ended.transcript());
+    ended.assert_out(1, &["nothing is oversold"]);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn a_violation_is_reported_and_kept_if_the_store_fills_up_or_vanishes() {
         let up = format!("$0 up app.toml --on local -- sh -c '{steps}' $0");
         let script = format!("{up} || code=$?; cp -r store/latest/. stored || true; exit $code");
         let ended = with_small_store(&project, &script);
-        assert!(ended.code == Some(1) && ended.out.contains("oversold by 3"), "{}", ended.transcript());
+        ended.assert_out(1, &["oversold by 3"]);
 
         // If no event was lost, the room that the run has held back is enough for the rest.
         let rescued = ended.out.split("the whole history is in ").nth(1).and_then(|rest| rest.lines().next());

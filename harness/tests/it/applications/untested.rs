@@ -1,7 +1,7 @@
 //! Runs that have tested little or nothing are not valid, and their sound twins are.
 
 use super::{Project, QUIET, VOTES};
-use std::fs;
+use crate::test_program::install_script;
 
 /// One store of votes.
 const STORE: &str = r#"name = "store"
@@ -85,7 +85,7 @@ fn a_suite_gets_its_words_as_they_were_typed_and_must_have_tests() {
     let test = "test app.toml --on local --nemesis none --time-limit 100ms --";
     project.write("suite.sh", r#"echo "$@" > words"#);
     project.expect(0, &format!("{test} sh suite.sh {}", "{{.Name}} ${#list} {%"));
-    assert_eq!(fs::read_to_string(project.path("words")).unwrap(), "{{.Name}} ${#list} {%\n");
+    assert_eq!(project.read("words"), "{{.Name}} ${#list} {%\n");
 
     let error = project.expect(255, &format!("{test} python3 -m unittest discover -p none.py")).err;
     assert!(error.contains("it ran no test"), "{error}");
@@ -120,11 +120,7 @@ fn a_check_must_have_read_the_system() {
     let votes = votes
         .replace("ports = { data", "setup = ['sh', '-c', 'echo voter=7 > {{ data }}/twice']\nports = { data");
     let project = Project::votes(&(votes.clone() + &sections(&checks)));
-    project.write("draft", "#!/bin/bash\nrows=$(cat ordres 2>/dev/null)\necho $rows\n");
-    // Linux starts no file that is open for writing, and processes of other tests may hold this one open.
-    let installed =
-        std::process::Command::new("install").args(["draft", "check.sh"].map(|it| project.path(it))).status();
-    assert!(installed.unwrap().success());
+    install_script("#!/bin/bash\nrows=$(cat ordres 2>/dev/null)\necho $rows\n", &project.path("check.sh"));
     project.expect(1, &format!("test app.toml {QUIET}"));
     assert_reports(&project, &checks);
 
@@ -151,7 +147,7 @@ fn a_process_that_exits_during_init_or_the_trial_of_a_suite_is_a_failed_start() 
 #[ignore = "real: needs Python"]
 fn a_run_in_which_an_operation_hardly_succeeds_is_unknown() {
     let project = Project::votes(&VOTES.split("[[check]]").take(2).collect::<Vec<_>>().join("[[check]]"));
-    let votes = fs::read_to_string(project.path("votes.py")).unwrap();
+    let votes = project.read("votes.py");
     let rejecting = r#"elif op["f"] == "vote" and not os.path.exists("one"):
             open("one", "w").close()
         elif op["f"] == "vote":

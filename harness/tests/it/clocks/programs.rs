@@ -1,10 +1,8 @@
 //! Clock faults under programs of a user: a node has one time of day, for its waits and for the programs that
 //! it starts.
 
-use crate::applications::Project;
-use crate::test_program::ProgramResult;
+use crate::project::Project;
 use std::fs;
-use tempfile::TempDir;
 
 const DEFINITION: &str = r#"
 name = "clocks"
@@ -71,18 +69,14 @@ compare()
 
 /// Runs this work under a jump of the clock and its repair, and returns its notes.
 fn notes(work: &str, jump_ms: i64) -> String {
-    let project = Project(TempDir::new().unwrap());
+    let project = Project::with(&[("clocks.toml", DEFINITION), ("node.py", NODE), ("work.py", work)]);
     let plan = format!(
         r#"[["0.2s", {{"clock": {{"of": "all", "jump_ms": {jump_ms}, "rate_ppm": 1000000}}}}], ["5s", {{"repair": "clock"}}]]"#
     );
-    for (name, text) in
-        [("clocks.toml", DEFINITION), ("plan.json", &plan), ("node.py", NODE), ("work.py", work)]
-    {
-        project.write(name, text);
-    }
+    project.write("plan.json", &plan);
 
     let test = "test clocks.toml --on netns --plan plan.json --time-limit 8s --workload none";
-    let ended = ProgramResult::of(project.command(test).output().unwrap());
+    let ended = project.run(test);
     fs::read_to_string(project.path("notes")).unwrap_or_else(|_| panic!("{}", ended.transcript()))
 }
 

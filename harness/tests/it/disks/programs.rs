@@ -1,10 +1,9 @@
 //! Power cuts under programs of a user.
 
-use crate::applications::Project;
-use crate::test_program::{ProgramResult, json_file};
+use crate::project::Project;
+use crate::test_program::{Finish, json_file};
 use std::fs;
 use std::process::Command;
-use tempfile::TempDir;
 
 const DEFINITION: &str = r#"
 name = "files"
@@ -57,19 +56,16 @@ const REPLACE: &str =
     "write('state', 'old'); sync('state'); write('new', 'new'); os.rename('new', 'state'); sync('.')";
 
 fn project(keys: &str, work: &str, steps: &str) -> Project {
-    let project = Project(TempDir::new().expect("there is a temporary directory"));
+    let project = Project::with(&[("node.py", NODE), ("client.py", CLIENT), ("work.py", work)]);
     project.write("files.toml", &format!("{DEFINITION}{keys}"));
     project.write("plan.json", &format!("[{steps}]"));
-    for (name, text) in [("node.py", NODE), ("client.py", CLIENT), ("work.py", work)] {
-        project.write(name, text);
-    }
     project
 }
 
 /// Runs a command, and returns the history. The verdict says nothing, because the client does not use the
 /// node.
 fn history_of(project: &Project, line: &str) -> String {
-    let ended = ProgramResult::of(project.command(line).output().expect("the program starts"));
+    let ended = project.run(line);
     fs::read_to_string(project.path("store/latest/history.jsonl"))
         .unwrap_or_else(|_| panic!("{}", ended.transcript()))
 }
@@ -110,7 +106,7 @@ threading.Thread(target=count).start()";
     let history = history_of(&project, TEST);
     assert!(history.contains("was killed; ") && history.contains("(disk model ext4"), "{history}");
     if history.contains("syncs were slow") {
-        let begun = fs::read_to_string(project.path("store/latest/nodes/n1/begun")).expect("it counted");
+        let begun = project.read("store/latest/nodes/n1/begun");
         assert_eq!(content(&project, &begun), "", "{history}");
     }
 }
@@ -147,7 +143,7 @@ fn a_full_store_below_a_lossy_disk_is_an_error_of_the_harness() {
     command
         .args(["--mount", "sh", "-ec", &script, env!("CARGO_BIN_EXE_tribunal")])
         .current_dir(project.0.path());
-    let ended = ProgramResult::of(command.output().expect("there is unshare"));
+    let ended = command.result();
     let text = ended.transcript();
     assert!(text.contains("cannot simulate the disk of n1: No space left"), "{text}");
     assert!(ended.code > Some(1) && !text.contains("INVALID"), "{text}");
@@ -165,7 +161,7 @@ fn the_loss_of_the_first_start_is_an_anomaly_of_its_own_unless_that_is_synced() 
     project.write("node.py", &node);
     let verdict_of = |line: &str| {
         assert!(history_of(&project, line).contains("(disk model ext4"), "{line}");
-        fs::read_to_string(project.path("store/latest/verdict.json")).expect("it has a verdict")
+        project.read("store/latest/verdict.json")
     };
 
     let simulated = TEST.replace("netns", "sim");

@@ -145,6 +145,6 @@ fn a_violation_before_the_end_remains_one() {
 
     for options in [&[][..], &["--model", "register"]] {
         let checked = run(&[&["check", latest.to_str().unwrap()], options].concat(), store.path());
-        assert!(checked.code == Some(1) && checked.out.contains("stale read"), "{}", checked.transcript());
+        checked.assert_out(1, &["stale read"]);
     }
 }

@@ -1,17 +1,13 @@
 //! The checks of a definition accuse a system only of what it had the work and the time to do.
 
 use super::early_ends::cut_off;
-use crate::applications::Project;
+use crate::project::Project;
 use crate::test_program::json_file;
-use tempfile::TempDir;
 
 const TEST: &str = "test jobs.toml --on sim --seed 1 --rate 10 --time-limit 4s --concurrency 1";
 
 fn jobs() -> Project {
-    let project = Project(TempDir::new().expect("there is a temporary directory"));
-    project.write("jobs.toml", include_str!("jobs.toml"));
-    project.write("jobs.py", include_str!("jobs.py"));
-    project
+    Project::with(&[("jobs.toml", include_str!("jobs.toml")), ("jobs.py", include_str!("jobs.py"))])
 }
 
 #[test]
@@ -34,8 +30,7 @@ fn soak_the_operations_of_a_run_repeat_its_stuck_worker() {
     let project = jobs();
     project.expect(1, &format!("{TEST} --workload jobs --nemesis kill:broker --set bug=gives-up"));
 
-    let shrunk = project.expect(1, "shrink store/latest --time-budget 3m");
-    assert!(shrunk.out.contains("left after"), "{}", shrunk.transcript());
+    project.run("shrink store/latest --time-budget 3m").assert_out(1, &["left after"]);
     project.expect(1, "replay store/latest");
     assert_eq!(project.reports()["the worker takes jobs"]["verdict"], "invalid");
 }

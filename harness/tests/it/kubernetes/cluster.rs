@@ -1,6 +1,6 @@
 //! A real API server, scheduler and kubelet (`scripts/kubernetes-node`).
 
-use crate::test_program::{ProgramResult, wait_at_most};
+use crate::test_program::{Finish, ProgramResult, wait_at_most};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -46,11 +46,10 @@ impl Cluster {
     }
 
     pub fn kubectl(&self, words: &str) -> String {
-        let output = Command::new(self.path("bin/kubectl"))
+        let ended = Command::new(self.path("bin/kubectl"))
             .args(words.split(' '))
             .current_dir(&self.directory)
-            .output();
-        let ended = ProgramResult::of(output.expect("kubectl starts"));
+            .result();
         assert_eq!(ended.code, Some(0), "{words}: {}", ended.transcript());
         ended.out
     }
@@ -99,7 +98,7 @@ impl Cluster {
     }
 
     pub fn run(&self, words: &str, store: &str) -> ProgramResult {
-        ProgramResult::of(self.command(words, store).output().expect("the program starts"))
+        self.command(words, store).result()
     }
 }
 

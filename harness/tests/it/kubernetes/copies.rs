@@ -1,10 +1,9 @@
 //! What a run creates for manifests, with a script in place of `kubectl`.
 
-use crate::test_program::{ProgramResult, tribunal};
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult, install_script};
 use serde_json::{Value, json};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use tempfile::TempDir;
 
 /// Takes manifests in JSON, answers from the files named after kinds, and records what is created. It lists
 /// no pods, which ends a run.
@@ -22,17 +21,15 @@ esac
 "#;
 
 /// A project with the directory `k8s`, and a cluster.
-struct Project(TempDir);
+struct Manifests(Project);
 
-impl Project {
+impl Manifests {
     /// `pod` and `claims` are part of its StatefulSet, and the cluster has a free volume and a class of low
     /// priority.
-    fn new(mut pod: Value, claims: &Value) -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
-        let script = project.0.path().join("kubectl");
-        let written = fs::write(&script, KUBECTL)
-            .and_then(|()| fs::set_permissions(script, fs::Permissions::from_mode(0o755)));
-        written.and_then(|()| fs::create_dir(project.0.path().join("k8s"))).expect("they can be written");
+    fn new(mut pod: Value, claims: &Value) -> Manifests {
+        let project = Manifests(Project::with(&[]));
+        install_script(KUBECTL, &project.0.path("kubectl"));
+        fs::create_dir(project.0.path("k8s")).expect("the directory is ours");
 
         pod["containers"] = json!([{"name": "db", "image": "db:1"}]);
         let spec = json!({"replicas": 2, "template": {"spec": pod}, "volumeClaimTemplates": claims});
@@ -51,22 +48,18 @@ impl Project {
     }
 
     fn write(&self, name: &str, value: &Value) {
-        fs::write(self.0.path().join(name), value.to_string()).expect("it can be written");
+        self.0.write(name, &value.to_string());
     }
 
     /// Tests the directory with further options. Returns the objects that were created, too.
     fn test(&self, options: &str) -> (ProgramResult, Vec<Value>) {
-        let home = self.0.path();
-        let words = format!("test k8s --on kubernetes {options} --nemesis pod:delete -- true");
-        fs::write(home.join("created"), "").expect("it can be written");
-        let mut command = tribunal(&words.split_whitespace().collect::<Vec<_>>(), &home.join("store"));
-        command
-            .current_dir(home)
-            .env("PATH", format!("{}:/usr/bin:/bin", home.display()))
-            .env("XDG_STATE_HOME", home);
-        let ended = ProgramResult::of(command.output().expect("the program starts"));
-
-        let created = fs::read_to_string(home.join("created")).expect("it was written");
+        let home = self.0.0.path();
+        self.0.write("created", "");
+        let mut command =
+            self.0.command(&format!("test k8s --on kubernetes {options} --nemesis pod:delete -- true"));
+        command.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("XDG_STATE_HOME", home);
+        let ended = command.result();
+        let created = self.0.read("created");
         let lists = serde_json::Deserializer::from_str(&created)
             .into_iter::<Value>()
             .map(|it| it.expect("it is JSON"));
@@ -76,7 +69,7 @@ impl Project {
 
 #[test]
 fn a_copy_has_no_route_no_privileges_and_a_class_that_never_preempts() {
-    let (ended, created) = Project::new(json!({"priorityClassName": "critical"}), &json!([])).test("");
+    let (ended, created) = Manifests::new(json!({"priorityClassName": "critical"}), &json!([])).test("");
     let [own, helpers, class, db] = &created[..] else { panic!("{created:?}\n{}", ended.transcript()) };
 
     let standard =
@@ -96,7 +89,7 @@ fn a_copy_has_no_route_no_privileges_and_a_class_that_never_preempts() {
 #[test]
 fn nothing_is_created_until_each_way_out_is_allowed() {
     let pod = json!({"volumes": [{"csi": {"driver": "smb.csi.k8s.io"}}], "hostAliases": [{"hostnames": ["orders.data"]}]});
-    let project = Project::new(pod, &json!([{"spec": {"storageClassName": "kept"}}]));
+    let project = Manifests::new(pod, &json!([{"spec": {"storageClassName": "kept"}}]));
     let (ended, created) = project.test("");
     assert!(ended.code == Some(255) && created.is_empty(), "{}", ended.transcript());
     for cause in
@@ -114,18 +107,18 @@ fn nothing_is_created_until_each_way_out_is_allowed() {
     assert!(ended.err.contains("has the policy Retain"), "{}", ended.err);
 
     // What the user may not list may be there.
-    fs::remove_file(project.0.path().join("persistentvolumes")).unwrap();
+    fs::remove_file(project.0.path("persistentvolumes")).unwrap();
     let (ended, created) = project.test("--allow csi,orders.data.svc");
     assert!(created.is_empty() && ended.err.contains("cannot list the persistentvolumes"), "{}", ended.err);
 }
 
 #[test]
 fn a_dry_run_says_what_would_be_created_changed_and_left_out() {
-    let project = Project::new(json!({"priority": 5}), &json!([]));
+    let project = Manifests::new(json!({"priority": 5}), &json!([]));
     let (ended, created) = project.test("--dry-run");
     let sections: Vec<_> = ended.out.split("\n\n").collect();
     assert!(
-        ended.code == Some(0) && created.is_empty() && !project.0.path().join("store").exists(),
+        ended.code == Some(0) && created.is_empty() && !project.0.path("store").exists(),
         "{}",
         ended.transcript()
     );
@@ -137,13 +130,13 @@ fn a_dry_run_says_what_would_be_created_changed_and_left_out() {
         assert!(sections.iter().any(has_it), "{heading}: {}", ended.out);
     }
 
-    let (ended, _) = Project::new(json!({"hostIPC": true}), &json!([])).test("--dry-run");
-    assert!(ended.code == Some(255) && ended.err.contains("--allow hostIPC"), "{}", ended.transcript());
+    let (ended, _) = Manifests::new(json!({"hostIPC": true}), &json!([])).test("--dry-run");
+    ended.assert_err(255, &["--allow hostIPC"]);
 }
 
 #[test]
 fn the_request_of_a_credential_plugin_is_shown_once() {
-    let project = Project::new(json!({}), &json!([]));
+    let project = Manifests::new(json!({}), &json!([]));
     project.write("logged-out", &Value::Null);
     assert_eq!(project.test("--dry-run").0.err, "Enter the code AB-12.\n");
 }

@@ -1,7 +1,8 @@
 //! `--on kubernetes`: pods as nodes, on a real kubelet.
 
 use super::cluster::Cluster;
-use crate::test_program::{ProgramResult, tribunal, wait_at_most};
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult, history_so_far, wait_at_most};
 use history::Rng;
 use linux::process::{Process, children};
 use nix::sys::signal::Signal;
@@ -10,7 +11,6 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::thread::{self, sleep};
 use std::time::Duration;
-use tempfile::TempDir;
 
 /// Runs in a pod of web.yaml. It succeeds if the server at each address answers quickly, and with the true
 /// time.
@@ -179,10 +179,7 @@ fn soak_redis_in_pods_loses_writes_and_only_a_server_that_drains_survives_a_roll
 
     // The loss of the relay resets all connections, which is not the server's fault.
     let test = cluster.command(&format!("test mended.yaml {rollout}"), "lost").spawn().unwrap();
-    wait_at_most(120, "a rollout has begun", || {
-        fs::read_to_string(cluster.path("lost/latest/history.jsonl"))
-            .is_ok_and(|history| history.contains("rollout"))
-    });
+    wait_at_most(120, "a rollout has begun", || history_so_far(&cluster.path("lost")).contains("rollout"));
     cluster.kubectl(
         "delete pods --all-namespaces --selector=app.kubernetes.io/name=tribunal-clients --wait=false",
     );
@@ -367,8 +364,7 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
 
 #[test]
 fn pods_of_the_user_are_never_tested_without_an_option_that_names_their_namespace() {
-    let project = TempDir::new().unwrap();
-    fs::write(project.path().join("shop.toml"), "name = 'shop'\nmanifests = []\nroles.web = 2").unwrap();
+    let project = Project::with(&[("shop.toml", "name = 'shop'\nmanifests = []\nroles.web = 2")]);
 
     for (words, remedy) in [
         (
@@ -387,9 +383,6 @@ fn pods_of_the_user_are_never_tested_without_an_option_that_names_their_namespac
         ("test raft --on local --nemesis pod", "it needs --on kubernetes"),
         ("test raft --on kubernetes", "kubectl: it is not in PATH"),
     ] {
-        let mut command = tribunal(&words.split(' ').collect::<Vec<_>>(), &project.path().join("store"));
-        let ended =
-            ProgramResult::of(command.current_dir(&project).env("PATH", project.path()).output().unwrap());
-        assert!(ended.code == Some(254) && ended.err.contains(remedy), "{words}: {}", ended.transcript());
+        project.command(words).env("PATH", project.0.path()).result().assert_err(254, &[remedy]);
     }
 }

@@ -1,11 +1,10 @@
 //! A fault of requests is `installed` only if its promised effect has happened, and no other result goes
 //! unnoticed.
 
-use super::Bank;
+use super::bank;
+use crate::project::Project;
+use crate::test_program::{Finish, ProgramResult};
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 const POSTGRES: &str = r#"
 user = "postgres"
@@ -71,40 +70,31 @@ name = "nothing is charged twice"
 log = "charged again"
 "#;
 
-impl Bank {
-    /// Returns a directory with a certificate and `db.toml`, in which the role `db` has this process.
-    fn with_server(roles: &str, process: &str) -> Bank {
-        let bank = Bank::new();
-        let definition = format!(
-            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 400\n[[process]]\nname = \"db\"\nrole = \"db\"\n{process}"
-        );
-        fs::write(bank.0.path().join("db.toml"), definition).expect("the directory is ours");
+/// Returns a project with a certificate and `db.toml`, in which the role `db` has this process.
+fn with_server(roles: &str, process: &str) -> Project {
+    let bank = bank();
+    let definition = format!(
+        "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 400\n[[process]]\nname = \"db\"\nrole = \"db\"\n{process}"
+    );
+    bank.write("db.toml", &definition);
+    let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=db";
+    // The databases do not run as root.
+    bank.shell(&format!("openssl {words}; chmod 755 . key.pem"));
+    bank
+}
 
-        let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=db";
-        let made = Command::new("openssl").args(words.split(' ')).current_dir(&bank.0).output();
-        assert!(made.expect("openssl starts").status.success());
-        // The databases do not run as root.
-        for path in [bank.0.path(), &bank.0.path().join("key.pem")] {
-            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("the file is ours");
-        }
-        bank
-    }
-
-    /// Runs a script in `tribunal up`, in which `$0` is the program.
-    #[track_caller]
-    fn expect_script(&self, code: i32, script: &str, text: &str) {
-        let mut command = self.command("up bank.toml --on netns --set worker=no-work -- sh -c");
-        self.expect(code, command.args([script, env!("CARGO_BIN_EXE_tribunal")]), text);
-    }
+/// Runs a script in `tribunal up`, in which `$0` is the program.
+fn run_script(bank: &Project, script: &str) -> ProgramResult {
+    let mut command = bank.command("up bank.toml --on netns --set worker=no-work -- sh -c");
+    command.args([script, env!("CARGO_BIN_EXE_tribunal")]).result()
 }
 
 /// Loses so many replies to writes of a client. The script fails if a fault is installed without its effect.
 fn lose_replies(client: &str, server: &str, rounds: usize) {
-    let bank = Bank::with_server("db = 1", server);
+    let bank = with_server("db = 1", server);
     // The clients are Debian's packages, which another Python on `PATH` does not find.
-    let mut command =
-        bank.command(&format!("up db.toml --on netns -- /usr/bin/python3 lost_replies.py {client} {rounds}"));
-    let ended = bank.expect(0, &mut command, "counts: ");
+    let line = format!("up db.toml --on netns -- /usr/bin/python3 lost_replies.py {client} {rounds}");
+    let ended = bank.expect(0, &line);
 
     let counts = ended.out.lines().find_map(|line| line.strip_prefix("counts: ")).expect("the script counts");
     println!("{client}: {counts}");
@@ -145,12 +135,12 @@ fn soak_each_lost_reply_that_is_installed_was_executed() {
 #[test]
 #[ignore = "real: needs root, Python, curl and openssl"]
 fn steps_finds_a_wrong_retry_inside_tls() {
-    let bank = Bank::with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}"));
+    let bank = with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}"));
     let mut command = bank.command("steps db.toml --on netns --nemesis request:lose-reply");
     command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/"]);
 
-    let ended = bank.expect(1, &mut command, "data in TLS (2)  lose-reply  BREAKS: nothing is charged twice");
-    assert!(ended.out.contains("2 requests between nodes; 2 runs"), "{}", ended.transcript());
+    let broken = "data in TLS (2)  lose-reply  BREAKS: nothing is charged twice";
+    command.result().assert_out(1, &[broken, "2 requests between nodes; 2 runs"]);
 }
 
 #[test]
@@ -158,28 +148,27 @@ fn steps_finds_a_wrong_retry_inside_tls() {
 fn the_simulator_loses_a_response_inside_tls_and_not_a_ticket() {
     let client = "[client]\nrole = \"front\"\ndriver = \"http\"\npay = { request = \"POST /{{ id }}\" }\n\
                   [workloads.payments]\noperations.pay = { id = \"unique\" }\n";
-    let bank = Bank::with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}{client}"));
+    let bank = with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}{client}"));
     let line = "test db.toml --on sim --seed 1 --time-limit 4s --rate 3 --concurrency 1 --nemesis-interval 1s --nemesis";
 
     // The first request of a payment is a GET, and the second is the charge.
-    bank.expect(
-        0,
-        &mut bank.command(&format!("{line} request:lose-reply:front/db:nth=1")),
-        "VALID under request",
-    );
-    bank.expect(1, &mut bank.command(&format!("{line} request:lose-reply:front/db:nth=2")), "charged again");
+    bank.run(&format!("{line} request:lose-reply:front/db:nth=1"))
+        .assert_transcript(0, &["VALID under request"]);
+    bank.run(&format!("{line} request:lose-reply:front/db:nth=2")).assert_transcript(1, &["charged again"]);
 }
 
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
-    let bank = Bank::new();
+    let bank = bank();
     let fault = "$0 fault request:lose:path=";
     let hit =
         format!("{fault}/limit; curl -s http://$TRIBUNAL_HOST_LEDGER:7000/limit; $0 fault heal || exit 9");
 
-    bank.expect_script(0, &format!("{hit}; {fault}/other; $0 fault heal; test $? = 2"), "skipped: nothing");
-    bank.expect_script(2, &format!("{hit}; {fault}/other"), "1 fault was skipped or doubtful");
+    let ended = run_script(&bank, &format!("{hit}; {fault}/other; $0 fault heal; test $? = 2"));
+    ended.assert_transcript(0, &["skipped: nothing"]);
+    let ended = run_script(&bank, &format!("{hit}; {fault}/other"));
+    ended.assert_transcript(2, &["1 fault was skipped or doubtful"]);
 }
 
 #[test]
@@ -187,9 +176,6 @@ fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
 fn a_status_reaches_a_caller_that_sends_a_large_body_before_it_reads() {
     let upload = "import http.client, os; c = http.client.HTTPConnection(os.environ['TRIBUNAL_HOST_LEDGER'], 7000, timeout=60); \
                   c.request('POST', '/', b'x' * 8_000_000); print('status', c.getresponse().status)";
-    Bank::new().expect_script(
-        0,
-        &format!("$0 fault request:status=429 -- python3 -c \"{upload}\""),
-        "status 429\n",
-    );
+    let ended = run_script(&bank(), &format!("$0 fault request:status=429 -- python3 -c \"{upload}\""));
+    ended.assert_transcript(0, &["status 429\n"]);
 }

@@ -1,7 +1,7 @@
 //! Variants of the service, each of which needs one kind of evidence that the table does not reach.
 
 use super::{REGISTER, RESTART, SUITE, project, shrink, simulated};
-use crate::applications::Project;
+use crate::project::Project;
 
 const API: &str = "--workload api --time-limit 2s";
 const REPLAY: &str = "replay bug.tribunal --trust";
@@ -243,10 +243,5 @@ fn a_baseline_notices_a_slower_system() {
 
     baseline["scenarios"][0]["cells"][0]["values"]["calm_p50_ms"] = serde_json::json!([0.01]);
     project.write("before.json", &baseline.to_string());
-    assert!(
-        project
-            .expect(1, &format!("{compare} --baseline before.json"))
-            .out
-            .contains("latency without faults")
-    );
+    project.run(&format!("{compare} --baseline before.json")).assert_out(1, &["latency without faults"]);
 }

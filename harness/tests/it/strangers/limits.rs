@@ -1,6 +1,6 @@
 //! Endless and huge input ends with a message.
 
-use super::Project;
+use crate::project::Project;
 use crate::test_program::{ProgramResult, tribunal};
 use linux::cgroup::{AppliedLimit, Limit};
 use std::fs;
@@ -25,51 +25,48 @@ fn an_endless_pipe_is_given_up_and_has_no_file_meanwhile() {
     });
     assert!(written.count() < 1_000);
 
-    let ended = ProgramResult::of(child.wait_with_output().expect("it is ours"));
-    assert!(ended.code == Some(2) && ended.err.contains("--time-budget"), "{}", ended.transcript());
+    ProgramResult::of(child.wait_with_output().expect("it is ours")).assert_err(2, &["--time-budget"]);
 }
 
 #[test]
 fn an_endless_device_is_refused_wherever_it_is_named() {
-    let project = Project::new();
-    fs::write(project.path().join("read.edn"), READ).expect("it can be written");
+    let project = Project::broken();
+    project.write("read.edn", READ);
 
     for line in ["check /dev/zero", "replay /dev/zero", "check read.edn --map-file /dev/zero"] {
-        let ended = project.run(line);
+        let ended = project.run_in_ci(line);
         assert!(ended.code == Some(254) && ended.err.contains("/dev/zero"), "{line}: {}", ended.transcript());
     }
 }
 
 #[test]
 fn a_shortened_log_is_not_valid_and_not_called_missing() {
-    let project = Project::new();
+    let project = Project::broken();
     project.shell("mkdir -p run/nodes/n1");
     let log = format!("started{}stopped\n", linux::log_file::LOG_GAP);
-    fs::write(project.path().join("run/nodes/n1/node.log"), log).expect("it can be written");
+    project.write("run/nodes/n1/node.log", &log);
 
     for path in ["run", "run/nodes/n1/node.log"] {
-        let ended = project.run(&format!("check {path} --model log-pattern"));
-        assert!(ended.code == Some(2) && ended.out.contains("shortened"), "{}", ended.transcript());
+        project.run_in_ci(&format!("check {path} --model log-pattern")).assert_out(2, &["shortened"]);
     }
 }
 
 #[test]
 #[ignore = "real: needs root and control groups"]
 fn a_check_in_a_small_control_group_ends_with_a_verdict_or_a_message() {
-    let project = Project::new();
-    fs::write(project.path().join("small.edn"), READ).expect("it can be written");
+    let project = Project::broken();
+    project.write("small.edn", READ);
     // Each value is a name that the reader must keep, whatever the budget of the checkers is.
     let write = |at| {
         let fields = format!(":process 0, :f :write, :value \"{at:4000}\"");
         format!("{{:type :invoke, {fields}}} {{:type :ok, :process 0, :f :write}}\n")
     };
-    fs::write(project.path().join("large.edn"), (0..12_000).map(write).collect::<String>())
-        .expect("there is room");
+    project.write("large.edn", &(0..12_000).map(write).collect::<String>());
 
     // The shell goes on when it is in the group.
     let mut shell = Command::new("sh");
     shell.args(["-c", "read go; exec \"$0\" check small.edn large.edn", env!("CARGO_BIN_EXE_tribunal")]);
-    shell.current_dir(project.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    shell.current_dir(project.0.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = shell.spawn().expect("there is a shell");
     let name = format!("tribunal-test-check-{}", child.id());
     let limit = Limit::Memory { spare: 48 << 20 };

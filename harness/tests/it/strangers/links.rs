@@ -1,16 +1,15 @@
 //! No link or pipe in a downloaded run, sweep or store leads Tribunal out of it, or holds it up.
 
-use super::Project;
+use crate::project::Project;
 use crate::stale_read;
 use crate::test_program::{ProgramResult, data_of_page};
-use std::fs;
 
 const SHORT: &str = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --nemesis none";
 
 /// Returns a project with a short run in `own`.
 fn with_run() -> Project {
-    let project = Project::new();
-    project.run(SHORT);
+    let project = Project::broken();
+    project.run_in_ci(SHORT);
     project.shell("cp -aL store/latest own");
     project
 }
@@ -43,9 +42,9 @@ fn a_page_has_the_logs_of_its_run_and_of_nothing_else() {
         ("truncate -s 3G copy/messages.jsonl", Some("larger than 2 GiB")),
     ] {
         project.shell(&format!("rm -rf copy; cp -a own copy; {change}"));
-        let ended = project.run("check copy --explain explained");
+        let ended = project.run_in_ci("check copy --explain explained");
 
-        let page = fs::read_to_string(project.path().join("explained/copy.html")).expect("it was written");
+        let page = project.read("explained/copy.html");
         let data = data_of_page(&page);
         assert!(!data.contains("the private line"), "{change}");
         match warning {
@@ -69,7 +68,7 @@ fn a_run_whose_inputs_are_elsewhere_is_neither_checked_nor_repeated() {
         for (make, why) in [("ln -s ../own/history.jsonl", "is a link"), ("mkfifo", "is no regular file")] {
             project.shell(&format!("rm -rf copy; cp -a own copy; rm -f copy/{name}; {make} copy/{name}"));
             for command in commands {
-                assert_refused(&project.run(&format!("{command} copy")), &format!("{name} {why}"));
+                assert_refused(&project.run_in_ci(&format!("{command} copy")), &format!("{name} {why}"));
             }
         }
     }
@@ -80,9 +79,9 @@ fn links_that_the_user_names_are_followed() {
     let project = with_run();
     project.shell("mkdir download; ln -s ../own download/latest; ln -s own/history.jsonl named.jsonl");
 
-    assert_refused(&project.run("check download"), "name download/latest itself");
+    assert_refused(&project.run_in_ci("check download"), "name download/latest itself");
     for path in ["download/latest", "named.jsonl", "store", "store/latest", "store/raft-register"] {
-        let ended = project.run(&format!("check {path}"));
+        let ended = project.run_in_ci(&format!("check {path}"));
         assert!(matches!(ended.code, Some(0 | 2)), "{path}: {}", ended.transcript());
     }
 }
@@ -97,9 +96,9 @@ fn nothing_is_written_through_a_link() {
          ln -s ../mine download/raft-register; ln -s ../mine/file store/compare.json; ln -s ../mine/new store/compare.html",
     );
 
-    project.run("check own --explain explained");
-    assert_refused(&project.run(&format!("{SHORT} --store download")), "raft-register is a link");
-    project.run("compare raft --runs 1 -- --on sim --nodes 3 --time-limit 1s --nemesis none");
+    project.run_in_ci("check own --explain explained");
+    assert_refused(&project.run_in_ci(&format!("{SHORT} --store download")), "raft-register is a link");
+    project.run_in_ci("compare raft --runs 1 -- --on sim --nodes 3 --time-limit 1s --nemesis none");
 
     project.shell(
         "test \"$(ls mine) $(cat mine/file)\" = 'file kept'
@@ -116,7 +115,7 @@ fn the_list_of_runs_shows_nothing_from_outside() {
          cp own/test.json download/raft/piped; mkfifo download/raft/piped/verdict.json",
     );
 
-    let ended = project.run("runs --store download");
+    let ended = project.run_in_ci("runs --store download");
 
     assert!(ended.out.contains("raft/piped") && ended.out.contains("1 run,"), "{}", ended.transcript());
     assert!(ended.err.contains("linked/test.json is a link"), "{}", ended.transcript());
@@ -124,37 +123,37 @@ fn the_list_of_runs_shows_nothing_from_outside() {
 
 #[test]
 fn a_downloaded_sweep_leads_to_no_other_results_or_runs() {
-    let project = Project::new();
+    let project = Project::broken();
     let sweep = stale_read::sweep().join(" ");
-    assert_eq!(project.run(&sweep).code, Some(1));
+    assert_eq!(project.run_in_ci(&sweep).code, Some(1));
 
     for (make, why) in
         [("ln -s ../store/sweep-*/results.jsonl .", "is a link"), ("mkfifo results.jsonl", "is no regular")]
     {
         project.shell(&format!("rm -rf copy; mkdir copy; cp store/sweep-*/sweep.json copy; cd copy; {make}"));
         for line in ["merge copy", "runs copy", "sweep --resume copy"] {
-            assert_refused(&project.run(line), &format!("results.jsonl {why}"));
+            assert_refused(&project.run_in_ci(line), &format!("results.jsonl {why}"));
         }
     }
 
     // Its results name a run in the store, which would be shrunk into the copy.
     project.shell("rm copy/results.jsonl; cp store/sweep-*/results.jsonl copy");
-    assert_eq!(project.run("sweep --resume copy").code, Some(1));
-    assert!(!project.path().join("copy/smallest").exists());
+    assert_eq!(project.run_in_ci("sweep --resume copy").code, Some(1));
+    assert!(!project.path("copy/smallest").exists());
 }
 
 #[test]
 fn an_explanation_is_text_like_the_output() {
-    let project = Project::new();
+    let project = Project::broken();
     let history = r#"{"process":0,"type":"invoke","f":"write","value":7}
         {"process":0,"type":"fail","f":"write","value":7,"error":"\u001b]0;title\u0007 denied ##[error]x\n::warning::y"}
         {"process":1,"type":"invoke","f":"read","value":null}
         {"process":1,"type":"ok","f":"read","value":7}"#;
-    fs::write(project.path().join("history.json"), history).expect("it can be written");
+    project.write("history.json", history);
 
-    assert_eq!(project.run("check history.json --explain explained").code, Some(1));
+    assert_eq!(project.run_in_ci("check history.json --explain explained").code, Some(1));
 
-    let text = fs::read_to_string(project.path().join("explained/history.json.txt")).expect("it was written");
+    let text = project.read("explained/history.json.txt");
     let has_command = text.contains("##[") || text.lines().any(|line| line.trim_start().starts_with("::"));
     assert!(text.contains("denied") && !has_command, "{text}");
     project.shell("! grep -r \"$(printf '\\033')\" explained");
@@ -162,13 +161,13 @@ fn an_explanation_is_text_like_the_output() {
 
 #[test]
 fn the_command_after_another_check_gives_the_verdict_of_that_check() {
-    let project = Project::new();
-    stale_read::record(&project.path().join("store"));
+    let project = Project::broken();
+    stale_read::record(&project.path("store"));
 
-    let ended = project.run("check store/latest --expect sequential");
+    let ended = project.run_in_ci("check store/latest --expect sequential");
     let command = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal "));
-    project.run(SHORT);
-    let again = project.run(command.expect("there is a command"));
+    project.run_in_ci(SHORT);
+    let again = project.run_in_ci(command.expect("there is a command"));
 
     assert_eq!((again.code, again.out.lines().next()), (ended.code, ended.out.lines().next()));
     assert!(again.out.contains("--expect sequential") && !again.out.contains("report:"), "{}", again.out);

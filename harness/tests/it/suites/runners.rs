@@ -1,7 +1,7 @@
 //! The real output of test runners. Each suite has a test that always fails, and so is set aside. After the
 //! restart of the server, something beside that test fails or is skipped, as the file `after-restart` says.
 
-use crate::applications::Project;
+use crate::project::Project;
 
 /// The server puts the word of `after-restart` into the file `state` when it starts again.
 const DEFINITION: &str = r#"name = "server"

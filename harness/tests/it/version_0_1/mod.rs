@@ -1,7 +1,7 @@
 //! What version 0.1 (commit 2d56524) wrote still works: run directories, plans, nemesis files and command
 //! lines. The files are in `harness/tests/version-0.1`.
 
-use crate::test_program::run;
+use crate::test_program::{json_file, run};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,6 @@ const RUNS: [&str; 5] = ["append", "commit", "file", "invalid", "valid"];
 
 fn stored(run: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1").join(run)
-}
-
-fn json(path: &Path) -> Value {
-    let bytes = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    serde_json::from_slice(&bytes).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Returns the verdict, the digest and each report's checker, verdict and names of anomalies.
@@ -40,8 +35,8 @@ fn stored_runs_get_the_same_verdicts() {
         }
         let path = directory.path().to_str().unwrap();
         let checked = run(&["check", path], directory.path());
-        let before = json(&stored(name).join("verdict.json"));
-        let now = json(&directory.path().join("verdict.json"));
+        let before = json_file(&stored(name).join("verdict.json"));
+        let now = json_file(&directory.path().join("verdict.json"));
         assert_eq!(results(&now), results(&before), "{name}: {}", checked.transcript());
         let code = if before["verdict"] == "valid" { 0 } else { 1 };
         assert_eq!(checked.code, Some(code), "{name}: {}", checked.transcript());
@@ -52,7 +47,7 @@ fn stored_runs_get_the_same_verdicts() {
 fn stored_command_lines_repeat_the_runs() {
     for name in RUNS {
         let directory = TempDir::new().unwrap();
-        let test = json(&stored(name).join("test.json"));
+        let test = json_file(&stored(name).join("test.json"));
         let argument = |value: &Value| match value.as_str().expect("it is text") {
             "nemesis.toml" => stored(name).join("nemesis.toml").to_str().unwrap().to_owned(),
             // The upgrade step for a line that is typed.
