@@ -1,6 +1,8 @@
 //! Drivers and built-in definitions agree with their servers: behind a pooler, with unusual settings, and at a
 //! failover right after the start.
 
+use crate::project::Project;
+
 /// PostgreSQL behind a PgBouncer that resets the session after each transaction.
 const POOLED: &str = r#"
 name = "pooled"
@@ -9,7 +11,6 @@ client = { driver = "postgres", port = "pool" }
 guarantees = { append = "serializable", register = "linearizable" }
 
 [[process]]
-use crate::project::Project;
 use = "postgres"
 
 [[process]]
