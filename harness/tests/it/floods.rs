@@ -1,5 +1,5 @@
-//! Servers and client programs that flood their log, their answers, their headers and their disk. With 2 GB of
-//! address space, each run must end by itself, name the cause, and store its history.
+//! Servers and client programs that flood their log, their answers, their headers and their disk. With 2 GB
+//! of address space, each run must end by itself, name the cause, and store its history.
 
 use crate::project::Project;
 use crate::test_program::Finish;

@@ -1,5 +1,5 @@
-//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d, 0.2.0 and 0.3.0 are still read with their
-//! meaning. The samples are in `harness/tests/released`, and never change.
+//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d, 0.2.0 and 0.3.0 are still read with
+//! their meaning. The samples are in `harness/tests/released`, and never change.
 //!
 //! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml`
 //! and the directories. The other definitions are files of these commits. The remaining samples are the
@@ -7,8 +7,9 @@
 //! `events.jsonl`, such examples have been given times. The program of 969d79cd has written the run `kv`. The
 //! corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version
 //! has added. It has also written its own samples, but `stack.toml` is shortened and has got `services`
-//! afterwards. The program of 0.3.0 has written its directories, except `jepsen`. Only its library can convert
-//! Jepsen's histories, so the `.jsonl` files there follow its writer, and its program has given their verdicts.
+//! afterwards. The program of 0.3.0 has written its directories, except `jepsen`. Only its library can
+//! convert Jepsen's histories, so the `.jsonl` files there follow its writer, and its program has given their
+//! verdicts.
 
 use crate::test_program::{data_of_page, meta_of_page, page_of_sweep, run};
 use history::{Event, FaultKind, NodeId, TimedEvent};

@@ -1,5 +1,5 @@
-//! Drivers and built-in definitions agree with their servers: behind a pooler, with unusual settings, and at a
-//! failover right after the start.
+//! Drivers and built-in definitions agree with their servers: behind a pooler, with unusual settings, and at
+//! a failover right after the start.
 
 use crate::project::Project;
 

@@ -81,7 +81,8 @@ impl Names {
 
     /// Returns what the file shows about the processes and values of the history besides its events: which
     /// processes belong to one client, by their numbers or by names of the clients, and which values have a
-    /// name. Pass it to [`History::set_id_info`](history::History::set_id_info) before the history is checked.
+    /// name. Pass it to [`History::set_id_info`](history::History::set_id_info) before the history is
+    /// checked.
     pub fn id_info(&self) -> IdInfo {
         let named_values =
             self.values.named_numbers().map(|named| Value(named.start as i64)..Value(named.end as i64));

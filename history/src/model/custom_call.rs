@@ -67,7 +67,8 @@ impl fmt::Display for JsonText {
     }
 }
 
-/// Text formats get the value. Binary formats get its text, because they cannot read a value of unknown shape.
+/// Text formats get the value. Binary formats get its text, because they cannot read a value of unknown
+/// shape.
 impl Serialize for JsonText {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         if output.is_human_readable() {

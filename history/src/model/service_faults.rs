@@ -1,8 +1,8 @@
 //! The details of the faults that act on parts of a service: its connections, requests, lookups, threads and
 //! pods.
 //!
-//! Serde gives each variant and each field the name that it has in `--nemesis`. A field that is `None` was not
-//! set, and the target uses its default.
+//! Serde gives each variant and each field the name that it has in `--nemesis`. A field that is `None` was
+//! not set, and the target uses its default.
 
 use crate::{Fault, Link};
 use serde::{Deserialize, Serialize};

@@ -41,7 +41,8 @@ impl Trigger {
             Trigger::NewLeader | Trigger::Started => None,
             Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => Some(name),
             Trigger::Call(call) => Some(call.to_string().parse().expect("each such name is short enough")),
-            // The name of a place in code is too long for that. In a history, the hold before the event has it.
+            // The name of a place in code is too long for that. In a history, the hold before the event has
+            // it.
             Trigger::Place(at) => {
                 let message = at.of_role().and_then(|(_, message)| message.parse().ok());
                 message.or_else(|| ANY_PLACE.parse().ok())

@@ -184,8 +184,8 @@ impl Registry {
         }
     }
 
-    /// Corrects a trigger that was read from an object or a table. These have custom triggers and system calls
-    /// as messages of the same name.
+    /// Corrects a trigger that was read from an object or a table. These have custom triggers and system
+    /// calls as messages of the same name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };
         let name = kind.to_string();

@@ -49,14 +49,14 @@ impl Schedule {
     ///
     /// Unless the timing sets other times, the first fault begins after about half an interval
     /// ([`Schedule::interval`]); later ones follow about an interval apart, and each lasts about an interval,
-    /// so that faults of different kinds often overlap and there are periods without faults too. A third of the
-    /// faults come in quick succession instead, to find bugs that need several leader changes in a short time. No
-    /// fault begins in the last half interval. A repair that would be due after the end is left to the heal
-    /// phase, which repairs all faults.
+    /// so that faults of different kinds often overlap and there are periods without faults too. A third of
+    /// the faults come in quick succession instead, to find bugs that need several leader changes in a short
+    /// time. No fault begins in the last half interval. A repair that would be due after the end is left to
+    /// the heal phase, which repairs all faults.
     ///
-    /// Faults of conflicting kinds never overlap. Each requested fault is injected once before any is repeated,
-    /// then in proportion to its [`Request::weight`]; if the main phase is too short for all of them, the
-    /// interval is shortened.
+    /// Faults of conflicting kinds never overlap. Each requested fault is injected once before any is
+    /// repeated, then in proportion to its [`Request::weight`]; if the main phase is too short for all of
+    /// them, the interval is shortened.
     ///
     /// With the order `together`, some faults of different kinds begin at the same instant and hit the
     /// leader: a leader that is isolated and paused at once behaves differently from one that is isolated and

@@ -33,12 +33,12 @@ pub fn swarm_interval(usual: Duration, rng: &Rng) -> Duration {
 }
 
 impl Schedule {
-    /// Draws the faults for a run with `--swarm`, which gives each seed other faults: about half of the requested
-    /// ones, at least one, and half of these limited to one variant. In half of the runs, one of them also hits
-    /// nodes at critical moments, such as an election, and in half, some faults begin at the same instant
-    /// (the order `together`). `messages` are the kinds of messages that the cluster distinguishes, if any:
-    /// their arrival is such a moment, too, and half of the link faults are accompanied by one that affects only
-    /// one kind.
+    /// Draws the faults for a run with `--swarm`, which gives each seed other faults: about half of the
+    /// requested ones, at least one, and half of these limited to one variant. In half of the runs, one of
+    /// them also hits nodes at critical moments, such as an election, and in half, some faults begin at the
+    /// same instant (the order `together`). `messages` are the kinds of messages that the cluster
+    /// distinguishes, if any: their arrival is such a moment, too, and half of the link faults are
+    /// accompanied by one that affects only one kind.
     #[must_use]
     pub fn swarm(mut self, messages: &[MessageKind], rng: &Rng) -> Schedule {
         let mut rng = rng.split("swarm faults");

@@ -1,5 +1,5 @@
-//! The forms of plans and nemesis files that releases up to 4db06a49 wrote or documented. They are upgraded to
-//! today's steps and requests here, and the rest of the crate knows only those.
+//! The forms of plans and nemesis files that releases up to 4db06a49 wrote or documented. They are upgraded
+//! to today's steps and requests here, and the rest of the crate knows only those.
 
 pub mod steps;
 pub mod tables;

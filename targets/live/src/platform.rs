@@ -179,8 +179,8 @@ pub trait Hosts: Send + Sync {
     fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
 
     /// Opens the endpoint through which clients reach the node that listens at `clients`. Must be called
-    /// within the asynchronous runtime. By default clients connect to the node directly, which is right if its
-    /// address is not reused, and its kernel refuses connections while it is down.
+    /// within the asynchronous runtime. By default clients connect to the node directly, which is right if
+    /// its address is not reused, and its kernel refuses connections while it is down.
     ///
     /// # Errors
     /// If the operating system refuses.

@@ -14,18 +14,14 @@
 //! wake n1                    advances the clock of n1 to its alarm: an election timeout, or a heartbeat
 //! pass n1 … ms=300           advances clocks without an alarm
 //! elect n1                   lets all election timeouts expire, that of n1 first, and delivers all messages
-//! deliver [from=] [to=] [kind=] [count=]    delivers messages in flight, in order, but not the replies to them
-//! drop, repeat, reverse      loses, duplicates or reorders such messages
-//! settle                     delivers until no message is in flight
-//! cut n1 …   heal            isolates these nodes from all others: messages between them are lost
-//! stall n1   sync n1         delays the disk writes of n1; completes them
-//! write n1 x=5   read n1 x   cas n1 x=5 to=6   stop n1
-//! txn n1 x=5 y               writes x and reads y
-//! call n1 '{"increment":{"key":0,"by":1}}'     any other call, in the format of histories
-//! add n1 n4   remove n1 n3   requests a membership change from n1
-//! log, status, disk, members [n1 …]   prints the state of nodes
-//! invariants                 prints after how many steps the invariants held
-//! ```
+//! deliver [from=] [to=] [kind=] [count=]    delivers messages in flight, in order, but not the replies to
+//! them drop, repeat, reverse      loses, duplicates or reorders such messages settle
+//! delivers until no message is in flight cut n1 …   heal            isolates these nodes from all others:
+//! messages between them are lost stall n1   sync n1         delays the disk writes of n1; completes them
+//! write n1 x=5   read n1 x   cas n1 x=5 to=6   stop n1 txn n1 x=5 y               writes x and reads y call
+//! n1 '{"increment":{"key":0,"by":1}}'     any other call, in the format of histories add n1 n4   remove n1
+//! n3   requests a membership change from n1 log, status, disk, members [n1 …]   prints the state of nodes
+//! invariants                 prints after how many steps the invariants held ```
 //!
 //! In transcripts, `7@2` is the entry at index 7 of term 2, and `n2 ← n1 …` is a step of n2. Its effects
 //! follow: `→` is a message, `…` waits for the disk, and `*` is a change of the node's status.

@@ -22,7 +22,8 @@ impl Latencies {
         self.by_entry[entry].push(latency);
     }
 
-    /// Returns equally many latencies for each entry that has any. Shorter lists have some of theirs repeated.
+    /// Returns equally many latencies for each entry that has any. Shorter lists have some of theirs
+    /// repeated.
     pub fn balanced(self) -> Vec<f64> {
         let longest = self.by_entry.iter().map(Vec::len).max().unwrap_or_default();
         let mut balanced = Vec::new();

@@ -386,8 +386,8 @@ impl ScenarioShrinker {
         format!("{text}\n{}\n", steps.join("\n"))
     }
 
-    /// Runs the shortest scenario in a run directory. Returns `None` if the anomaly has not occurred again, as
-    /// can happen on a real cluster. The results are not yet written.
+    /// Runs the shortest scenario in a run directory. Returns `None` if the anomaly has not occurred again,
+    /// as can happen on a real cluster. The results are not yet written.
     ///
     /// # Errors
     /// If the run cannot take place.

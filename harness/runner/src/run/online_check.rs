@@ -44,7 +44,8 @@ impl OnlineCheck {
         let violation_found = Arc::new(AtomicBool::new(false));
         let stop = Arc::new(AtomicBool::new(false));
 
-        let (found, is_stopped) = (Arc::clone(&violation_found), Arc::clone(&stop));
+        let found = Arc::clone(&violation_found);
+        let is_stopped = Arc::clone(&stop);
         let thread = thread::Builder::new().name("online check".to_owned()).spawn(move || {
             let violation = await_violation(tail, &checkers, &is_stopped);
             found.store(violation.is_some(), Ordering::Relaxed);

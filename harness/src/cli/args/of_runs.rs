@@ -198,7 +198,8 @@ pub struct SweepArgs {
     /// Number of tests at the same time [default: one per CPU with --on sim or vm, else 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Start no test after this time; tests in progress are completed. --time-limit is the length of each test
+    /// Start no test after this time; tests in progress are completed. --time-limit is the length of each
+    /// test
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Start no test after the first anomaly
@@ -224,8 +225,8 @@ pub struct SweepArgs {
         help = "Test suite or job that must succeed under faults, in place of a workload"
     )]
     pub options: Vec<String>,
-    /// With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names,
-    /// without a question
+    /// With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep
+    /// names, without a question
     #[arg(long)]
     pub trust: bool,
     #[command(flatten)]

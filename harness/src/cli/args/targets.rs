@@ -337,8 +337,8 @@ impl TargetOptions {
         Ok(())
     }
 
-    /// Returns the first option that applies to none of the `targets`. Values from environment variables do not
-    /// count, since they are set for all runs.
+    /// Returns the first option that applies to none of the `targets`. Values from environment variables do
+    /// not count, since they are set for all runs.
     pub fn misplaced(&self, targets: &[TargetName]) -> Option<MisplacedOption> {
         use TargetName::{Docker, Kubernetes, Ssh, Vm};
 

@@ -108,8 +108,8 @@ pub(super) fn entries<'s>(
         }
     }
 
-    // Records that are left out need not form operations: Jepsen records a chore of a client as `:info` twice.
-    // But a completion without a function is left out only by being paired with its invocation.
+    // Records that are left out need not form operations: Jepsen records a chore of a client as `:info`
+    // twice. But a completion without a function is left out only by being paired with its invocation.
     if are_all_named && entries.iter().any(|entry| !entry.function.is_empty()) {
         entries.retain(|entry| !entry.function.is_empty());
     }

@@ -55,8 +55,8 @@ type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
 
 const NEEDS_SIMULATOR: &str = "it needs --on sim and a system with a definition";
 
-/// Checks what a kind of fault needs of a platform. The error says why it cannot have such faults, and what to
-/// do.
+/// Checks what a kind of fault needs of a platform. The error says why it cannot have such faults, and what
+/// to do.
 pub fn check(kind: FaultKind, platform: &dyn Platform) -> Result<(), String> {
     match kind {
         FaultKind::Partition

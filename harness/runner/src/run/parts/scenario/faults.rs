@@ -156,7 +156,8 @@ impl Faults {
                     && !fault.is_repair()
                 {
                     let what = format!("{} was skipped: {why}", fault.kind().name());
-                    let (line, step) = (self.last.line, self.last.text.clone());
+                    let line = self.last.line;
+                    let step = self.last.text.clone();
                     course.stuck.get_or_insert(Remark { line, step, what, events: Vec::new() });
                 }
             }
