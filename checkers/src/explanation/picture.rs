@@ -98,7 +98,6 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
     let letters = width / LETTER;
     let mut y = TOP;
     for (place, link) in cycle.iter().enumerate() {
-        // Draw the box of the transaction.
         let mut lines: Vec<String> =
             link.parts.iter().take(MAX_PARTS).flat_map(|part| folded(part, letters - 4)).collect();
         if link.parts.len() > MAX_PARTS {

@@ -216,7 +216,8 @@ fn times(svg: &mut String, history: &History, axis: &Axis, named: &[&Op<'_>]) {
     }
 }
 
-/// Lists the faults that were active during these events.
+/// Lists the last fault of each kind that was in force when the picture begins, and then the faults and
+/// repairs up to the end of the anomaly. `drawn` are the events of the picture, `named` those of the anomaly.
 fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let Some(&first) = drawn.iter().chain(named).min() else { return Vec::new() };
     let last = named.iter().max().or(drawn.iter().max()).copied().unwrap_or(first);

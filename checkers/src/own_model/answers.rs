@@ -1,4 +1,5 @@
-//! Decides whether a serial order explains the statuses of a pair whose state is explained.
+//! Decides whether a serial order explains the statuses of a *pair*: two requests that one name space, the
+//! *subject*, got at once. Its *twins* are name spaces that got them one after the other.
 //!
 //! If both requests succeed, although the second is refused in each serial order, something was used twice,
 //! such as a coupon. Two acknowledged deletions, or creations that leave one object, are only noted, and so
@@ -49,7 +50,9 @@ fn refuses_second(twin: &Space) -> bool {
     matches!(&twin.pair[..], [first, second] if first.answer.is_success() && (400..500).contains(&second.answer.status))
 }
 
-/// Returns the orders of a subject, and the suspicion that none of their twins so far dismisses.
+/// Returns what is suspicious about the statuses of a subject, with the twins of each order. Returns `None`
+/// if nothing is, or if a twin dismisses the suspicion: an internal error by having one too, and two
+/// successes by any other result than a success followed by a refusal.
 fn suspicion<'e>(evidence: &'e Evidence, subject: &'e Space) -> Option<(Suspicion, Vec<Order<'e>>)> {
     let [one, other] = &subject.pair[..] else { return None };
     let suspicion = if is_error(one) || is_error(other) {
@@ -84,7 +87,8 @@ fn suspicion<'e>(evidence: &'e Evidence, subject: &'e Space) -> Option<(Suspicio
     if is_dismissed { None } else { Some((suspicion, orders)) }
 }
 
-/// Assesses the statuses of a subject whose reads agree with a twin.
+/// Assesses the statuses of a subject whose reads agree with a twin. Only `UsedTwice` becomes an anomaly,
+/// once each order has `TWINS` twins. Other suspicions need one twin of each order, for `note`.
 pub(super) fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some((suspicion, orders)) = suspicion(evidence, subject) else { return Assessment::Agrees };
     let can_go_on = subject.epoch == evidence.epoch && evidence.serial_spaces(subject).count() <= MAX_SPACES;

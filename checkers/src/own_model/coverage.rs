@@ -115,7 +115,8 @@ fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
         return Some(format!("only {tested} of {all} writes have succeeded and changed a read"));
     }
 
-    // Two creations do not meet in one object, so they leave most races untested.
+    // Two creations do not meet in one object, so they leave most races untested. A write to an existing
+    // object is recognised by a parameter in its path, such as `{id}`.
     let mut updates = writes.iter().filter(|write| write.replace("{space}", "").contains('{')).peekable();
     let first = updates.peek().copied()?;
     if updates.any(|write| is_tested(evidence, write)) {

@@ -226,7 +226,6 @@ impl Evidence {
                     || (request.role == Role::Subject && answer.status == SERVICE_UNAVAILABLE)
             })
         });
-        // Count the result for the statistics of the operation.
         let is_calm = self.is_calm();
         let count = self.counts.entry(request.step.operation.clone()).or_default();
         if request.is_drawn {

@@ -285,7 +285,8 @@ impl Comparison<'_> {
             // The mask comes first, because a random number may look like a time.
             "(a time)".to_owned()
         } else if path.ends_with(' ') {
-            // An answer that is no JSON keeps the values of requests in it.
+            // The whole answer is masked, as for one that is no JSON. Generated requests write the texts
+            // `${space}a` and `${space}b`, so how often each occurs still shows their effects.
             let counts = ["a", "b"].map(|suffix| text.matches(&format!("{SPACE}{suffix}")).count());
             format!("(masked) {counts:?}")
         } else {

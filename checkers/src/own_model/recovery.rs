@@ -69,11 +69,8 @@ pub fn agrees(evidence: &Evidence, space: &Space) -> bool {
     Repetition::of(evidence, space).is_some_and(|repetition| repetition.agrees(evidence, &BTreeSet::new()))
 }
 
-/// Returns the evidence that the system works after the last fault. `of_process` are the fields that any
-/// restart changes, or that all spaces share.
-///
-/// # Errors
-/// What is missing, if there is no such evidence.
+/// Returns the evidence that the system works after the last fault, or as an error what is missing.
+/// `of_process` are the fields that any restart changes, or that all spaces share.
 pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Result<String, String> {
     let repetitions = repetitions(evidence);
 

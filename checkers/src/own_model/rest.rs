@@ -35,7 +35,7 @@ fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<
 /// Returns the looks that a space lacks, before any fault or after the last one.
 pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> {
     let is_before_faults = awaits_fault(evidence, space);
-    // The baseline is read on the home node, and only before the first fault.
+    // The baseline is read only before the first fault, on the *home* node: the node of the first look.
     let home = space.looks.first().map(|look| look.node).or(nodes.first().copied());
     if let Some(need) = home.and_then(|node| space.missing_look(Wait::Again, node)) {
         return if is_before_faults { vec![need] } else { Vec::new() };
@@ -51,7 +51,8 @@ pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> 
     let mut needs = Vec::new();
     for &node in nodes {
         let wait = match later.iter().find(|(look, _)| look.epoch == evidence.epoch && look.node == node) {
-            // Writes in other spaces may have changed a field on all nodes since the baseline was read.
+            // Writes in other spaces may have changed a field on all nodes since the baseline was read. So if
+            // another node still differs after the long wait, the home node is read for a new baseline.
             None if is_before_faults && Some(node) == home && has_later_difference => Wait::Again,
             None if is_before_faults && Some(node) == home => continue,
             None => Wait::Settled,

@@ -1,8 +1,10 @@
 //! Finds the fields that count the data of all spaces together, such as the pages of a public list.
 //!
-//! Writes in other spaces raise such a field between two looks at a space at rest, and a fault in between
-//! must not be blamed for that. The control is a space that was filled after the last fault, which no fault
-//! can have changed. A field is shared if it has grown in several such spaces too, to the same value.
+//! A *space* is the name space of one experiment, and a *look* is one round of all its reads. Writes in other
+//! spaces raise such a field between two looks at a space that gets no more writes, and a fault in between
+//! must not be blamed for that. The control is a space that repeats an earlier one after the last fault, so
+//! that no fault can have changed it. A field is shared if it is larger in several such spaces than in the
+//! earlier ones, and has the same value in all of them.
 
 use super::fields::{Comparison, Difference};
 use super::{Evidence, Wait, recovery};

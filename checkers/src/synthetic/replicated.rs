@@ -88,6 +88,7 @@ impl Database {
         let site = client % 2;
         let horizon = if self.lag == Lag::Sites { site } else { client } as usize;
         let mut snapshot = self.horizons[horizon].max(now.saturating_sub(self.rng.below(LAG)));
+        // Later snapshots never go back. With `PerTransaction`, they also include this commit.
         self.horizons[horizon] = if self.lag == Lag::PerTransaction { now + 1 } else { snapshot };
 
         let mut writes: Vec<bool> = (0..self.rng.between(1, 4)).map(|_| self.rng.permille(500)).collect();

@@ -181,6 +181,7 @@ impl<'a> PreparedSearch<'a> {
 
     /// Runs one search that enters at most `most` configurations, and stops when `ended` is set. If it is not
     /// `limited`, it may find an order that uses an unknown operation too often, and then returns `None`.
+    /// Exceeding `most` is reported as `StopReason::Memory`, and `ended` as `StopReason::Time`.
     fn attempt(&self, limited: bool, most: usize, ended: &AtomicBool) -> Option<SearchResult> {
         let limits = Limits { limited, most, ended };
         let mut search = Search::new(&self.input, self.shared, limits);

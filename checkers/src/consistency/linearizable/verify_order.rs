@@ -7,6 +7,7 @@ use crate::{Item, Model, NEVER};
 /// with all operations that certainly took effect.
 pub(crate) fn explains<M: Model>(model: &M, items: &[Item<M::Action>], order: &[u32]) -> bool {
     let mut state = model.initial();
+    // The latest invocation in the order so far. An item that had returned before it cannot come next.
     let mut latest = 0;
     let mut done = vec![false; items.len()];
     for number in order {

@@ -141,6 +141,7 @@ impl<'h> Increments<'h> {
     fn bounds(&self, &Seen { invoked, completed, added, .. }: &Seen) -> (i128, i128) {
         let low = self.certain[POSITIVE].before(invoked) + self.possible[NEGATIVE].before(completed);
         let high = self.possible[POSITIVE].before(completed) + self.certain[NEGATIVE].before(invoked);
+        // The operation's own increment was counted as only possible, but its result certainly includes it.
         (low + added.max(0), high + added.min(0))
     }
 

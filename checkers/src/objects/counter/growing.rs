@@ -298,8 +298,10 @@ impl<'b> Sets<'b> {
         let (used, left) = set.split_at(self.unknown.len());
         let mut left: Vec<u32> = left.iter().copied().chain(begun.map(|add| add as u32)).collect();
         left.sort_unstable_by_key(|add| self.adds[*add as usize].returned);
-        // The increments `left[..taken]` are forced into the set, because they returned before a read of this
-        // result was invoked, or before another increment in the set was invoked.
+        // Each round forces `left[..taken]` into the set, and chooses the rest. `next`, the first of the
+        // others to return, may stay outside only if it returned after `seen.invoked`, and after every chosen
+        // increment was invoked. So only increments invoked before `limit` can be chosen. Forcing `next` too
+        // raises the limit for the next round; `from` is the previous limit.
         let mut taken = 0;
         let mut from = 0;
         loop {

@@ -32,9 +32,9 @@ fn reads(items: &[Item<Action>]) -> impl Iterator<Item = (&Item<Action>, &[Value
     })
 }
 
-/// Checks the order of the operations. Appends have even stages, by their positions in the longest read, and
-/// reads the odd stages in between: the k-th append has the stage `2 * k`, and a read of `k` elements has
-/// `2 * k + 1`. `appends` has the index in `items` of the append of each value.
+/// Gives each operation a *stage*, its position in the known order, and checks that order against real time.
+/// The k-th append in the longest read has the stage `2 * k`, and a read of `k` elements has `2 * k + 1`.
+/// `appends` has the index in `items` of the append of each value.
 fn in_order(items: &[Item<Action>], appends: &FxHashMap<Value, usize>) -> Result<(), Violation> {
     let longest = reads(items).max_by_key(|(_, all)| all.len());
     let (reader, order) = longest.map_or((0, &[][..]), |(item, all)| (item.invoked, all));

@@ -68,7 +68,8 @@ impl<'h> Clients<'h> {
             let ended = match op.completed {
                 None => None,
                 Some(completed) if op.outcome.is_unknown() => Some(completed),
-                // The next call of the process may be left out, and have an unknown outcome.
+                // `Event::LeftOut` hides calls on other kinds of objects. The next two such events may be a
+                // call of this process and its unknown outcome, so it may end at the second.
                 Some(completed) => left_out.get(left_out.partition_point(|at| *at < completed) + 1).copied(),
             };
             client.ended = ended.map_or(NEVER, |ended| ended as u32);
@@ -76,7 +77,8 @@ impl<'h> Clients<'h> {
         Clients { all, ids }
     }
 
-    /// Returns a client that may be any that has ended, and any that began after the end of another one.
+    /// Returns the wildcard client `ANY`. It has the latest possible beginning and the earliest end of all
+    /// clients, so `may_be` matches it with each client that has ended, or began after any end.
     fn any_ended(&self) -> Client {
         let ended = self.all.values().map(|client| client.ended).min().unwrap_or(NEVER);
         Client { id: ANY, known: false, began: NEVER - 1, ended }
@@ -158,7 +160,8 @@ impl<L: OwnedLock> Model for SharedLock<'_, L> {
         let after = self.lock.step(state, &action)?;
 
         let mut latest = client;
-        // If the last holder may have lost the lock, this may be another client after all.
+        // The holder is represented by the process that began last, which is never `ANY` if there is another.
+        // But if the lock may have been lost, this may be a new client, which stands for itself.
         if !L::may_be_lost(state)
             && let Some(Holder { latest: known, .. }) = same_client
         {

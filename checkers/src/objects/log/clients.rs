@@ -16,6 +16,7 @@ use std::ops::Range;
 
 /// What the calls of all processes show besides anomalies.
 pub(super) struct Followed {
+    /// The offsets that consumers have moved past without receiving their messages.
     pub passed: Passed,
     /// Whether a process received messages while it had a subscription.
     pub has_subscribers: bool,
@@ -122,7 +123,9 @@ impl Consumer {
         }
     }
 
-    /// Returns the logs that moved during a transaction. `next` is the next operation of its process.
+    /// Returns the logs that the system reassigned during a transaction, so that their polls may jump. Either
+    /// its outcome names them, or `next`, the next operation of its process, is a subscription that only
+    /// records the reassignment.
     fn moved<'o>(&self, operation: &'o Operation<'_>, next: Option<&'o Operation<'_>>) -> &'o [Key] {
         let Some(next) = next.map(|next| &next.op) else { return operation.rebalanced };
         let Call::Assign { keys, shared: true } = next.call else { return operation.rebalanced };

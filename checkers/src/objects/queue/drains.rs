@@ -47,16 +47,17 @@ pub(crate) enum QueueOp {
 pub(crate) struct QueueOps {
     /// The operations with their times.
     pub all: Vec<(QueueOp, Span)>,
-    /// Whether these operations allow the same orders as the operations of the history, which include drains.
-    /// If not, they may allow more.
+    /// Whether these operations allow exactly the orders that the history allows. If not, they may allow
+    /// more, so a violation among them is certain, but finding none proves nothing.
     pub exact: bool,
 }
 
 /// Returns the operations on a queue with each drain replaced by dequeues of single values. These come one
 /// after another if no other operation overlaps the drain; else they are concurrent, which allows more orders
-/// than the drain did.
+/// than the drain did. The result is empty and not `exact` if a drain has an unknown outcome.
 pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
-    // Each dequeue of a drain takes two points in time, which must fit between two events.
+    // A drain of `n` values becomes `n + 1` dequeues. Number `k` is open from `from + 2k + 1` to
+    // `from + 2k + 2`, and the last must end before the next event, at `from + scale`.
     let longest = items.iter().map(|item| match &item.action {
         Action::Drain(all) => 2 * all.len() as u64 + 4,
         _ => 1,
@@ -91,7 +92,7 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
                     queue_ops.all.push((QueueOp::Take(value), span));
                 }
             }
-            // Any value may be missing after that, so nothing else could be required.
+            // This drain may have taken any values, so the rules for single dequeues do not apply.
             Action::DrainAny => return QueueOps { all: Vec::new(), exact: false },
         }
     }

@@ -1,8 +1,8 @@
 //! A necessary condition for registers with repeated values, in O(n log n).
 //!
 //! A value that was written once cannot come back. So from the first return of an operation that wrote or
-//! read it, until the last invocation of one that read it, the register held no other value. This finds most
-//! violations without a search.
+//! read it, until the last invocation of one that read it, the register held no other value. That time is the
+//! *zone* of the value. This finds most violations without a search.
 
 use super::sources::Sources;
 use super::unique::{RegisterViolation, Zone};

@@ -31,8 +31,9 @@ impl Checker for BoundedLoss {
         let nodes = history.ops().map(|op| op.node).chain(halts.iter().flat_map(|halt| halt.fault.victims()));
         let is_single = nodes.collect::<BTreeSet<_>>().len() == 1;
 
-        // A fault takes effect between its request and its result. An acknowledgement may still be on its way
-        // then.
+        // The closure decides whether an element may be lost; its arguments give event indexes. A fault can
+        // have lost the element only if the fault's result came after `existed`. That is at least the
+        // invocation of the addition (`called`), because the acknowledgement may still be on its way.
         FinalSet.check_with(history, &|called, acked, last_seen| {
             let existed = if is_single { last_seen().unwrap_or(called).max(called) } else { called };
             let mut later = halts

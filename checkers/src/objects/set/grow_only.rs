@@ -52,8 +52,8 @@ struct Read<'i> {
     returned: u32,
 }
 
-/// Checks the order of the operations. Reads have even stages, by their sizes, and additions the odd stages
-/// in between.
+/// Gives each operation a *stage*, its position in the known order, and checks that order against real time.
+/// The k-th smallest read has the stage `2 * k`, and the additions that are new in it have `2 * k - 1`.
 fn in_order(adds: &mut FxHashMap<Value, Add>, reads: &[Read<'_>]) -> Result<(), Violation> {
     let mut stages = Vec::with_capacity(adds.len() + reads.len());
     let mut before: &[Value] = &[];

@@ -169,7 +169,9 @@ impl<'h> Injections<'h> {
             return Some(Explanation::Perhaps("the disk errors that the process had before"));
         }
 
-        // The process began after the repair, so only files that the errors left behind can affect it.
+        // The process began after the repair, so only files that the errors left behind can affect it. They
+        // are suspected if it exits during its start, and the repair started it or its predecessor exited
+        // too.
         let is_first_start = process.born == repair.requested_at || process.exit_before.is_some();
         let left_files = Explanation::Perhaps("files that disk errors had left incomplete");
         if process.is_starting && is_first_start { Some(left_files) } else { None }
@@ -195,8 +197,9 @@ impl<'h> Injections<'h> {
         if is_enforced { Some(Explanation::Fault(ExitCause::MemoryLimit)) } else { None }
     }
 
-    /// Returns whether the repair of some damage had restored the files before an exit. It does so if the
-    /// node did not start with them. Bit rot stays.
+    /// Returns whether the repair of some damage had restored the files before an exit. A repair restores
+    /// them only if the node failed to start with them: it exited between the request of the damage and its
+    /// result. Bit rot is never restored.
     fn is_restored(&self, damage: &FaultSpan<'h>, exit: &Exit<'_>) -> bool {
         let Some((reported, _)) = damage.result else { return false };
         if damage.is_rot() {

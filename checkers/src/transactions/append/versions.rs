@@ -316,10 +316,7 @@ struct Lookup {
 
 impl Lookup {
     /// Loads the appends of one key. An append that did not fail takes precedence over a failed one of the
-    /// same value.
-    ///
-    /// # Errors
-    /// If one value was, or may have been, appended twice.
+    /// same value. If two appends of one value did not fail, the error contains their numbers.
     fn fill(&mut self, recorded: &RecordedLists, appends: &[u32]) -> Result<(), (u32, u32)> {
         let values = appends.iter().map(|append| recorded.values[*append as usize].0);
         let least = values.clone().min().unwrap_or(0);

@@ -61,6 +61,7 @@ pub(super) fn first_gap(
             continue;
         }
         match outcome {
+            // A driver sets `more` until the node's records show a whole commit, even if it has no others.
             Outcome::Ok(Reply::Ledger(page)) if page.more && page.records.is_empty() && has_acknowledged => {
                 return Some(format!(
                     "the records of {node} do not show both `voted_yes` and `committed`, so they may be \

@@ -6,9 +6,11 @@ use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::txn_table::UNREAD;
 use crate::transactions::visibility::accesses::{Access, Accesses, INITIAL};
 
-/// Returns the accesses of a history that is read committed.
+/// Returns the accesses of a history that is read committed. An *access* is the last write of a committed
+/// transaction to a register, or its read of a register that it has not written before.
 pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVersions) -> Accesses<'h> {
     let table = &recorded.table;
+    // Renumber the committed final versions, register after register. `number` maps old numbers to new.
     let mut by_key: Vec<u32> =
         (0..recorded.versions.len() as u32).filter(|one| versions.counts(*one)).collect();
     by_key.sort_by_key(|version| recorded.key_of(*version));
@@ -49,6 +51,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVers
     }
 
     let committed = &versions.committed;
+    // Unlike for lists, no version has a known position. Only the pairs in `certain` have a known order.
     let first_unordered = first_version[..table.keys()].to_vec();
     Accesses {
         table,

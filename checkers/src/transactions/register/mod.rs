@@ -264,6 +264,7 @@ impl RwRegister {
         };
 
         let mut groups = groups(recorded, versions);
+        // Snapshots that respect real time keep the guess of `groups`, which follows the times of events.
         if execution == ExecutionKind::Serial || respects != Order::Realtime {
             let places = guess_places(&recorded.table, &index, known, execution, &groups);
             for version in groups.iter_mut().flat_map(|group| &mut group.versions) {

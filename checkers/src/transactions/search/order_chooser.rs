@@ -197,10 +197,8 @@ impl<'g> OrderChooser<'g> {
         self.solver.add_clause_reuse(&mut clause);
     }
 
-    /// Orders the versions of a group by the known and chosen pairs, otherwise as guessed.
-    ///
-    /// # Errors
-    /// A cycle, if the known and chosen pairs form one.
+    /// Orders the versions of a group by the known and chosen pairs, otherwise as guessed. If these pairs
+    /// form a cycle, returns it as the error.
     fn arrange(&self, number: u32) -> Result<Vec<u32>, ForbiddenCycle> {
         let group = &self.groups[number as usize];
         let count = group.versions.len();

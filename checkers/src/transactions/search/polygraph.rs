@@ -205,10 +205,7 @@ impl Polygraph<'_> {
         edges
     }
 
-    /// Returns the answer under these orders of versions if it is positive.
-    ///
-    /// # Errors
-    /// Some forbidden cycles.
+    /// Returns the positive answer under these orders of versions, or as the error some forbidden cycles.
     fn evaluate(&self, orders: &[Vec<u32>], budget: &Budget) -> Result<PolygraphResult, Vec<Cycle>> {
         let edges = self.edges_under(orders);
         budget.spend(edges.len());

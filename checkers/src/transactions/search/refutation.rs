@@ -1,9 +1,10 @@
 //! Verifies that a set of cycles rules out every order of versions. Shares no code with the search that found
 //! them.
 //!
-//! Every edge is looked up again, and a new SAT solver decides whether the cycles leave any order. Cycles
-//! that it does not need are removed. If the cycles do not rule out every order, the checker has failed and
-//! returns unknown.
+//! A *group* contains the versions of one object, and a *choice* says that one of them comes before another.
+//! Each cycle exists only if all its choices are made. Every edge is looked up again, and a new SAT solver
+//! decides whether the cycles leave any order. Cycles that it does not need are removed. If the cycles do not
+//! rule out every order, the checker has failed and returns unknown.
 
 use super::polygraph::{Choice, VersionGroup};
 use super::saturate::{CycleRule, ForbiddenCycle};
@@ -131,7 +132,7 @@ fn is_forbidden(
             return false;
         }
         // An `rw` edge leaves from the beginning of a transaction, so it cannot follow an edge that reaches
-        // the commit.
+        // the commit. `next_node` returns an odd node for such an edge, whatever its vertices are.
         let reaches_commit = rule.next_node(0, (0, kind)).is_some_and(|node| node & 1 == 1);
         if reaches_commit && next_kind == kind::RW {
             return false;
