@@ -46,6 +46,7 @@ impl MainCalls for Transfers {
         } else {
             let from = inputs.rng.below(ACCOUNTS);
             let other = (from + inputs.rng.between(1, ACCOUNTS - 1)) % ACCOUNTS;
+            // `edge(40)` is true 40 times in a thousand, but only if the system supports all edge cases.
             let to = if inputs.edge(40) { from } else { other };
             let amount = if inputs.rng.permille(20) { 0 } else { inputs.rng.between(1, MOST) as i64 };
             let amount = if inputs.edge(40) { -amount } else { amount };

@@ -22,6 +22,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers: |level| vec![Box::new(checkers::RwRegister::new(isolation(level)))],
 };
 
+/// A key is replaced by a new one only after its number of calls, never because of unknown outcomes.
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// Two reads for each write.

@@ -21,6 +21,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers,
 };
 
+/// A counter is replaced by a new one after five calls of unknown outcome, which are costly to check.
 const KEYS: KeyUse = KeyUse { unknowns: 5, ..KeyUse::DEFAULT };
 
 /// Three increments, two decrements and five reads out of ten.

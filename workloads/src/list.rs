@@ -22,6 +22,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers,
 };
 
+/// A key is replaced by a new one only after its number of calls, never because of unknown outcomes.
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// As many appends as reads.

@@ -97,7 +97,8 @@ impl Holders {
 impl MainCalls for Holders {
     /// The holder of a lock writes in two of four cases, reads, or releases it. After its lease has expired,
     /// it acquires a new lock in half of the cases, and otherwise continues; after a pause it always writes
-    /// first. Other clients acquire a lock, or sometimes try to release one.
+    /// first. Other clients acquire a lock, or sometimes try to release one (`edge(N)`: N times in a
+    /// thousand).
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let ready = self.ready(inputs);
         let process = *inputs.rng.pick(&ready)?;

@@ -21,6 +21,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers: |_| vec![Box::new(Sessions { real_time: false })],
 };
 
+/// A key is replaced by a new one only after its number of calls, never because of unknown outcomes.
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 #[derive(Default)]

@@ -35,8 +35,8 @@ const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT
 
 const MIX: [WeightedCall; 1] = [weighted(1, add)];
 
-/// Reads show which faults an element has survived. Only those of a single node do, because a replica may
-/// lag.
+/// The mix for `LOSSES`. A read after a fault shows that an element has survived it. With several nodes,
+/// another replica may have had the element, so only a single node gets reads.
 const WITH_READS: [WeightedCall; 2] = [weighted(1, add), weighted(1, read_or_add)];
 
 fn add(key: Key, inputs: &mut CallInputs<'_>) -> Call {

@@ -31,6 +31,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     checkers
 }
 
+/// A key is replaced by a new one only after its number of calls, never because of unknown outcomes.
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
 /// As many additions as reads.

@@ -59,7 +59,7 @@ pub struct Filter {
 pub struct Rule {
     /// What happens to the requests that are hit.
     pub tampering: Tampering,
-    /// The rest of its status.
+    /// The headers, body and gRPC code of the forged response, if `tampering` is a status.
     pub status: Status,
     /// The affected pairs of a caller's address and a server's address.
     pub flows: BTreeSet<(Ipv4Addr, Ipv4Addr)>,

@@ -321,8 +321,8 @@ impl Tamperer {
             // Many callers read the answer only when they have sent their whole body.
             (_, Stage::Answered, _) if has_content && segment.is_for_server => Verdict::Absorb,
             (_, Stage::Answered, SegmentKind::Reset) if !segment.is_for_server => Verdict::Drop,
-            // In the kernel, the answer itself passes here. It ends the stream, unlike what the server has
-            // still sent.
+            // The forged answer comes through here too. It has the FIN flag (`End`), so it passes in the next
+            // arm. Data without that flag is what the server had still sent.
             (_, Stage::Answered, SegmentKind::Other) if has_content => Verdict::Drop,
             (_, Stage::Answered, _) => Verdict::Pass,
 
@@ -549,7 +549,7 @@ impl Tamperer {
     /// tampered with. If a chosen request was not executed, a later one is chosen instead.
     fn settle(&mut self, connection: &mut Connection, answered: Answered) -> Option<Hit> {
         let hit = connection.chosen.remove(&answered.id)?;
-        // A delay holds back all that follows, and keeps nothing from being executed.
+        // A delay holds back all later replies and prevents no execution, so its hit needs no doubt.
         let is_delay = matches!(hit.tampering, Tampering::DelayReply(_));
         match answered.outcome {
             _ if answered.was_read && self.rule.filter.only_writes => {}
@@ -594,7 +594,7 @@ impl Tamperer {
             };
 
             // A status can replace only a reply that begins in this segment. The bytes before that reply are
-            // kept.
+            // kept. The reply is the `length` bytes before `end`, which counts from `position`.
             let mut form = None;
             let mut kept: &[u8] = &[];
             if let Some((form_of_reply, length)) = reply

@@ -27,6 +27,7 @@ pub(super) struct News {
 }
 
 impl Followed {
+    /// `is_joined` is true if the connection has carried data before, so that requests may have been missed.
     pub fn new(is_joined: bool) -> Followed {
         Followed {
             of_caller: Stream::default(),
@@ -54,7 +55,7 @@ impl Followed {
     }
 }
 
-/// The open connections whose protocols need their past, by their callers and servers.
+/// The open connections that cannot be read without their earlier bytes, by their callers and servers.
 #[derive(Debug, Default)]
 pub struct Witness(pub(super) BTreeMap<(SocketAddrV4, SocketAddrV4), Followed>);
 

@@ -16,9 +16,6 @@ const INTERVAL: Duration = Duration::from_millis(20);
 
 impl<P: Protocol> Simulation<P> {
     /// Checks whether faults of this kind can be injected into this cluster.
-    ///
-    /// # Errors
-    /// If they cannot: the reason.
     pub(crate) fn supports(&self, kind: FaultKind) -> Result<(), String> {
         if kind == FaultKind::Members && self.ids.len() == self.initial_members.len() {
             return Err("there is no spare node that could join".to_owned());

@@ -229,9 +229,9 @@ impl Definition {
         name == "init" && self.application.roles.iter().all(|(role, _)| role != name)
     }
 
-    /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles. A
-    /// node that waits for the command `init`, also through other roles, gets a stage after those of all
-    /// others.
+    /// Returns the stage in which a node starts: the length of the longest chain of roles for which it waits,
+    /// up to the number of roles. `AFTER_INIT`, a number above all such lengths, is added if the node waits
+    /// for the command `init`, also through other roles.
     pub(crate) fn start_stage(&self, node: NodeId) -> usize {
         let mut roles: BTreeSet<&str> = self.application.roles.of(node).into_iter().collect();
         let mut first = 0;

@@ -4,7 +4,7 @@ use linux::virtual_time::ASSERTIONS_FOLDER;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The variable with such a file. If a process has it without a value, it gets one.
+/// The environment variable that names such a file. The supervisor replaces an empty value by a new file.
 pub const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// How the names of the files of clients begin.
 pub const OF_CLIENTS: &str = "client-";
@@ -19,7 +19,7 @@ pub fn new_file(folder: &Path, prefix: &str) -> io::Result<PathBuf> {
     Ok(file)
 }
 
-/// Returns the variable for a client, if the assertions of the node with this directory are collected.
+/// Returns `VARIABLE` and a new file for a client; `None` if the directory `node` has no assertions folder.
 ///
 /// # Errors
 /// Those of [`new_file`].

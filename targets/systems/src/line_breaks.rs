@@ -24,6 +24,7 @@ pub(crate) fn kept(template: &str) -> String {
         let tag = found.get_match();
         let before = &template[copied..tag.start()];
         let on_line = before.rsplit('\n').next().unwrap_or_default();
+        // The lengths differ if a new line has begun since the previous tag, which resets the flag.
         line_has_text &= on_line.len() == before.len();
         line_has_text |=
             !on_line.trim().is_empty() || found.name("raw").is_some_and(|raw| !raw.as_str().contains('\n'));

@@ -64,6 +64,7 @@ impl Reporter<'_> {
         // A node may join the logs of its coordinator and its participant, or read the records from a table.
         // So a decision before a vote means nothing.
         records.sort_by_key(|record| record.step != Step::VotedYes);
+        // `more` marks a log that may be incomplete, so that the checker concludes nothing from its end.
         let more = !self.shows_commit(&records);
         let records = records.into_iter().skip(usize::try_from(after).unwrap_or(usize::MAX)).collect();
         Ok(LogPage { node: self.node, records, more })

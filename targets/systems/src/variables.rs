@@ -128,7 +128,8 @@ impl Definition {
         let peers = config.peers.iter().map(|(peer, address)| (*peer, address.ip()));
         let mut nodes = Vec::new();
         for (node, ip) in peers.chain([(config.node, config.listen)]) {
-            // Containers behind a helper have loopback addresses of their own, and no parent on this machine.
+            // Nodes that share this machine's loopback interface each get an address of their own. Containers
+            // that are reached through forwarded loopback addresses have one already; their `parent` is 0.
             let is_shared = ip == Ipv4Addr::LOCALHOST || (ip.is_loopback() && config.parent != 0);
             let ip = if is_shared { loopback(config.parent, node.0) } else { ip };
             nodes.push(self.variables_of_node(node, ip));

@@ -494,7 +494,8 @@ impl Campaign<'_> {
             return None;
         }
 
-        // The text of the write has the ids, and the base. Symbols have slashes too, but no literal segment.
+        // Shorten the write's own path, which has the ids and the base, to that of the read. A symbol such as
+        // `${3/id}` contains a slash, but is one segment.
         let mut path = path_of(&write.text)?;
         for _ in 0..pattern.matches('/').count() - read.path().matches('/').count() {
             let trimmed = path.trim_end_matches('/');
@@ -755,7 +756,7 @@ impl Campaign<'_> {
             }
         }
 
-        // An equal space shows which fields are noise.
+        // A second space with the same writes shows the *noise*: fields that differ anyway, such as ids.
         let trial = Arc::new(episode.trial);
         if episode.is_broken || trial.setup.is_empty() {
             self.session.pause().await;
@@ -770,7 +771,8 @@ impl Campaign<'_> {
     async fn attempt_and_read(&mut self, episode: &mut Episode, write: usize) -> Option<bool> {
         let operation = self.templates.writes[write].name.clone();
         for _ in 0..TRIES {
-            // The first status 202 is not awaited, but measured.
+            // After a status 202, the session sleeps for the operation's time in `background`. An unmeasured
+            // operation gets zero for this attempt, so that `measure_background` can begin at once.
             let is_unmeasured = !self.session.background.contains_key(&operation);
             if is_unmeasured {
                 self.session.background.insert(operation.clone(), Duration::ZERO);
@@ -1001,7 +1003,8 @@ impl Campaign<'_> {
         let preparation = self.preparation(pair, round);
         self.make_all(&mut episode, preparation).await;
 
-        // In a split round, two requests of one write set different optional fields.
+        // In a split round, two requests of one write set different optional fields. All rounds but one in
+        // each `period` are split, so a write with at most one optional field has none.
         let is_same_write = pair[0] == pair[1];
         let period = self.templates.writes[pair[0]].optional_fields().clamp(1, 5);
         // An update begins with such a round, since two equal updates cannot lose each other.
@@ -1054,7 +1057,8 @@ impl Campaign<'_> {
             self.session.race(&trial, 0, Duration::ZERO, Wait::Settled).await;
 
             // Equal requests reach their critical steps together. Of different ones, either may need a head
-            // start. The slower one gets it first, since it leaves the other more room.
+            // start. The slower one gets it first, since it leaves the other more room. Each number is one
+            // more race, and its longest head start as a share of the leading request's duration.
             let head_starts: &[f64] = match (is_same_write, is_split) {
                 (true, false) => &[0.0, 0.0, 0.3],
                 (true, true) => &[0.5, 0.5, 1.0, 1.0],

@@ -338,7 +338,8 @@ impl<'d> Drawing<'d> {
             return true;
         }
 
-        // The answer to a creation need not repeat the name that the request has supplied.
+        // `is_made`: this space has created such an object. Its answer need not repeat the name that the
+        // request has supplied, so a plain value may still name the object.
         let mut made_kinds = self.scene.made.iter().filter_map(|made| ids::created_by(&made.operation));
         let is_made = made_kinds.any(|kind| reference.kinds.contains(&kind));
 
@@ -354,8 +355,8 @@ impl<'d> Drawing<'d> {
         }
     }
 
-    /// Returns the last two symbols as values. In JSON, one that stands for a number is marked to lose its
-    /// quotation marks.
+    /// Returns the two newest of these symbols as values. In JSON, one that stands for a number is marked to
+    /// lose its quotation marks.
     fn typed(&self, mut symbols: Vec<String>, shape: &Shape) -> Vec<Json> {
         let mut values = Vec::new();
         for symbol in symbols.split_off(symbols.len().saturating_sub(2)) {
@@ -395,7 +396,9 @@ impl<'d> Drawing<'d> {
         let name = format!("{collection}/{}", field.name);
 
         if names_object {
-            // A source and a destination should differ, and either may be the favourite.
+            // If a request has a name twice, as source and destination, the second value should differ from
+            // the first (`earlier`). The favourite's weight gives it `FAVOURITE_PROBABILITY` among the
+            // values.
             let is_twice = self.operation.name.matches(&format!("{{{}}}", field.name)).count() > 1;
             let earlier = self.drawn.value_of(&name);
             for (weight, value) in weights.iter_mut().zip(values) {

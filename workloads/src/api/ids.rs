@@ -129,7 +129,8 @@ impl Reference {
         Reference { kinds, keys, is_id, source: field.source.clone() }
     }
 
-    /// Returns the symbols of the values that the field may mean, the oldest first.
+    /// Returns the symbols of the values that the field may mean, the oldest first. The first of these with a
+    /// value counts: the field's source, the creations of each kind, any answer with a field of its name.
     pub fn among(&self, made: &[Made]) -> Vec<String> {
         let mut kinds = &self.kinds[..];
         if let Some(Source { operation, pointer }) = &self.source {

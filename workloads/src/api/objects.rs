@@ -71,6 +71,7 @@ fn find_by_name(field: &mut Field, path: &str, creators: &[Creator]) {
     let resource = path.rsplit('/').find(|segment| *segment != "{}").map(|name| ids::words(name).concat());
     let mut kinds = reference.kinds.clone();
     if reference.is_id || may_be_id(&field.shape) {
+        // `resource` is the last literal segment of the path. It is tried first as a prefix of the kind.
         let compound = kinds.first().map(|kind| resource.unwrap_or_default() + kind);
         kinds.splice(0..0, compound);
     }

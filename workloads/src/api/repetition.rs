@@ -73,7 +73,8 @@ pub async fn run(
     session.headers =
         recorded.headers.clone().into_iter().filter(|(name, _)| options.headers.contains_key(name)).collect();
 
-    // A race that is fixed may leave any status to the reads, and a single request is meant to be refused.
+    // The checker expects each operation of the outline to succeed, so only the writes of races are listed.
+    // Once a race is fixed, its reads may get any status, and a single request is meant to be refused.
     let racing = trials.iter().filter(|trial| trial.pair.len() == 2).flat_map(|trial| &trial.pair);
     let writes: BTreeSet<_> = racing.map(|step| step.operation.clone()).collect();
     let writes = writes.into_iter().collect();

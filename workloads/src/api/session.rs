@@ -134,7 +134,8 @@ impl CalmClock {
     }
 }
 
-/// Returns how long a fault lasts, if it is the hit of a strike with an option such as `for=300ms`.
+/// Returns the duration in an option such as `for=300ms`, if the fault is the hit of a strike: a fault that
+/// waits until a thread reaches a given place in its program.
 fn strike_length(fault: &Fault) -> Option<Duration> {
     let Fault::Hold { hit: Some(hit), .. } = fault else { return None };
     let length = hit.strike.split([':', '@']).find_map(|option| option.strip_prefix("for="))?;
@@ -573,8 +574,8 @@ impl Session {
         }
     }
 
-    /// Repeats the first read of the run, and returns whether it got any answer. Returns `true` if there has
-    /// been no read yet.
+    /// Repeats the latest successful read of a settled space, or else the first read of the run. Returns
+    /// whether the system has answered; `true` if there has been no read yet.
     async fn send_probe(&mut self) -> bool {
         let Some(sent) = self.probe.clone() else { return true };
         let request = Request {

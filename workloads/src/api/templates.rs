@@ -95,8 +95,8 @@ fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
     Ok(Operation { name: sent.line, parts, ..Operation::default() })
 }
 
-/// Marks where the body begins in the path, the headers and the body of a template, unless that is plain. The
-/// text or the value of a hole at that place may look like a header.
+/// Inserts the marker `BODY` before the body in `PATH Name:value … TEXT`, unless it is empty or JSON. Without
+/// the marker, a body or the value of its first hole could be taken for a header.
 fn with_marked_body(text: &str) -> String {
     // The blanks within a hole separate no words.
     let mut pieces = text.split("{{");
@@ -115,6 +115,7 @@ fn with_marked_body(text: &str) -> String {
     let names: Vec<String> = names.collect();
 
     // A word such as `TODO:milk` is a header only before JSON or a hole, or in a request without a body.
+    // Otherwise the headers end with the last `certain` one: a standard name, or one with a hyphen.
     let next = words.get(1 + names.len()).copied();
     let has_type = names.iter().any(|name| name == "content-type");
     let are_headers = next.map_or(!has_type, |word| word.starts_with(['{', '[', '$']));

@@ -259,9 +259,6 @@ fn try_login(driver: &dyn Driver, nodes: Vec<ClientEndpoint>) -> BoxFuture<Resul
 }
 
 /// Reads the options of a driver.
-///
-/// # Errors
-/// If one is unknown or invalid.
 fn options<T: DeserializeOwned>(client: &ClientDefinition) -> Result<T, String> {
     let options = client.options.clone().try_into();
     options.map_err(|error: toml::de::Error| format!("[client] {}", error.message()))

@@ -354,10 +354,7 @@ fn missing_field(field: &str, response: &Json) -> io::Error {
 }
 
 impl Message {
-    /// Reads the response of JetStream.
-    ///
-    /// # Errors
-    /// If it reports one.
+    /// Reads the response of JetStream. A response that reports an error becomes that error.
     fn json(&self) -> io::Result<Json> {
         check_tree(&self.payload)?;
         let json: Json = serde_json::from_slice(&self.payload).unwrap_or_default();

@@ -55,7 +55,7 @@ impl Snapshot {
     /// Returns the files that have appeared or changed since.
     pub fn changed_files(&self) -> Vec<OutsideFile> {
         let mut changed = modification_times(&self.home);
-        // In a large directory, the snapshot lacks files that are old.
+        // Listings of large directories are cut off, so a file that the snapshot lacks may still be old.
         changed.retain(|path, time| self.modified.get(path) != Some(time) && *time + CLOCK_LAG >= self.taken);
         if changed.is_empty() {
             return Vec::new();

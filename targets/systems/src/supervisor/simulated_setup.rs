@@ -1,4 +1,5 @@
-//! Leaves a setup to the simulator, which runs it only once for many runs.
+//! Leaves a `setup` command to the simulator, which runs it once for many runs and copies its files to the
+//! node. The node first waits as long as the command took (`SetUpAfter`), and then repeats its request.
 
 use crate::variables::Variables;
 use linux::virtual_time::{Answer, Request, Setup};

@@ -197,7 +197,7 @@ impl SystemdUnit {
         fs::write(STARTING_SERVICE, name)
             .map_err(|error| format!("cannot write the file {STARTING_SERVICE}: {error}"))?;
         systemctl(&["start", name])?;
-        // If it stays, the service is stopped once more after it was killed.
+        // While this file exists, a kill of the node also stops the service, whose start may be pending.
         let _removed = fs::remove_file(STARTING_SERVICE);
         let Some(main) = self.main_process()? else {
             let [active] = self.properties(["ActiveState"])?;

@@ -209,10 +209,7 @@ fn is_ready(file: &File, how: PollFlags) -> io::Result<bool> {
     Ok(files[0].revents().is_some_and(|ready| ready.intersects(how)))
 }
 
-/// Reads what is there, and waits if there is nothing.
-///
-/// # Errors
-/// If there will be nothing any more.
+/// Reads the available bytes, and waits if there are none. The end of the file is an error.
 fn read_available(file: &mut File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; CHUNK];
     let count = file.read(&mut bytes)?;

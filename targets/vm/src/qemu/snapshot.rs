@@ -314,12 +314,14 @@ fn number(state: &[u8], at: usize) -> Option<u64> {
 /// the state has no clock in the known format.
 fn remove_host_times(state: &mut [u8]) -> Option<()> {
     let clock = find(state, CLOCK)?;
+    // The guest pauses with `PAUSE_MARK` in one register, and in the next its time `PAUSE_NS` earlier.
     let paused = number(state, find(state, &PAUSE_MARK.to_be_bytes())? + 8)? + PAUSE_NS;
     // After its name, the subsection has a version (4 bytes), the skipped idle time (8 bytes), and the number
     // of executed instructions (8 bytes).
     let skipped = clock + CLOCK.len() + 4;
     let executed = number(state, skipped + 8)?;
-    // The difference is negative if the machine was never idle, since its processor's clock is less precise.
+    // The clock is `idle` plus the time of the instructions. `idle` is negative if the machine was never
+    // idle, since its processor's clock is less precise.
     let idle = paused.wrapping_sub(executed.checked_mul(NS_PER_INSTRUCTION)?);
     state[skipped..skipped + 8].copy_from_slice(&idle.to_be_bytes());
     // The subsection follows three 8-byte numbers with times of the host, and a 1-byte subsection marker.

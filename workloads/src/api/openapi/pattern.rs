@@ -10,7 +10,7 @@ const MAX_LENGTH: usize = 1_000;
 /// The most memory of a compiled pattern.
 const MAX_PROGRAM: usize = 1 << 20;
 
-/// Two names of spaces, which stand for any.
+/// Two names of spaces that together have every character of such names.
 const SAMPLE_SPACES: [&str; 2] = ["f0123456789", "fabcdeabcde"];
 /// The characters that a generated text prefers, in this order.
 const PLAIN: &[u8] = b"abAB123456789cdefCDEF0-_.";
@@ -32,7 +32,7 @@ impl Pattern {
         Some(Pattern { regex, syntax })
     }
 
-    /// Returns whether a text matches in any space.
+    /// Returns whether a text matches whichever name replaces `${space}`, the namespace of an experiment.
     pub fn allows(&self, text: &str) -> bool {
         SAMPLE_SPACES.iter().all(|space| self.regex.is_match(text.replace(SPACE, space).as_bytes()))
     }

@@ -53,6 +53,7 @@ fn json_number(number: f64) -> Json {
 pub fn numbers(schema: &Json, is_integer: bool) -> Shape {
     let low = schema["minimum"].as_f64().or(schema["exclusiveMinimum"].as_f64());
     let high = schema["maximum"].as_f64().or(schema["exclusiveMaximum"].as_f64());
+    // A `multipleOf` that divides 1, such as 0.25, allows all whole numbers, so the step stays 1.
     let step = schema["multipleOf"]
         .as_f64()
         .filter(|step| *step > 0.0 && (1.0 / step).fract() != 0.0)

@@ -46,7 +46,7 @@ pub fn plain(marked: &str) -> String {
 /// Returns a rendered request line, or a form, with its values percent-encoded.
 pub fn in_url(marked: &str) -> String {
     with_values(marked, |before, value, after| {
-        // As in `{{ method }} {{ path }}` and `GET /search?{{ query }}`.
+        // These values bring their own URL syntax: `{{ method }} {{ path }}`, `GET /search?{{ query }}`.
         let is_whole_target = !before.contains(['/', '=']) && !after.starts_with('=');
         let is_whole_parameter =
             before.ends_with(['?', '&']) && value.contains('=') && !after.starts_with('=');

@@ -210,7 +210,8 @@ fn is_done(operation: &Operation, call: &Call, result: &Json) -> bool {
             Meaning::Done => true,
             Meaning::Unclear => false,
             Meaning::Nothing if !operation.result.is_empty() => false,
-            // Some services leave out what is false.
+            // Some services leave out `"swapped": false`. So a body without a word of success counts only if
+            // the definition says how a mismatch is reported instead.
             Meaning::Nothing if is_cas && *result != "" => {
                 operation.fail_if.is_some() || operation.fail.iter().any(|status| CONFLICTS.contains(status))
             }

@@ -155,6 +155,7 @@ impl Root {
         fs::create_dir_all(&volume)?;
         // This directory marks the volume as filled: creating it succeeds only at the first start.
         if fs::create_dir(path_of(&self.home).join(number.to_string())).is_ok() {
+            // A mount at `FIRST_VOLUMES` has the cached volumes of a database that was initialised before.
             if let Some((Mount::Bind(source), _)) = container.mounts.get(Path::new(FIRST_VOLUMES)) {
                 let name = directory.file_name().unwrap_or_default();
                 copy(&path_of(&self.sources).join(source.to_string()).join(name), &volume)?;
