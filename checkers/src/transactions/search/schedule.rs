@@ -467,8 +467,9 @@ impl<'r> Execution<'r> {
     }
 }
 
-/// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version:
-/// both wait for all of them.
+/// Shortens a cycle in which two transactions wait for readers of the same version. Each of the two waits for
+/// all readers, so the first can wait directly for the reader that follows the second, and the waits between
+/// are dropped.
 fn shortened(mut cycle: Vec<Wait>) -> Vec<Wait> {
     let mut at = 0;
     while at < cycle.len() {
@@ -478,7 +479,7 @@ fn shortened(mut cycle: Vec<Wait>) -> Vec<Wait> {
             _ => None,
         };
         match again {
-            // No transaction waits for itself.
+            // That reader is the first transaction, which cannot wait for itself. So its wait is dropped.
             Some(again) if at == 0 && again + 1 == cycle.len() => {
                 cycle.remove(0);
             }

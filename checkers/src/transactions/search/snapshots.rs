@@ -35,9 +35,10 @@ impl ExecutionStep {
     }
 }
 
-/// Returns the graph of all beginnings and commits: those of vertex `v` are `2v` and `2v + 1`. A transaction
-/// that read a replaced version began before the new one was committed; every other edge leads from a commit
-/// to where `rule` says. Auxiliary vertices neither begin nor commit, but are doubled as well.
+/// Returns the graph in which vertex `v` begins at node `2v` and commits at node `2v + 1`. An `rw` edge
+/// starts at the beginning of its reader, and any other dependency at a commit. `rule` decides whether an
+/// edge ends at the beginning or the commit of its target. Auxiliary vertices are no transactions, but get
+/// two nodes too.
 fn moments(vertices: usize, edges: &[Edge], rule: CycleRule) -> Graph {
     let mut is_auxiliary = vec![false; vertices];
     let mut links: Vec<Edge> = Vec::with_capacity(edges.len() + vertices);

@@ -5,7 +5,9 @@
 
 use history::ProcessId;
 
-/// Latencies in milliseconds, with a list for each entry in the item `clients` of the environment.
+/// Latencies in milliseconds. The item `clients` of `--environment` is a list of zones, whose entries the
+/// clients take in turn, and `by_entry` has the latencies of each entry. A process belongs to the client
+/// `process % clients`.
 #[derive(Clone)]
 pub struct Latencies {
     by_entry: Vec<Vec<f64>>,

@@ -21,8 +21,8 @@ pub const RANDOM: &str = "random";
 pub const NO_FAULT: &str = "no-fault";
 pub const ALL: &str = "all";
 
-/// Its short partition only fixes the moment of the crash, on any target: a node that crashes loses the
-/// messages that are under way.
+/// The short partition in this scenario does not count against the guarantees of a system. It only makes
+/// sure, on any target, that the leader crashes before it receives the votes.
 const CRASH_AFTER_VOTES: &str = "crash-after-votes";
 
 /// How long clients go on after the last step of a plan.

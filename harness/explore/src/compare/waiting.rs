@@ -19,6 +19,8 @@ pub fn times(history: &History, clients: u32, rate: f64) -> BTreeMap<usize, Dura
 
     let mut open = 0_u32;
     let mut last_without_free_client = None;
+    // When the latest operation should have begun. While operations queue, each is due `gap` after the
+    // previous one.
     let mut due = Time::ZERO;
     for (index, entry) in history.entries().iter().enumerate() {
         if open >= clients {

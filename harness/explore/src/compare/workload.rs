@@ -56,7 +56,9 @@ pub fn needs_transactions(column: &Column) -> bool {
     column.is_protocol() && commits_across_nodes(column.system.name())
 }
 
-/// Returns the level that a system documents for these transactions; `None` if it cannot execute them.
+/// Returns the level that a system documents for `commit`; `None` if it cannot run that workload. For a
+/// protocol, `rw` is tested, because `commit` also lists reads of transaction logs, which not all its levels
+/// need.
 fn level_of_commit(column: &Column) -> Option<&str> {
     let level = documented_level(&column.system, workloads::lookup(COMMIT).ok()?).ok()?;
     (!column.is_protocol() || supports(&column.system, workloads::lookup("rw").ok()?)).then_some(level)

@@ -121,6 +121,7 @@ impl Ledger {
                 }
             }
             Record::Tried { scope, seed, pairs, missed, .. } => {
+                // The next search begins after this seed, so the remainder keeps its seeds from overflowing.
                 self.last_seed = self.last_seed.max(*seed % (u64::MAX / 2));
                 let places = &mut self.scope(scope).places;
                 for (name, action) in pairs {

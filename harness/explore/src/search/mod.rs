@@ -76,7 +76,8 @@ impl Guide {
         Guide { ledger, tuning: Tuning::default(), scopes: BTreeMap::new() }
     }
 
-    /// Returns the work that a scope has had, including what its runs in progress will probably do.
+    /// Returns the work that a scope has had. A run in progress counts as an average run that has ended. The
+    /// added second lets such runs count before any has ended.
     pub fn seconds_of(&self, scope: &str) -> f64 {
         let Some(progress) = self.scopes.get(scope) else { return 0.0 };
         (progress.seconds + 1.0) * progress.begun as f64 / progress.ended.max(1) as f64

@@ -272,6 +272,7 @@ impl ScenarioShrinker {
             return false;
         }
 
+        // A shorter scenario must still fail with three quarters as many seeds.
         self.needed = (3 * most).div_ceil(4);
         for index in 0..self.steps.len() {
             self.lower_repetitions(index);

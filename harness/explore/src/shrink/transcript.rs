@@ -236,6 +236,7 @@ impl Writer<'_> {
         Ok(if victims.is_empty() { words } else { format!("{words}:{}", self.nodes(&victims)) })
     }
 
+    /// Returns the text of a partition. Senders that have lost the same receivers form one group.
     fn partition(&mut self, links: &[Link]) -> Result<String, String> {
         let mut receivers: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for link in links {
@@ -249,6 +250,7 @@ impl Writer<'_> {
             senders.entry(to).or_default().insert(from);
         }
 
+        // Two groups that have lost exactly each other are two sides. Otherwise each group gets a `drop`.
         if senders.len() == 2
             && let Some((large, small)) = senders.iter().min_by_key(|(_, from)| from.len())
             && senders.get(small) == Some(large)

@@ -79,9 +79,6 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
 
 /// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that
 /// process ends cleanly, too, also if this process is killed.
-///
-/// # Errors
-/// If the process cannot be started, or its output cannot be read.
 pub(crate) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
     share_setups(command);
     // Linux sends the parent-death signal when the spawning thread exits, so this thread waits for the child.

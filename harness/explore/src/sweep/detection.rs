@@ -67,7 +67,6 @@ pub fn table(results: &[TestLine]) -> String {
         ]);
     }
 
-    // Pad each column to its widest cell.
     let mut widths = [0; 6];
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {

@@ -225,7 +225,9 @@ impl Readings<'_> {
         }
     }
 
-    /// Adds the guesses that the unread fields and the unwritten values of an invalid history allow.
+    /// Scans an invalid history again with a mapping, if streaming has skipped fields, or a read has returned
+    /// a value that was never written. Only that scan finds the guesses and suspicions that may explain the
+    /// anomalies.
     fn with_all_fields(
         &self,
         mut checked: CheckedFile,

@@ -180,7 +180,9 @@ impl Needed {
         self.witnesses.iter().any(|witness| self.may_be_refused(witness))
     }
 
-    /// Removes what a run without faults has shown, as far as that suffices.
+    /// Removes the witnesses that a run without faults has shown, but only those that a fixed system may
+    /// refuse under faults. No such run can show a `TestedFault`, so that witness is dropped if the system
+    /// may stop.
     pub fn remove_shown_without_faults(&mut self, run: &Passed) {
         let mut rest = self.clone();
         rest.remove_shown(run);

@@ -129,9 +129,10 @@ impl Neighbours {
         let mut neighbour = self.recorded.clone().stretched(gap);
         neighbour.seed = neighbour.seed.wrapping_add(number.into());
 
-        // The workload repeats its final reads until a slower system answers. Other code visits a place more
-        // or less often.
+        // The workload repeats its final reads until a slower system answers.
         neighbour.operations.own_final = !neighbour.operations.finale.is_empty();
+        // Changed code reaches the place of a strike (a fault at a point in the code) more or less often. So
+        // half of the neighbours strike at the first visit instead of the recorded one.
         if number % 4 >= 2 {
             for strike in &mut neighbour.strikes {
                 strike.at.nth = None;
@@ -171,6 +172,7 @@ impl Neighbours {
 
     /// Returns the control that has the operations of the stored run, but no faults.
     pub fn without_faults(&self) -> Test {
+        // Neighbour 5 gets the longest pauses in `GAPS`.
         self.test_of(&Candidate { faults: Vec::new(), strikes: Vec::new(), ..self.neighbour(5) })
     }
 

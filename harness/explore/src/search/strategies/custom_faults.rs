@@ -1,6 +1,7 @@
-//! Repeats the custom faults of a definition, such as backups and compactions, and kills their nodes only a
-//! few times. Among many stops they hardly ever complete, and one that was interrupted often does its harm
-//! only when it is tried again.
+//! Repeats the custom faults of a definition (`Action::Administer`), such as backups and compactions, and
+//! kills their nodes only a few times. Among many kills they hardly ever complete, and one that was
+//! interrupted often does its harm only when it is tried again. A fault at the place `send:*` begins when a
+//! node next sends anything.
 
 use super::super::actions::{Action, only_at};
 use super::super::aim::Draft;

@@ -1,4 +1,6 @@
-//! Spreads holds of single threads over the run, at the places where they were tried least.
+//! Spreads *holds* over the run. A hold suspends the one thread that reaches a *place*, such as a function.
+//! The run is divided into a drawn number of periods (*slots*), and about one hold hits in each. The places
+//! with the fewest tries come first.
 
 use super::super::aim::Draft;
 use history::Rng;

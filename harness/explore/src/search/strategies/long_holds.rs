@@ -1,4 +1,5 @@
-//! Holds a thread for seconds where pauses are tolerated, so that it outlasts a lease or an election.
+//! Suspends single threads for seconds, so that a hold outlasts a lease or an election. The system must claim
+//! (`promise`) to tolerate a pause of any node. Each hold gets its own period (*slot*) of the run.
 
 use super::super::aim::Draft;
 use history::Rng;

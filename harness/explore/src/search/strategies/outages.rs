@@ -1,5 +1,6 @@
-//! Cuts servers off for a quarter of the run, so that they fall behind. In an application, this is what stock
-//! databases get.
+//! Cuts servers off for a quarter of the run, so that they fall behind. If the system has *stock* services,
+//! which the user does not build, such as a database, the outages hit only these, and half of them are kills.
+//! A fault at the place `send:*` begins when a node next sends anything.
 
 use super::super::actions::{Action, Promise, only_at};
 use super::super::aim::Draft;

@@ -1,5 +1,7 @@
-//! Lets many stops wait for code outside the path of requests, such as that of snapshots and compactions.
-//! That code is tested least, and a strike that waits in vain costs nothing.
+//! Lets many *stops* (kills and power cuts) wait for code outside the path of requests, such as that of
+//! snapshots and compactions. That code is tested least, and a stop that waits in vain costs nothing. A
+//! *pair* is a place in the program with the kind of fault to try there, and its `chance` is the share of the
+//! runs that reach the place.
 
 use super::super::actions::Action;
 use super::super::aim::Draft;

@@ -399,7 +399,8 @@ fn is_of_exit(runs: &FamilyRuns<'_>) -> bool {
 fn follows_from(consequence: &FamilyRuns<'_>, cause: &FamilyRuns<'_>, lines: &[&TestLine]) -> bool {
     consequence.keys().all(|run| {
         let Some(symptoms) = cause.get(run) else { return false };
-        // A command that fails in each run of its scenario would absorb all rarer bugs.
+        // A command of the user may fail in each run, and would then absorb all rarer bugs. So it counts as
+        // the cause only if both families have the same runs, or it still fails after the repair.
         cause.len() == consequence.len()
             || runner::check::rules::is_lasting(symptoms[0])
             || !lines[*run].signs.is_of_command(symptoms[0])

@@ -330,6 +330,8 @@ impl<'c> Controller<'c> {
         // A cluster that had room for a pod will have room again, and the warnings of pods that ran are old.
         let unscheduled = if events.is_scaling { None } else { status.unscheduled.clone() };
         let at_start = if wait.has_served { None } else { events.warning.or(unscheduled) };
+        // An obstacle is an error once no part was served for `PATIENCE`. Before that, it is a warning if
+        // pods have run. A long wait without any obstacle is only a warning too.
         let notice = match status.obstacle.or(broken).or(at_start) {
             Some(obstacle) if is_late => return Err(obstacle),
             Some(obstacle) if wait.has_served => obstacle.why,

@@ -56,10 +56,6 @@ pub fn static_of_environment() -> Option<PathBuf> {
     env::var_os(STATIC_BINARY_VARIABLE).map(PathBuf::from)
 }
 
-/// Returns the path of this executable.
-///
-/// # Errors
-/// If the kernel does not report it.
 fn this_executable() -> Result<PathBuf, HarnessError> {
     env::current_exe().map_err(|error| HarnessError::new("find Tribunal's own program", error))
 }

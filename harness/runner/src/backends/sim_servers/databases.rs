@@ -40,10 +40,12 @@ pub fn is_database(container: &Container) -> bool {
 /// # Errors
 /// If the cache cannot be used.
 pub fn initialise(project: &SimulatedProject, container: &mut Container) -> io::Result<()> {
+    // `sources` has the unpacked image, which the key names, and then the user's files, which it hashes.
     let bound = container.sources[1..].iter().map(|source| digest(source)).collect::<io::Result<Vec<_>>>()?;
     let key = json!([REVISION, container, container.sources[0].file_name(), bound]);
     let volumes = cached_files(&key, |to| start_alone(project, &container.name, to))?;
 
+    // An empty entry of the cache means that the database cannot start alone.
     if fs::read_dir(&volumes)?.next().is_some() {
         container.mounts.insert(FIRST_VOLUMES.into(), (Mount::Bind(container.sources.len()), true));
         container.sources.push(volumes);

@@ -156,7 +156,6 @@ impl Enclosure for Plan {
             of_controller.insert(compose::DEFINITION.into(), services.definition.clone().into());
         }
 
-        // Collect the paths of this machine that must be visible inside the world.
         let mut visible: Vec<PathBuf> = std::env::split_paths(&search_path).collect();
         visible.extend([&project, &typed_in].into_iter().flatten().cloned());
         visible.extend_from_slice(&self.shared);

@@ -144,7 +144,8 @@ enum Tested {
 fn statement(kind: &str, demands: &Demands, of_api: Option<&Report>) -> String {
     // Only the checks of the user know what the results of custom operations must be.
     if of_api.is_some() {
-        // A space is compared only after its background work, so a write that is lost at once goes unnoticed.
+        // The data of an experiment (its *space*) is compared only after the time `settle`, so a write that
+        // is lost at once goes unnoticed.
         format!("data older than `settle` survives {kind}")
     } else if demands.has_custom_operations {
         format!("the checks hold across {kind}")

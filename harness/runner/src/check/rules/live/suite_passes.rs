@@ -351,7 +351,8 @@ impl Watch {
             || self.check.suite.control.is_some()
             || self.check.in_service.is_some();
         let is_running = self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed);
-        // Only virtual time does not depend on the load of the machine.
+        // After the repair only a timeout counts, and only in virtual time, which no load of the machine
+        // affects.
         is_expected && is_running && (!looks.is_repaired || is_late && is_inside())
     }
 

@@ -87,7 +87,6 @@ impl RecoveryCheck<'_> {
         // patience for retries counts from now.
         let watched = cluster.now();
         loop {
-            // Keep only the stalls that are not over yet.
             stalls.retain_mut(|stall| match stall {
                 Stall::NotReady(node) => !cluster.view().serving.contains(node),
                 Stall::Failing(service) => !prober.works(service, cluster),
