@@ -73,6 +73,7 @@ fn clean_up(
     repair: impl FnOnce(Process) -> Vec<String> + Send,
 ) -> Result<(), String> {
     let errors = thread::scope(|scope| {
+        // Ends the processes that the command of `tribunal up` has started.
         let ending = scope.spawn(|| Lineage { owner, role: Role::Session }.end());
         // A repair command cannot reach a container that is paused or down. Errors are found again below.
         let _later = docker::revert_for(|run| run.owner() == owner);
@@ -137,7 +138,7 @@ fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
 fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
     let found = disk::leftovers().map_err(|why| why.to_string())?;
     let left = disk::remove_leftovers().map_err(|why| why.to_string())?;
-    // Probes are in the run's directory, and in the store above it.
+    // The check for lossy disks may have left empty directories here, and in the store above.
     for directory in directory.ancestors().take(3) {
         disk::remove_probes(directory, owner.pid);
     }

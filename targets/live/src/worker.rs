@@ -51,7 +51,8 @@ struct Connections {
     open: BTreeMap<NodeId, (ProcessAddress, Box<dyn Client>)>,
 }
 
-/// Gets this many clients ready. They are spread over the members in turn, and each member gets at least one.
+/// Gets this many clients ready, spread evenly over the members that serve clients: 5 over 3 members are 2, 2
+/// and 1. Unless `clients` is 0, each member gets at least one.
 pub async fn start_clients(cluster: &ClusterState, clients: u32) {
     let mut members = cluster.members.roster(|roster| roster.members());
     members.retain(|node| cluster.system.serves_clients(*node));
@@ -145,6 +146,7 @@ impl Connections {
 
     /// Sends a call to one node, without redirects or retries.
     async fn call_node(&mut self, node: NodeId, call_id: CallId, call: &Call, deadline: Instant) -> Outcome {
+        // `PermissionDenied` without an errno means that the node has refused the login.
         let address = match self.connect(call_id.process, node, deadline).await {
             Ok((address, _)) => address,
             Err(error)

@@ -113,6 +113,7 @@ impl Programs {
     pub(crate) fn receive_reply(&mut self, client: u32, message: &Message) {
         let reply: Value = serde_json::from_str(&message.body).unwrap_or_default();
         let id = reply["in_reply_to"].as_u64();
+        // For `SETUP` this wraps to a process that does not exist, so only `continue_setup` sees the reply.
         let process = ProcessId(client.wrapping_sub(1));
         let last_id = self.clients.all.get(&process).map_or(0, |client| client.last_id);
         let is_answer = match (client, message.from) {

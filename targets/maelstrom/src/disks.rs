@@ -92,7 +92,8 @@ impl Programs {
         evidence.after(&format!("{}: ", self.name(node))).with("node", &node)
     }
 
-    /// Kills these nodes, and discards all or a part of their unsynced data.
+    /// Kills these nodes, and discards their unsynced data: all, or a random part if there is a `tear` seed.
+    /// `reach` notes whether each disk had files, because a cut that finds none may test nothing.
     pub(crate) fn cut_power(
         &mut self,
         nodes: &[NodeId],

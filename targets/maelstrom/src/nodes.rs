@@ -180,6 +180,7 @@ impl Programs {
 
     /// Sends `init` or `topology` to a node, and lets it wait for the answer.
     fn prepare(&mut self, node: NodeId, mut request: Value) {
+        // The id is the number of the timeout that `enter` sets, so it increases even across restarts.
         request["msg_id"] = (self.node(node).latest_timeout + 1).into();
         let message = Message::new(Address::Client(SETUP), Address::Node(node), &request);
         self.enter(node, Stage::Preparing(request));

@@ -320,6 +320,7 @@ impl Cluster for Programs {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        // This also returns when a message arrives for which a fault waits, so that the fault is not late.
         let arrived = self.routes.arrived.len();
         while self.reported.is_empty()
             && !self.is_violated

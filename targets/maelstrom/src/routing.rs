@@ -38,7 +38,8 @@ pub struct Routes {
     pub bytes_sent: u64,
     delivered: u64,
     pub recorded: Option<Vec<SentMessage>>,
-    /// The kinds of messages for which faults wait, and those of them that have arrived.
+    /// The kinds of messages for which faults wait, and the arrivals of such messages, each with its
+    /// receiver.
     pub awaited: Vec<MessageKind>,
     pub arrived: Vec<(MessageKind, NodeId)>,
     /// The kinds that faults have awaited or impaired.
@@ -100,7 +101,8 @@ impl Programs {
             now = now.max(Time(last.0 + 1));
             *last = now;
             routes.network.delay_seed.reseed(&mut routes.rng, from.0, to.0, now);
-            // The network draws its losses from the same seed.
+            // With a delay seed, `rng` now depends only on link and time. The network draws its losses from
+            // the same seed, so the latency is split off to be independent of them.
             delay += self.config.options.delay(&mut routes.rng.split("latency"));
         }
 
@@ -146,7 +148,8 @@ impl Programs {
         Some(format!("a fault names the message {unsent}, but the nodes sent each other only these: {known}"))
     }
 
-    /// Removes the planned arrival of a message that has just reached a node which is down.
+    /// Marks a message as lost in `recorded`, because it has just reached a node that is down. Records have
+    /// no ids, so this takes the latest arrival on its link that was planned for about now.
     fn record_loss(&mut self, message: &Message, to: NodeId) {
         const RECENT: usize = 10_000;
         let now = self.now();

@@ -125,7 +125,7 @@ impl Conversation {
                     self.open.insert(asked.id, asked.clone());
                 }
                 Event::Answered(answered) => {
-                    // With pipelining, the reply may belong to a request that was never seen.
+                    // Replies are matched by order, so this one may belong to a request from before the join.
                     if self.is_joined && self.has_overlap && answered.outcome == Outcome::Executed {
                         answered.outcome = Outcome::Unknown(Doubt::Overlap);
                     }

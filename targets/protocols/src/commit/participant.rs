@@ -145,7 +145,6 @@ impl Participant {
         participant
     }
 
-    /// Replays a record.
     fn replay(&mut self, now: Time, kind: &RecordKind) {
         match kind {
             RecordKind::Booted => self.incarnation += 1,

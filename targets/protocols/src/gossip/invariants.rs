@@ -13,13 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct Invariants {
     up: BTreeSet<NodeId>,
-    /// For each node and object, the contributions of all nodes that it has.
+    /// By node, object and contributor: the last observed copy of that contribution on the node.
     known: BTreeMap<(NodeId, ObjectId, NodeId), Counts>,
     /// For each object and node, the largest copy of its contribution on another node, and that node.
     received: BTreeMap<(ObjectId, NodeId), (Counts, NodeId)>,
 }
 
-/// A node's contribution to an object: its increments and decrements, or the number of its last dot.
+/// A node's contribution (*part*): `[increments, decrements]` for a counter, `[additions, 0]` for a set.
 type Counts = [u64; 2];
 
 type CheckResult = Result<(), Box<InvariantViolation>>;
@@ -67,6 +67,7 @@ fn covers(one: Counts, other: Counts) -> bool {
     one[0] >= other[0] && one[1] >= other[1]
 }
 
+/// Checks that `node` has (`knows`) at least as much of its own part as the node `by` has `received`.
 fn check_own_part(node: NodeId, name: ObjectId, knows: Counts, received: Counts, by: NodeId) -> CheckResult {
     if covers(knows, received) {
         return Ok(());

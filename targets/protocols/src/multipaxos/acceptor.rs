@@ -1,4 +1,4 @@
-//! The acceptor: promises and acceptances of each node (PMS §2.2, phases 1b and 2b).
+//! The acceptor: promises and acceptances of each node (*Paxos Made Simple* §2.2, phases 1b and 2b).
 
 use super::message::{Command, Message, Pvalue};
 use super::record::Record;

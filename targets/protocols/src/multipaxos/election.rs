@@ -1,4 +1,4 @@
-//! Election of a distinguished proposer (PMS §2.4), and phase 1 for all slots at once (§3).
+//! Election of a distinguished proposer (*Paxos Made Simple*, PMS §2.4), and phase 1 for all slots (§3).
 
 use super::leader::{Leader, Peer};
 use super::message::{Command, Message, Pvalue};

@@ -64,7 +64,6 @@ struct Observed {
     accepted: BTreeMap<u64, Ballot>,
 }
 
-/// The result of a check.
 type CheckResult = Result<(), Box<InvariantViolation>>;
 
 impl ClusterInvariants<MultiPaxos> for Invariants {

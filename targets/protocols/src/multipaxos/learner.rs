@@ -1,4 +1,4 @@
-//! The learner: learns chosen commands and applies them in order (PMS §2.3 and §3).
+//! The learner: learns chosen commands and applies them in order (*Paxos Made Simple* §2.3 and §3).
 //!
 //! The leader announces the slot up to which everything is chosen. If a follower has accepted a command for
 //! such a slot *under that leader's ballot*, that command is the chosen one, since a ballot has only one

@@ -12,7 +12,6 @@ use crate::paxos::Ballot;
 use history::Time;
 
 impl MultiPaxos {
-    /// Handles the request to stop.
     pub(super) fn stop(&mut self, now: Time, out: &mut Output) {
         self.stopping.get_or_insert(now);
         self.transfer_leadership(now, out);

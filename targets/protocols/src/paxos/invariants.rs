@@ -41,7 +41,6 @@ struct Observed {
     chosen: BTreeSet<Key>,
 }
 
-/// The result of a check.
 type CheckResult = Result<(), Box<InvariantViolation>>;
 
 impl ClusterInvariants<Paxos> for Invariants {

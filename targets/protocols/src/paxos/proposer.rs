@@ -3,7 +3,7 @@
 //! Each node makes one attempt at a time for each instance. An attempt that is rejected or receives no
 //! responses for too long is given up. The next one has a higher ballot and starts after a random pause,
 //! which grows with the number of attempts: two proposers that always outbid each other would never finish
-//! (PMS §2.4).
+//! (*Paxos Made Simple* §2.4).
 
 use super::message::{Body, Message, Proposal, Record};
 use super::synod::{Attempt, Phase};

@@ -1,4 +1,4 @@
-//! One instance of consensus: the complete algorithm, and nothing else (PMS §2.2).
+//! One instance of consensus: the complete algorithm, and nothing else (*Paxos Made Simple* §2.2).
 //!
 //! The paper's sentences stand beside the code that implements them. This file is independent of disks and
 //! messages: the caller must persist an acceptor's state before it sends its response, and must count no

@@ -65,7 +65,8 @@ impl PaxosCommit {
         let place =
             self.participant.nodes.iter().position(|node| *node == self.participant.me).unwrap_or(0) as u64;
         let promised = self.ballots.entry(id).or_default().promised;
-        // This node's ballot in the next round.
+        // A ballot is round × count + place, so no two nodes share one. With 3 nodes and a promise of 4
+        // (round 1), the node at place 2 takes 8 (round 2).
         let ballot = (promised / count + 1) * count + place;
         self.ballots.entry(id).or_default().promised = ballot;
         // Persisted, so that no later incarnation of this node reuses the ballot.
@@ -123,7 +124,8 @@ impl PaxosCommit {
         self.propose(id, None, out);
     }
 
-    /// Sends phase 2a for all instances at once. In ballot 0 each participant does this for itself.
+    /// Sends phase 2a for all instances at once, to all acceptors but `except`. In ballot 0 each participant
+    /// does this for itself.
     fn propose(&self, id: TxnId, except: Option<&BTreeSet<NodeId>>, out: &mut Output) {
         let Some(Leading { ballot, phase: Phase::Proposing(proposed, _), .. }) = self.leading.get(&id) else {
             return;
@@ -185,7 +187,7 @@ impl PaxosCommit {
         if let Some(leading) = self.leading.get_mut(&id) {
             leading.results.insert(from, results);
             let ballot = leading.ballot;
-            // This may have been the last missing message.
+            // These results may be all that was missing. An empty acceptance only repeats the check.
             self.receive_accepted(now, from, (id, ballot, Votes::new()), out);
         }
     }
@@ -239,6 +241,7 @@ impl PaxosCommit {
                     }
                 }
                 Phase::Proposing(_, accepted) => {
+                    // All instances are accepted together here, so any one shows which acceptors are done.
                     repeated.push((*id, accepted.values().next().cloned().unwrap_or_default()));
                 }
             }

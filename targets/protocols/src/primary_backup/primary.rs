@@ -52,6 +52,7 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         let count = self.nodes.len() as u64;
         let Some(place) = self.nodes.iter().position(|node| *node == self.me) else { return };
         let next = self.log.epoch + 1;
+        // The first epoch from `next` on for which `epoch % count == place`.
         let epoch = next + (place as u64 + count - next % count) % count;
         self.write_epoch(Record::Lead { epoch }, out);
         let inherited = self.log.end();
@@ -113,7 +114,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         let limit = self.silence_limit();
         let continues = self.has(Bug::SilentBackupLeftOut);
         let RoleState::Primary(primary) = &mut self.role else { return };
-        // A definite failure ("nothing was done, now or before") would be wrong, because this may be a retry.
+        // The write is rejected as `NotLeader`, which means only that this attempt did nothing: it may be the
+        // retry of a call that has taken effect.
         if (SYNC && !continues && primary.has_silent_backup(now, limit))
             || waiting.max(primary.collected.len() as u64) >= WINDOW
         {

@@ -73,7 +73,6 @@ struct Observed {
     log: Vec<Digest>,
 }
 
-/// The result of a check.
 type CheckResult = Result<(), Box<InvariantViolation>>;
 
 impl ClusterInvariants<Raft> for Invariants {
@@ -125,8 +124,8 @@ impl Invariants {
             observed.applied += 1;
             self.state_machine_safety(node, observed)?;
         }
-        // Otherwise this comes last, since a leader may commit one configuration and append the next in one
-        // step.
+        // For a leader that is not new, this check comes after those of the applied entries, because it may
+        // commit one configuration and append the next in one step.
         self.quorum_overlap_of_leader(node, observed, raft)
     }
 
@@ -186,7 +185,8 @@ impl Invariants {
             return Ok(());
         }
         observed.members = leads.cloned();
-        // A leader that was paused may commit a configuration after its successor has done so.
+        // A leader that was paused may commit a configuration after its successor has done so. So it is
+        // compared only with one that was committed in its term or before, or that it has applied.
         let known = self
             .committed_members
             .iter()

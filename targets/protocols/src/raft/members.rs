@@ -52,6 +52,7 @@ impl Members {
 
     /// Whether every majority of one configuration shares a node with every majority of the other.
     pub(super) fn overlaps(&self, other: &Members) -> bool {
+        // Two majorities must share a node if together they are larger than the union of all voters.
         let additional = other.voters.iter().filter(|node| !self.is_voter(**node)).count();
         self.quorum() + other.quorum() > self.voters.len() + additional
     }

@@ -113,7 +113,7 @@ impl Raft {
         self.keep_snapshot(snapshot, out);
     }
 
-    /// Stores the snapshot and rewrites the disk with it, the ballot and the rest of the log.
+    /// Stores the snapshot and rewrites the disk with it, term and vote, and the rest of the log.
     fn keep_snapshot(&mut self, snapshot: Snapshot, out: &mut Output) {
         self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot));
         let base = self.log.base();

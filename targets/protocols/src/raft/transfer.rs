@@ -11,7 +11,6 @@ use crate::Effect;
 use history::Time;
 
 impl Raft {
-    /// Handles the request to stop.
     pub(super) fn stop(&mut self, now: Time, out: &mut Output) {
         self.stopping.get_or_insert(now);
         self.transfer_leadership(out);

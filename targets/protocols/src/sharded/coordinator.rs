@@ -225,7 +225,8 @@ impl Sharded {
         }
     }
 
-    /// Repeats requests for missing votes and decisions, at regular intervals.
+    /// Runs at regular intervals. As coordinator, it repeats requests for votes, and aborts after a timeout.
+    /// As participant, it inquires about each transaction that was already prepared at the last tick.
     pub(super) fn tick(&mut self, now: Time, out: &mut Output) {
         self.next_tick = now + self.options.timing.heartbeat * 2;
         let timeout = self.options.timing.election * 2;

@@ -261,6 +261,7 @@ impl ThreePhase {
                 follow.last_message = now;
             }
             let rank = follow.rank;
+            // A rank is a position in `txn.nodes`. This node leads at its own rank, and past the end.
             match txn.nodes.get(usize::from(rank)) {
                 Some(leader) if *leader != me => {
                     out.push(Effect::Send { to: *leader, message: Message::Inquire(id) });

@@ -38,7 +38,6 @@ struct Observed {
     digest: Option<Digest>,
 }
 
-/// The result of a check.
 type CheckResult = Result<(), Box<InvariantViolation>>;
 
 impl ClusterInvariants<Viewstamped> for Invariants {

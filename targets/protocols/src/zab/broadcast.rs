@@ -73,6 +73,7 @@ impl<const SYNC: bool> Zab<SYNC> {
         }
         following.last_contact = now;
         let last = self.log.last();
+        // A proposal may overtake the epoch's history. It then waits in `early`, and is not acknowledged yet.
         self.early.extend(txns.into_iter().filter(|txn| txn.zxid > last).map(|txn| (txn.zxid, txn)));
         if !accepted_epoch {
             self.accept_early(out);

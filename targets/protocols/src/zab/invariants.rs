@@ -43,7 +43,6 @@ struct Observed {
     log: Vec<Digest>,
 }
 
-/// The result of a check.
 type CheckResult = Result<(), Box<InvariantViolation>>;
 
 impl<const SYNC: bool> ClusterInvariants<Zab<SYNC>> for Invariants {

@@ -330,14 +330,13 @@ impl<const SYNC: bool> Zab<SYNC> {
         self.finish_stop(now, out);
     }
 
-    /// Handles the request to stop.
     fn stop(&mut self, now: Time, out: &mut Output) {
         self.stopping.get_or_insert(now);
         self.finish_stop(now, out);
     }
 
     /// Finishes a requested shutdown once all clients have a reply, or after two election timeouts. A leader
-    /// informs its followers.
+    /// informs its followers. A follower without waiting clients keeps its role until the process exits.
     fn finish_stop(&mut self, now: Time, out: &mut Output) {
         let Some(since) = self.stopping else { return };
         let waited = self.waiting.is_empty() || now >= since + self.options.timing.election * 2;

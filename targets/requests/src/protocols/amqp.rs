@@ -88,7 +88,8 @@ struct Channel {
     waiting: VecDeque<(Id, Method)>,
     /// The messages without a confirmation, by their numbers.
     published: BTreeMap<u64, Id>,
-    /// How many messages were published: since confirmations were selected, or else since the last one.
+    /// With `Confirms::On`, the number of the last published message. With `Confirms::Unknown`, how many
+    /// messages were published since the last confirmation.
     count: u64,
 }
 

@@ -177,6 +177,7 @@ impl Http {
 
         let length = self.response.length + before - data.len();
         log.events.push(Event::Replaceable { form: Form::Http1 { has_body: method != "HEAD" }, length });
+        // The answered request is whole if the caller is not in a body, or has gone on to a later request.
         log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
         if status == 101 { Err(Switch::To(Box::<Opaque>::default())) } else { read }
     }

@@ -170,13 +170,15 @@ impl Open {
             (HEADERS, _, Some(status @ 200..)) if self.is_grpc == Some(false) || status > 200 => {
                 http::outcome(status, true)
             }
+            // The stream ends without a status that shows the outcome. Trailers after data count as success.
             (HEADERS, ..) if message.is_last && self.has_data => Outcome::Executed,
             (HEADERS | DATA, ..) if message.is_last => Outcome::Unknown(Doubt::HiddenHeaders),
             _ => return None,
         })
     }
 
-    /// Returns how a status would have to look now, if there can be one.
+    /// Returns the form in which a fault could forge a status reply now; `None` if the kind of request is
+    /// unknown, or the head of a plain HTTP response has passed.
     fn form(self, stream: u32) -> Option<Form> {
         if self.is_grpc? {
             Some(Form::Grpc { stream, has_head: self.has_head })

@@ -60,7 +60,7 @@ struct MySql {
 struct Command {
     /// The sequence number with which its reply begins.
     sequence: u8,
-    /// Its statements. Without any, the rest of its reply is skipped.
+    /// Its statements. If it has none, as for a ping or a prepare, only the first packet of its reply counts.
     asked: Vec<(Id, Purpose)>,
     /// The statement that it prepares.
     prepares: Option<Request>,
@@ -245,6 +245,7 @@ impl Reader for MySql {
         } else if packet.header[3] == 0 {
             self.ask(&packet, log);
         } else if let Some(continued) = self.waiting.back_mut() {
+            // The packet continues a long command. The reply takes the next sequence number.
             continued.sequence = packet.header[3].wrapping_add(1);
         }
         Ok(())
@@ -277,6 +278,7 @@ impl Reader for MySql {
         let has_only_rows = self.reply.take().is_some_and(|reply| !reply.has_status);
         let Some(command) = self.waiting.pop_front() else { return Ok(()) };
         for (id, purpose) in command.asked {
+            // A statement of unknown purpose was a read if its reply has only rows, and no OK packet.
             let was_read = purpose == Purpose::Unknown && has_only_rows;
             log.events.push(Event::Answered(Answered { id, outcome, was_read }));
         }

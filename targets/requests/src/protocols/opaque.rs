@@ -23,7 +23,7 @@ impl Reader for Opaque {
         Ok(())
     }
 
-    /// The middle of a request has values, which must not be taken for commands.
+    /// Other protocols are detected only between requests: a value inside one could look like a command.
     fn is_guess(&self) -> bool {
         self.asking.is_none()
     }

@@ -177,7 +177,8 @@ impl Postgres {
         }
     }
 
-    /// Handles the end of a statement, which has this first word in its tag.
+    /// Handles the end of a statement, which has this first word in its tag. An Execute moves to `completed`.
+    /// A Query stays in `waiting`, because all its statements get one outcome at ReadyForQuery.
     fn complete(&mut self, tag: &str) {
         self.has_progress = true;
         self.is_in_transaction |= is_among("BEGIN START", tag);
@@ -227,7 +228,8 @@ impl Postgres {
         }
     }
 
-    /// Reports the completed executions if the caller waits for them without having sent a Sync.
+    /// Reports the completed executions if the caller has sent a Flush but no Sync. Outside a transaction
+    /// block, a write is committed only at the Sync, so its outcome is still unknown.
     fn flush(&mut self, log: &mut Log) {
         if self.has_failed || self.waiting.iter().any(|waiting| matches!(waiting, Waiting::Ready(_))) {
             return;

@@ -64,8 +64,10 @@ pub(super) struct Tls {
     /// How many encrypted handshake records the caller has sent. It is `None` after the handshake, and before
     /// TLS 1.3, which is the only version that disguises them as application data.
     handshake: Option<u8>,
-    /// The lengths of the session tickets, until the first reply. Only TLS 1.3 disguises them.
+    /// The lengths of the session tickets seen before the first reply. In TLS 1.3 they look like replies, and
+    /// up to two are expected. `None` if no ticket is expected any more, and in other versions.
     tickets: Option<Vec<usize>>,
+    /// Whether a fault keeps the request from the server, so that a record of the server cannot be its reply.
     is_withheld: bool,
     /// How many more round trips may belong to the login.
     logins: u8,
@@ -191,6 +193,7 @@ impl Tls {
         if is_handshake {
             self.handshake = Some(earlier + 1);
         } else if self.inner == Inner::Http {
+            // No record had the length of a Finished, so the lengths of replies prove nothing either.
             self.inner = Inner::Unknown;
         }
         is_handshake
@@ -210,7 +213,8 @@ impl Tls {
         }
     }
 
-    /// Returns the outcome that a record of this length shows.
+    /// Returns the outcome that a reply of this length shows. The first reply may really be a session ticket
+    /// if no ticket was seen before it, or only one of about the same length.
     fn outcome(&mut self, length: usize) -> Outcome {
         let may_be_ticket = self.tickets.take().is_some_and(|tickets| match tickets[..] {
             [] => true,

@@ -34,8 +34,9 @@ impl NodeControl for SimulatedControl {
                 return Ok(Answer::LossyDisk(DiskAnswer::Done));
             }
             Request::LossyDisk(DiskRequest::CutPower(tear)) => world::Request::CutPower(host, tear),
-            // A machine without power stands still, and a failure of a disk itself ends the world. The answer
-            // to a power cut says whether the disk held files.
+            // These need no action. `SetOff` prepares a power cut, but a machine without power stands still
+            // anyway. `Check` looks for a failure of the disk itself, which would have ended the world.
+            // `HoldsFiles` is covered by the answer to a power cut.
             Request::LossyDisk(DiskRequest::SetOff(_) | DiskRequest::Check | DiskRequest::HoldsFiles) => {
                 return Ok(Answer::LossyDisk(DiskAnswer::Done));
             }

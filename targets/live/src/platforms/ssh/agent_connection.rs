@@ -116,7 +116,8 @@ impl AgentConnection {
             error_output: String::new(),
         };
 
-        // First the guard may wait for its lock, and then the agent. Neither is silence of the host.
+        // The command starts a guard, which starts the agent and cleans up if the agent is killed. Each of
+        // the two may wait for a lock, and that is no silence of the host.
         let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + silence).map_err(|why| {
             let error = HarnessError::new(&doing, &why);
             if sudo { error.advise(sudo_advice(&why)) } else { error }

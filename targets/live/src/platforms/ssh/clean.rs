@@ -36,8 +36,8 @@ pub fn clean(hosts: &[HostLine], options: &SshOptions) -> Result<(), HarnessErro
 /// in it.
 fn remove_program(host: &HostLine, options: &SshOptions) -> Result<(), HarnessError> {
     let directory = shell_word(&options.remote_dir);
-    // The name contains a hash. An incomplete copy also has a number. A pattern without a match is no file,
-    // and too long for a name, which `rm` refuses.
+    // The names contain hashes, and an incomplete copy also ends with `.PID`. A pattern without a match stays
+    // as it is, and `rm` would refuse it as too long for a name, so each file is tested first.
     let program = format!("tribunal-{}", "[0-9a-f]".repeat(32));
     let libraries = format!("tribunal-{}", "[0-9a-f]".repeat(7));
     let script = format!(

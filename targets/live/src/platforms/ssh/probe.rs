@@ -46,6 +46,7 @@ pub(super) fn probe_with_ports(
     });
 
     let idle: Vec<IdleHost<'_>> = started.iter().flatten().cloned().collect();
+    // There is one result for each host with an agent, so the loop below takes none for the other hosts.
     let mut checks = reachability::check(&idle).into_iter();
     drop(idle);
     let mut usable = Vec::new();
