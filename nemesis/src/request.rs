@@ -75,9 +75,6 @@ impl Request {
     }
 
     /// Checks that the parts of the request fit together.
-    ///
-    /// # Errors
-    /// If they contradict one another.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.check_selector_and_weight()?;
 
@@ -126,8 +123,9 @@ impl Request {
         self.draw(true, USUAL_DURATION, rng)
     }
 
-    /// Draws what the request leaves open, for a fault of the duration `lasting`. The first intent of each
-    /// request in a plan [`is_sure`](Draw::is_sure), so that every requested fault is tried at least once.
+    /// Draws what the request leaves open, for a fault of the duration `lasting`. With `is_sure`, the fault
+    /// must take effect in any cluster, so it may need neither a leader nor a minority. A plan sets `is_sure`
+    /// for the first fault of each request, so that every requested fault is tried at least once.
     pub(crate) fn draw(&self, is_sure: bool, lasting: Duration, rng: &mut Rng) -> Intent {
         let chosen = match &self.intent.of {
             None if self.when.is_some() => Some(Selector::Subject),

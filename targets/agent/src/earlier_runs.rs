@@ -9,9 +9,6 @@ const TIME_DIGITS: usize = 13;
 
 /// Removes the directories that runs have created in `parent`, and then `parent` itself if nothing else is in
 /// it. All other files stay, because users can choose a directory with files of their own (`--remote-dir`).
-///
-/// # Errors
-/// If one of them cannot be removed.
 pub fn remove(parent: &Path) -> Result<(), String> {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         if is_run_directory(&entry.file_name().to_string_lossy()) {

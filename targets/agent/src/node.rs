@@ -97,9 +97,6 @@ impl Node {
 
     /// Returns the content of the node's ready file, which lists the addresses on which the node listens;
     /// `None` until the node has written it.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     pub fn read_ready_file(&self) -> Result<Option<String>, String> {
         match fs::read_to_string(self.ready()) {
             Ok(text) => Ok(Some(text)),
@@ -244,9 +241,6 @@ impl Node {
     /// Returns a piece of the node's log, at most 64 KiB from the position `begin` on, and the position of
     /// the next piece. It ends with a line, so that no character is divided, unless the line is longer. The
     /// piece is empty at the end of the log, and if there is no log yet.
-    ///
-    /// # Errors
-    /// If the log cannot be read.
     pub fn read_log(&self, begin: u64) -> Result<(String, u64), String> {
         let mut offset = begin % (1 << OFFSET_BITS);
         // If the middle of the log was removed since, only offsets in its head are still valid.

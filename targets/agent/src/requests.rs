@@ -52,9 +52,6 @@ impl RequestHandler {
     }
 
     /// Executes a request, and returns its result.
-    ///
-    /// # Errors
-    /// Why the request failed.
     pub fn run(&mut self, request: Request) -> Result<Answer, String> {
         match request {
             Request::Silence { peers } => {

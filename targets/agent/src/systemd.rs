@@ -7,9 +7,6 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Stops the service that the node in the directory `home` was starting when it was killed, if there is one.
-///
-/// # Errors
-/// If `systemctl` fails.
 pub fn stop_starting_service(home: &Path) -> Result<(), String> {
     let path = home.join(STARTING_SERVICE);
     let service = match fs::read_to_string(&path) {

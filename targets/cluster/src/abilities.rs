@@ -17,7 +17,8 @@ pub struct Abilities {
 }
 
 impl Abilities {
-    /// Checks that faults of a kind can be injected. The definition of a system vouches for its own.
+    /// Checks that faults of a kind can be injected. A custom fault, which the definition of a system brings,
+    /// is accepted unless `faults` lists an error for it.
     ///
     /// # Errors
     /// If they cannot: why, and what to do about it.

@@ -232,8 +232,9 @@ impl MembershipController {
         steps
     }
 
-    /// Returns the nodes that should join and those that should leave to bring the cluster back to its
-    /// initial size.
+    /// Returns the nodes that should be members, including the present ones, and the nodes that should leave.
+    /// The result moves the size by one node towards the initial size. A running node that the system does
+    /// not report as a member leaves, unless it is needed to grow.
     fn changes_to_restore_size(&self, roster: &Roster) -> (Vec<NodeId>, Vec<NodeId>) {
         let Membership { voters, learners, .. } = &roster.reported;
         let mut join: Vec<NodeId> = voters.iter().chain(learners).copied().collect();

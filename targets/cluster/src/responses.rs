@@ -1,4 +1,5 @@
-//! The parts of the error responses with which a fault answers requests.
+//! The gRPC statuses and HTTP headers with which a fault answers requests, and failure reasons that the
+//! drivers of systems share.
 
 /// The statuses by which gRPC reports a failure, from the code 1 on.
 pub const GRPC_FAILURES: &str = "cancelled unknown invalid-argument deadline-exceeded not-found already-exists permission-denied \

@@ -49,8 +49,8 @@ impl Roles {
         self.iter().flat_map(|(_, nodes)| nodes).map(|node| self.name(*node)).collect()
     }
 
-    /// Returns the role that the name of a node begins with. Only services of a Compose file and workloads of
-    /// Kubernetes can end with a digit.
+    /// Returns a name without the digits at its end: `db` for `db2`. For a node that is its role, unless the
+    /// role itself ends with a digit, as only Compose services and Kubernetes workloads can.
     pub fn in_name(name: &str) -> &str {
         name.trim_end_matches(|c: char| c.is_ascii_digit())
     }

@@ -22,9 +22,6 @@ impl Disk {
 
     /// Mounts a lossy disk, a FUSE file system that can lose unsynced data, over the data directory. A mount
     /// that a killed agent has left there is removed first.
-    ///
-    /// # Errors
-    /// If the lossy disk cannot be mounted.
     pub fn mount(&mut self) -> Result<(), String> {
         unmount_leftovers(&self.data)?;
         fs::create_dir_all(&self.data).map_err(|why| format!("mkdir {}: {why}", self.data.display()))?;
@@ -97,9 +94,6 @@ impl Disk {
 
 /// Unmounts the lossy disks at or below this path whose FUSE server has ended. Killed agents leave them
 /// behind.
-///
-/// # Errors
-/// If one cannot be removed.
 pub fn unmount_leftovers(path: &Path) -> Result<(), String> {
     for mount in disk::leftovers().map_err(|why| why.to_string())? {
         if mount.starts_with(path) {

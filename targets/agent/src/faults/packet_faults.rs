@@ -62,9 +62,6 @@ impl PacketFaults {
 
     /// Makes the node with the process `pid` as silent as a machine without power, towards `peers` and its
     /// clients. Other traffic of this machine is not affected.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn silence(&mut self, pid: u32, mut peers: Vec<IpAddr>) -> Result<(), String> {
         peers.retain(|peer| !self.protected.contains(peer));
         if self.silence.is_none() {
@@ -91,9 +88,6 @@ impl PacketFaults {
 
     /// Returns how many incoming packets were received, dropped or changed, by source address. Only addresses
     /// that were passed to [`PacketFaults::set`] are counted, from the first call on that set a fault.
-    ///
-    /// # Errors
-    /// If the kernel refuses.
     pub fn counts(&mut self) -> Result<BTreeMap<IpAddr, FrameCounts>, String> {
         match &mut self.filter {
             None => Ok(BTreeMap::new()),

@@ -100,9 +100,6 @@ pub fn check_limits(name: &str) -> Result<(), String> {
 
 /// Removes the cgroups of agents of this host that were killed. Their nodes were killed with them, but
 /// frozen processes end only when they are thawed, and this waits up to 2 s for them.
-///
-/// # Errors
-/// If one cannot be removed.
 pub fn remove_leftover_groups() -> Result<(), String> {
     for group in cgroup::find(PREFIX).iter().filter(|group| is_leftover(group)) {
         remove_group(group)?;

@@ -61,9 +61,6 @@ impl Origins {
 
 /// Marks a new cgroup as one of this program, and records `from` as the group to which its processes
 /// are moved back when it is removed. `unified` is true for cgroups of version 2.
-///
-/// # Errors
-/// If that cannot be recorded.
 pub fn mark(group: &Path, from: &Path, unified: bool) -> Result<(), CgroupError> {
     Origins { most: from.to_owned(), others: BTreeMap::new() }.keep(group, unified)
 }
@@ -77,9 +74,6 @@ pub fn is_ours(group: &Path) -> bool {
 
 /// Moves the processes with these pids to `group`, a cgroup that this program has created for
 /// `controller`, and records their original groups. Processes that have ended meanwhile are skipped.
-///
-/// # Errors
-/// If one cannot be moved.
 pub fn enter(
     hierarchy: &Hierarchy,
     controller: Controller,

@@ -12,9 +12,6 @@ pub struct SavedSettings(Vec<(PathBuf, String)>);
 
 impl SavedSettings {
     /// Reads these files of a cgroup, so that a later change of them can be undone.
-    ///
-    /// # Errors
-    /// If one cannot be read.
     pub(super) fn of(files: impl IntoIterator<Item = PathBuf>) -> Result<SavedSettings, CgroupError> {
         let files = files.into_iter().map(|path| {
             let text = fs::read_to_string(&path).map_err(CgroupError::at("read", &path))?;
@@ -44,9 +41,6 @@ impl SavedSettings {
 }
 
 /// Writes `text` to a file of a cgroup, which must exist.
-///
-/// # Errors
-/// If the kernel refuses.
 pub(super) fn write(file: &Path, text: &str) -> Result<(), CgroupError> {
     // The file is never created: a group that was removed must not reappear as an ordinary file.
     let opened = fs::OpenOptions::new().write(true).truncate(true).open(file);

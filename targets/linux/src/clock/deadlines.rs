@@ -21,8 +21,8 @@ const REVIEW_NS: i64 = 50_000_000;
 const REMEMBERED: usize = 4096;
 const SECOND: i64 = 1_000_000_000;
 
-/// Returns the calls with a deadline on `CLOCK_REALTIME`. The C libraries build semaphores, condition
-/// variables and locks on the first.
+/// Returns the calls with a deadline on `CLOCK_REALTIME`: `futex` and `clock_nanosleep`. The C libraries
+/// build semaphores, condition variables and locks on `futex`.
 pub fn rules() -> [Rule; 2] {
     let waits = bits(1, !libc::FUTEX_PRIVATE_FLAG, libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME);
     let is_absolute = bits(1, libc::TIMER_ABSTIME, libc::TIMER_ABSTIME);

@@ -54,9 +54,6 @@ pub fn link(old: &Path, new: &Path) -> io::Result<()> {
 }
 
 /// Returns the size and free space of the file system that contains `path`.
-///
-/// # Errors
-/// If the file system does not report it.
 pub fn space(path: &Path) -> io::Result<libc::statvfs> {
     let path = c_string(path)?;
     let mut space = MaybeUninit::uninit();

@@ -77,7 +77,7 @@ pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
     result.map_err(DiskError::at("unmount", path))
 }
 
-/// Unmounts one of the [`leftovers`], unless another process, such as a warden, does so first.
+/// Unmounts one of the [`leftovers`]. It is no error if another process unmounts it first.
 ///
 /// # Errors
 /// If it is still mounted afterwards.

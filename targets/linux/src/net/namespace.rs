@@ -99,9 +99,6 @@ impl AsFd for Namespace {
 }
 
 /// Moves the calling thread into new namespaces of these kinds (flags `CLONE_NEW…`).
-///
-/// # Errors
-/// If the kernel refuses.
 pub(super) fn unshare(namespaces: i32) -> io::Result<()> {
     // SAFETY: plain system call; with these flags it affects the calling thread alone.
     checked(unsafe { libc::unshare(namespaces) })

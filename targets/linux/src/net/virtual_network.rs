@@ -49,7 +49,8 @@ pub struct VirtualNetwork {
     seed: u64,
     cut: BTreeSet<MachinePair>,
     impaired: BTreeSet<MachinePair>,
-    /// Counts of earlier cuts: the kernel deletes the counters when a cut is repaired.
+    /// Counts of the cuts and impairments that have ended. The kernel and the impairer delete their counters
+    /// then.
     repaired: BTreeMap<MachinePair, FrameCounts>,
 }
 

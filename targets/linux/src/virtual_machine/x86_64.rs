@@ -1,4 +1,5 @@
-//! x86-64: the devices have ports.
+//! Accesses two QEMU devices from inside an x86-64 guest, through I/O ports: `pvpanic`, which pauses the
+//! virtual machine, and `fw_cfg`, which provides files of the host.
 #![expect(unsafe_code, reason = "iopl(2), and instructions that access ports")]
 
 use super::PAUSE_MARK;

@@ -116,9 +116,6 @@ impl Queue {
     }
 
     /// Sends an IP packet from the queue's network namespace, whatever sender it names.
-    ///
-    /// # Errors
-    /// If it cannot be sent.
     pub(crate) fn send(&self, packet: &[u8]) -> io::Result<()> {
         self.injector.inject(packet)
     }

@@ -148,7 +148,8 @@ fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
         return Err(libc::EINVAL);
     }
 
-    // The program itself moves the bytes. Whether the kernel would have had to wait must not show.
+    // The program is made to move the bytes with `preadv2` or `pwritev2`. Only `RWF_APPEND` is passed on:
+    // with `RWF_NOWAIT`, the result would depend on the real page cache.
     call.write_words(SCRATCH, [buffer, length])?;
     let [buffers, count] = if matches!(operation, READ | WRITE) { [SCRATCH, 1] } else { [buffer, length] };
     let arguments = [number as u64, buffers, count, offset, 0, (options & libc::RWF_APPEND) as u64];
@@ -180,7 +181,8 @@ fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
         }
         None => (LATENCY, None),
     };
-    // The machine stands still when this thread next waits, which is before the request is complete.
+    // A fault may wait for this sync (a crash point). The machine then stands still as soon as this thread
+    // next waits, which is before the request is complete.
     let Call { machine, shared, .. } = call;
     machine.is_held |= sync.is_some()
         && shared.crash_points.reach(machine.host, Access::Sync, || shared.files.relative(file.id));

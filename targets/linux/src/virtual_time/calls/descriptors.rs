@@ -22,7 +22,7 @@ const SIOCGIFNETMASK: i32 = libc::SIOCGIFNETMASK as i32;
 const FICLONE: i32 = libc::FICLONE as i32;
 const FICLONERANGE: i32 = libc::FICLONERANGE as i32;
 
-/// The commands of `fcntl` and the requests of `ioctl` that stop.
+/// The commands of `fcntl` and the requests of `ioctl` that are intercepted. The kernel executes all others.
 pub const COMMANDS: &[i32] = &[
     F_SETLK,
     F_SETLKW,
@@ -106,7 +106,8 @@ pub fn fcntl(call: &mut Call<'_>, number: u64, command: i32, argument: u64) -> O
         F_SETLKW => lock(call, [number, F_SETLK as u64], Some(argument)),
         F_OFD_SETLKW => lock(call, [number, F_OFD_SETLK as u64], None),
         F_SETLK | F_OFD_SETLK => change_locks(call),
-        // Here the supervisor awaits each `open`, which would wait for the lease while its holder cannot run.
+        // On these machines, no other thread runs during an `open`. The `open` of a leased file would block
+        // until the holder gives up the lease, and the holder could not run.
         F_SETLEASE if call.machine.profile.has_disks || call.machine.profile.has_network => {
             call.note_difference("a lease on a file was refused with EINVAL, as with fs.leases-enable=0");
             Err(libc::EINVAL)

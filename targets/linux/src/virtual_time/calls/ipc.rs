@@ -12,7 +12,8 @@ use libc::IPC_NOWAIT;
 /// The default of `SEMOPM`.
 const MAX_OPERATIONS: u32 = 500;
 
-/// Ends a call with the result of its attempt, or lets it wait if that is the error `busy`.
+/// Ends a call with the result of its attempt, or lets it wait if that is the error `busy`. A success lets
+/// other waiters retry. `EINVAL` after a wait means that the set or queue was removed meanwhile.
 fn conclude(call: &mut Call<'_>, result: Result<u64, i32>, busy: i32, may_wait: bool) -> Outcome {
     match result {
         Ok(_) => control(call),

@@ -1,4 +1,8 @@
-//! What the handlers of one sandbox remember between calls.
+//! What the handlers of one sandbox (a simulated *machine*) remember between calls.
+//!
+//! The *world* is the whole simulated cluster. A *crash point* is a kind of call, such as a sync, and a
+//! *place* is a named point in a program; a fault can wait for either. A *layer* is an overlayfs mount of a
+//! container.
 
 use super::Shared;
 use super::async_io::AsyncIo;
@@ -37,7 +41,7 @@ pub struct Machine {
     /// Why a seed may not repeat its programs, and the differences from Linux that they have met.
     pub inexact: Option<String>,
     pub differences: BTreeSet<String>,
-    /// What its program has used, if that is the rehearsal of a setup.
+    /// The files that its program has used, if that is a `setup` command which runs alone to be cached.
     pub footprint: Option<Footprint>,
     /// Whether each device that a container has written to is one of its layers.
     pub(super) layers: BTreeMap<u64, bool>,
@@ -48,7 +52,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Holds the running thread for `time`. With 0, holds the whole machine until the fault is there.
+    /// Keeps the running thread from running for `time` nanoseconds. With 0, the whole machine stands still
+    /// until the fault that has waited for this thread is injected.
     pub fn hold(&mut self, scheduler: &Scheduler, thread: &mut Thread, time: u64) {
         self.is_held |= time == 0;
         thread.is_ready = true;

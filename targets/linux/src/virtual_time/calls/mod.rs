@@ -6,6 +6,11 @@
 //! A handler never blocks. If its call has to wait, it returns [`Step::Wait`] with the state to remember.
 //! When the thread becomes ready, the handler runs again from its beginning, and finds that state in
 //! `Call::waited`.
+//!
+//! A handler begins with its thread stopped at the entry of the call. `Call::execute` takes the thread to the
+//! end of the call. `SystemCall::enter_again` takes it back to the entry, which an executed call needs before
+//! it can wait. `SystemCall::precede_with` makes the thread execute another call first, for which `SCRATCH`
+//! is free memory in the program.
 
 pub mod async_io;
 pub mod descriptors;
@@ -200,8 +205,8 @@ impl<'c> Call<'c> {
         if self.thread.is_interrupted(0) { self.interrupt() } else { Ok(Step::Wait(waiting)) }
     }
 
-    /// Ends the run because of an error of the supervisor, for which the program must not be blamed. It never
-    /// sees the number.
+    /// Ends the run because of an error of the supervisor, for which the program must not be blamed. Returns
+    /// an error number for the handler to fail with, which the program never sees.
     fn give_up(&mut self, doing: &str, error: &io::Error) -> i32 {
         self.scheduler.obstacle.get_or_insert_with(|| format!("cannot {doing}: {error}"));
         libc::EIO

@@ -85,8 +85,9 @@ impl Call<'_> {
     }
 }
 
-/// Takes a report of an interpreter's hook, and returns how many nanoseconds the hook must sleep. The call
-/// leaves no other trace.
+/// Takes a report of the Python hook (`places/interpreted.rs`), and returns how many nanoseconds the hook
+/// must sleep. `flags` is the address of the hook's flags, and `number` the index of this place's flag. The
+/// call must not affect the schedule, so it keeps the thread's streak.
 pub fn report(call: &mut Call<'_>, text: u64, length: u32, flags: u64, number: u32) -> Outcome {
     call.thread.streak = call.streak;
     let program = call.scheduler.process(call.thread.leader).program.as_mut().ok_or(libc::ENOSYS)?;

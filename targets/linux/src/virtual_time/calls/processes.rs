@@ -7,7 +7,8 @@ use crate::virtual_time::trace::vdso::SCRATCH;
 /// The offset of `si_pid` in `siginfo_t`.
 const CHILD: u64 = 16;
 
-/// Handles `execve` and `execveat`.
+/// Handles `execve` and `execveat`. In a process with several threads, the kernel waits for the end of the
+/// other threads, which are stopped. So the call is completed here, and those threads are resumed meanwhile.
 pub fn execute(call: &mut Call<'_>) -> Outcome {
     let leader = call.thread.leader;
     let others: Vec<_> = call.scheduler.threads_of(leader).map(|thread| thread.tracee).collect();
@@ -38,7 +39,8 @@ pub fn waitid(call: &mut Call<'_>, kind: u64, child: u64, info: u64, options: i3
     conclude(call, has_found, options, usage)
 }
 
-/// Ends a call that has looked for a child, or lets it look again when a process ends or stops.
+/// Ends a call that was executed with `WNOHANG` added. If it has found no child and may wait, its thread goes
+/// back to the entry of the call, and tries again when a process ends or stops.
 fn conclude(call: &mut Call<'_>, has_found: bool, options: i32, usage: u64) -> Outcome {
     if !has_found && options & libc::WNOHANG == 0 {
         call.system_call.enter_again();

@@ -97,7 +97,8 @@ fn read_any(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
             call.scheduler.release(&[Resource::Queue]);
             read_stream(call, transfer)
         }
-        // A long read of `/dev/zero` would end where the supervisor looks whether the thread spins.
+        // The supervisor interrupts a thread that runs long, to see whether it spins. That would cut a long
+        // read of `/dev/zero` short, so the read is completed here.
         Kind::Device if descriptor.is_ready(POLLIN) => call.execute().map(|_| Step::Execute),
         Kind::Device | Kind::Pipe | Kind::Other => read_stream(call, transfer),
     }

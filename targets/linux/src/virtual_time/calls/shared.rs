@@ -107,7 +107,8 @@ impl Shared {
                 let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
                 if ends {
                     let delays = network.tamperers.remove(&number).is_some_and(|tamperer| tamperer.delays());
-                    // Otherwise the packets that are held belong to a fault that stays.
+                    // Delayed packets are not recorded by fault. They go on if the ending fault delays
+                    // packets or was the last one. Otherwise they belong to a fault that stays.
                     if delays || network.tamperers.is_empty() {
                         network.release(None);
                     }

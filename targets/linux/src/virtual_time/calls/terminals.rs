@@ -9,8 +9,9 @@ use std::io::IsTerminal;
 pub fn write(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     let outcome = writes::write_rest(call, transfer, call.done());
 
-    // A poll of a terminal without input waits for the kernel's thread. The descriptor of the other end is
-    // unknown, so all terminals are polled.
+    // The bytes must have arrived before another thread runs, or a seed would not repeat. Polling a terminal
+    // without input waits for the kernel's thread, so the results of the polls are not needed. The descriptor
+    // of the other end is unknown, so all terminals are polled.
     for process in &call.scheduler.processes {
         let entries =
             std::fs::read_dir(format!("/proc/{}/fd", process.leader.0)).into_iter().flatten().flatten();

@@ -64,7 +64,8 @@ impl Call<'_> {
         self.scheduler.time_of(clock, Some(self.thread)).map(|_| clock).ok_or(libc::EINVAL)
     }
 
-    /// Begins a wait if readings have taken the clock too far ahead. Returns whether it has.
+    /// Each reading advances the clock that programs see, although no virtual time passes. If that clock is
+    /// too far ahead, this sets a short deadline and returns true, and the caller must let the thread wait.
     fn waits_for_clock(&mut self) -> bool {
         if self.waited.is_some() || !self.scheduler.is_clock_ahead() {
             return false;
@@ -199,6 +200,8 @@ pub fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: u64, r
     sleep(call, if is_absolute { 0 } else { remainder })
 }
 
+/// Sets the deadline of a sleep. A relative sleep lasts at least `TIMER_SLACK`, doubled after every two
+/// sleeps in a row, up to `LONGEST_IDLE_PAUSE`. A sleep that is already over counts as a yield.
 fn begin_sleep(call: &mut Call<'_>, clock: Clock, mut time: u64, is_absolute: bool) -> Result<(), i32> {
     let has_slack = !is_absolute && time > 0;
     if has_slack {

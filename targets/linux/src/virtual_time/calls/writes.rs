@@ -113,8 +113,9 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
     }
 }
 
-/// Charges a thread of a world for a write to its standard streams or to a pipe. Client programs and the
-/// commands in containers write their logs themselves, so these are shortened here.
+/// Makes a write to a standard stream or a pipe cost virtual time, so that a thread which prints without a
+/// pause cannot keep time from passing (`schedule/printing.rs`). Client programs and the commands in
+/// containers write their log files themselves, so logs that are too large are shortened here.
 fn limit_printing(call: &mut Call<'_>, transfer: &Transfer) -> Result<(), i32> {
     /// What a write that may not wait is taken to move, at most.
     const PIPE_CAPACITY: usize = 64 << 10;

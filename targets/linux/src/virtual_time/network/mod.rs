@@ -68,8 +68,10 @@ pub struct Network {
     requests: VecDeque<u64>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
     pub tamperers: BTreeMap<u64, Tamperer>,
-    /// What such faults begin with, if there may be any.
+    /// Follows the open connections, so that such a fault can begin in the middle of one. `None` if no such
+    /// fault is planned.
     pub witness: Option<Witness>,
+    /// The requests that are to fail, by their numbers. The first such fault takes them.
     pub failures: Failures,
     /// Whether a program has closed a descriptor since the last [`Network::collect`].
     pub may_have_closed: bool,

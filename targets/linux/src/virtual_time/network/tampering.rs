@@ -1,5 +1,9 @@
 //! Lets the faults of requests and connections decide on the segments at a server, as they do on real
 //! machines.
+//!
+//! Each active fault is a `Tamperer`. It sees a request when that arrives at the server, and a reply when
+//! that leaves the server. The first verdict other than `Pass` applies. The *caller* is the end that has
+//! connected, and the *witness* follows connections for faults that begin later.
 
 use super::tcp::Segment;
 use super::{Body, Event, Network, Packet};
@@ -8,12 +12,13 @@ use requests::{SegmentKind, Verdict};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How many more bytes a caller may send whose data is absorbed.
+/// The receive window in the forged acknowledgement of data that never reaches the server
+/// (`Verdict::Absorb`).
 const ABSORBED: u64 = 1 << 20;
 
 impl Network {
-    /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as
-    /// they are.
+    /// Returns what goes on in place of a packet that arrives at a server or leaves it; `None` if the packet
+    /// is dropped or delayed. Other packets stay as they are.
     pub(super) fn tamper(&mut self, packet: Packet, is_arriving: bool) -> Option<Packet> {
         let Body::Segment { is_for_caller, segment, .. } = &packet.body else { return Some(packet) };
         let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else {

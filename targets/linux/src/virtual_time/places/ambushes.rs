@@ -128,7 +128,8 @@ impl Armed {
         self.ambush.hosts.is_empty() || self.ambush.hosts.contains(&host)
     }
 
-    /// Returns whether it waits for a place. `is_eligible` is whether that counts as any place.
+    /// Returns whether it waits for a place. An ambush for any place takes only places with `is_eligible`:
+    /// those in the own code of a server.
     pub fn matches(&self, place: &str, is_eligible: bool) -> bool {
         if self.doublings.is_some() {
             return is_eligible && self.has_in_share(hash_of(place));

@@ -30,7 +30,8 @@ pub struct Program {
     pub trap_action: Option<SignalAction>,
     /// The process from which it was forked.
     pub parent: Option<Tracee>,
-    /// The generation of ambushes, and the phase, for which it has breakpoints.
+    /// `Ambushes::generation` and `Places::main_phase` when its breakpoints were last updated. The generation
+    /// grows whenever more places must be watched, so with an equal one only new code can lack breakpoints.
     generation: u64,
     main_phase: Option<u64>,
     /// The address of the flags with which its interpreter decides whether to report a place.

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::{fs, io};
 
-/// The hook has a flag for each of so many places, and reports a place only while that is set.
+/// The number of flags, one byte each. It must equal `FLAGS` in `sitecustomize.py`.
 const FLAGS: usize = 1 << 15;
 
 /// Writes the hook, and puts it on the path of modules of the nodes.
@@ -28,7 +28,8 @@ pub fn install_hooks(layout: &mut Layout) -> io::Result<()> {
 
     fs::create_dir_all(&directory)?;
     fs::write(directory.join("sitecustomize.py"), include_str!("sitecustomize.py"))?;
-    // Otherwise the first interpreter would leave compiled code for the others.
+    // A file of this name keeps Python from creating its cache directory. Otherwise the first interpreter
+    // would leave compiled code for the others.
     fs::write(directory.join("__pycache__"), "")
 }
 
@@ -40,8 +41,8 @@ pub(super) fn ask_again(program: &Program, tracee: Tracee) {
 }
 
 impl Places {
-    /// Like [`Places::reach`], for a report of the hook, with the address of its flags and the number of the
-    /// place's flag.
+    /// Handles a report of the hook. Returns for how many nanoseconds a fault holds the thread; `None` if no
+    /// fault hits. `flags` is the address of the hook's flags, and `number` the index of this place's flag.
     pub fn reach_reported(
         &mut self,
         program: &mut Program,
@@ -50,6 +51,8 @@ impl Places {
         flags: u64,
         number: u64,
     ) -> Option<u64> {
+        // A visit has three lines, such as `own`, `function:app.save` and `app.py:12`. A declaration only
+        // announces a function of a loaded module, with a digest of its code, for the list of all functions.
         let (origin, place, location) = match report.split('\n').collect::<Vec<_>>()[..] {
             ["own", place, location] => (Origin::Own, place, location),
             ["library", place, location] => (Origin::Library, place, location),

@@ -122,8 +122,8 @@ impl Places {
         self.depth().is_some() || self.ambushes.awaits_kind(kind)
     }
 
-    /// Notes that a thread is at a place without a breakpoint. Returns for how long it is held there, if a
-    /// fault strikes.
+    /// Notes that a thread is at a place without a breakpoint. If an ambush hits, returns for how many
+    /// nanoseconds the thread is held; 0 holds its whole machine until the fault is injected.
     pub fn reach(
         &mut self,
         program: &Program,
@@ -145,7 +145,8 @@ impl Places {
 
     /// Like [`Places::reach`], for a line of a log or an assertion.
     pub fn reach_text(&mut self, program: &Program, names: templates::Names) -> Option<u64> {
-        // A hit has the name by which its strike waits, so that a repeated run has the recorded history.
+        // Stored runs may wait for a line by its `former` name (`templates.rs`). The hit is then reported
+        // under that name, so that a repeated run has the recorded history.
         if let Some(former) = &names.former {
             let hit = self.ambushes.count(program.host, |armed| {
                 armed.matches(former, false)

@@ -1,4 +1,8 @@
 //! The calls that change the contents of files. The kernel executes each, and then its effect is recorded.
+//!
+//! The *disk* of a node (a `Mirror`) tracks which changes a power cut would lose, and fails changes during a
+//! disk fault. A *layer* is an overlayfs mount of a container, whose files the disk tracks too. All other
+//! files are *outside*: no fault tests them, so writes to them are noted for a warning.
 
 use super::paths::path_of;
 use super::syncs;
@@ -232,7 +236,9 @@ fn write_memory(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
-/// Handles any call that writes. One that includes a sync has its effect when the disk has had its time.
+/// Handles a call that writes to a file, from memory or from another descriptor. A write that includes a sync
+/// first waits for the duration of the sync. Any write then waits if a fault strikes at it (a crash point).
+/// Only then is it executed.
 pub(in super::super) fn copy(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
     let file = write.file.id;
     let flags = write.file.flags();

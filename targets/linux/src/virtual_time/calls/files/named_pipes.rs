@@ -63,6 +63,8 @@ pub fn open(call: &mut Call<'_>, handle: &File, directory: i32, path: u64, flags
     Ok(Step::Return(number as i64))
 }
 
+/// Returns whether a writer has opened the pipe: it is still there (`tee` fails with `EAGAIN`), has left data
+/// (`tee` copies a byte), or has come and gone (`POLLHUP`).
 fn has_had_writer(reader: &File) -> io::Result<bool> {
     let (_other_end, sink) = io::pipe()?;
     // SAFETY: no memory is involved. The call takes nothing, and returns 0 only for an empty pipe without

@@ -1,4 +1,8 @@
 //! The calls that open files, and may create or empty them.
+//!
+//! The kernel opens most files unaided. The exceptions are files with generated contents, such as those of
+//! `/proc`, and named pipes, whose `open` can block. An `open` that creates or truncates a file is described
+//! as a `Change`, and `Call::make` executes the call and records that change on the simulated disk.
 
 use super::{constant_files, named_pipes};
 use crate::disk::{Change, Dentry, id_of};
@@ -41,6 +45,7 @@ fn open_path(call: &mut Call<'_>, directory: i32, address: u64, path: PathBuf, f
     }
     let is_nameless = flags & libc::O_TMPFILE == libc::O_TMPFILE;
     let may_change = flags & (libc::O_CREAT | libc::O_TRUNC) != 0 || is_nameless;
+    // Looking the path up costs time, and is needed only if the file may change or be a named pipe.
     if flags & libc::O_PATH != 0 || !may_change && !call.machine.has_named_pipes {
         return Ok(Step::Execute);
     }

@@ -77,6 +77,8 @@ pub fn msync(call: &mut Call<'_>, address: u64, _length: u64, flags: i32) -> Out
     await_disk(call, Scope { file, is_data_only: true, can_fail: true })
 }
 
+/// Runs the three steps of a sync, and is called again after each wait. `is_counted` keeps a call that has
+/// waited for its crash point from reaching that point a second time.
 fn await_disk(call: &mut Call<'_>, Scope { file, is_data_only, can_fail }: Scope) -> Outcome {
     let (pending, is_counted) = if let Some(Waiting::Sync { pending, is_counted, .. }) = call.waited.take() {
         (pending, is_counted)

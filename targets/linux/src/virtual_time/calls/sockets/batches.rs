@@ -55,7 +55,8 @@ fn repeat(
     let flags = (flags & !MSG_WAITFORONE) | MSG_DONTWAIT;
 
     while (done as u64) < MAX_BUFFERS.min(count.into()) {
-        // Only the first message counts for crash points.
+        // Only the first attempt at the first message counts for crash points (faults that wait for a send).
+        // The others are marked as if they had already waited at one.
         let is_counted = is_sending && (done > 0 || waited.is_some());
         call.waited = if is_counted { Some(Waiting::CrashPoint) } else { None };
 

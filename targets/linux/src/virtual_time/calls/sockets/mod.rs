@@ -31,7 +31,8 @@ use std::net::SocketAddr;
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
 impl Call<'_> {
-    /// Returns the socket of the network that a transfer uses, if it does.
+    /// Returns the simulated socket behind the descriptor of a transfer; `None` for all other descriptors. A
+    /// recent `close` by its peer on the same machine is delivered first, as Linux would have done.
     pub(super) fn socket_of(&mut self, transfer: &Transfer) -> Option<SocketId> {
         let network = &mut self.shared.network;
         if transfer.descriptor.kind != Kind::Socket {

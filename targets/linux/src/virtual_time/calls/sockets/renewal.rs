@@ -12,8 +12,9 @@ use crate::virtual_time::trace::tracee::Tracee;
 use crate::virtual_time::trace::vdso::SCRATCH;
 
 impl Call<'_> {
-    /// Like [`Call::socket`], for a call that begins to use a socket. Copies of a descriptor that is renewed
-    /// stay spent.
+    /// Like [`Call::socket`], for `connect` and `listen`: a spent channel is replaced first. Only the
+    /// descriptor `number` gets the new channel, and copies from `dup` or `fork` stay spent. A call that has
+    /// already waited renews nothing, because it has to report the result of its own attempt.
     pub(super) fn renewed_socket(&mut self, number: i32) -> Result<(Transfer, Option<SocketId>), i32> {
         let (end, id) = self.socket(number)?;
         let Some(id) = id else { return Ok((end, None)) };
@@ -22,9 +23,12 @@ impl Call<'_> {
         }
 
         let (mut channel, new) = self.open_channel(end.descriptor.flags() & libc::SOCK_NONBLOCK)?;
+        // Opening the channel has used up the system call. The thread goes back to its entry, where
+        // `precede_with` can make it execute further calls.
         self.system_call.enter_again();
         self.move_descriptor(new as u64, number as u64)?;
 
+        // The supervisor's cached copy of the descriptor `number` is still the spent channel.
         self.scheduler.descriptors.forget(number as u32..=number as u32, None);
         channel.seen_as(&self.scheduler.process(self.thread.leader).handle, number);
         self.attach(id, (channel, number))?;
@@ -48,12 +52,13 @@ impl Call<'_> {
     }
 }
 
-/// Returns whether a socket has lost its connection, and its channel with it.
+/// Returns whether the channel of an unconnected socket (`Role::Fresh`) is spent. Closing a channel marks its
+/// writes as ended, and an unused socket cannot be shut down.
 fn is_spent(socket: &Socket) -> bool {
     matches!(socket.role, Role::Fresh) && socket.has_ended_writing()
 }
 
-/// Returns each set of `epoll` that has a descriptor, with its `epoll_event` there (proc_pid_fdinfo(5)).
+/// Returns each epoll descriptor that watches `number`, with the `epoll_event` there (proc_pid_fdinfo(5)).
 fn registrations(tracee: Tracee, number: u64) -> Vec<(u64, Vec<u8>)> {
     let entries = std::fs::read_dir(format!("/proc/{}/fdinfo", tracee.0)).into_iter().flatten().flatten();
     let sets = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok());

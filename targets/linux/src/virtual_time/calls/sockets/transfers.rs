@@ -24,6 +24,7 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
         Role::Stream(stream) | Role::Ended(stream) => stream,
     };
 
+    // Received bytes stay out of the channel until `SO_RCVLOWAT` is reached, and after `SHUT_RD`.
     let is_held_back = stream.connection.settings.low_water > 1
         || socket.has_ended_reading() && !stream.connection.unread.is_empty();
     let is_unusual = transfer.has(MSG_TRUNC) || transfer.has(MSG_PEEK) && transfer.has(MSG_WAITALL);
