@@ -260,9 +260,6 @@ impl ClusterState {
 
     /// Checks by this read that the system holds no data yet. With data of an earlier run, the recorded
     /// history would not begin with an empty system.
-    ///
-    /// # Errors
-    /// If it holds data: what, and what to do about it.
     async fn check_empty(&self, read: &Call) -> Result<(), HarnessError> {
         let deadline = Instant::now() + ELECTION_TIMEOUT;
         loop {

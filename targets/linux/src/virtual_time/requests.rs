@@ -158,7 +158,8 @@ pub enum Request {
     Await(Vec<CrashPoint>),
     /// Returns the crash points that were reached since the last such request: [`Answer::Reached`].
     TakeReached,
-    /// Begins (`true`) or ends the main phase, during which the ambushes of the layout wait.
+    /// Begins (`true`) or ends the main phase. Only then do the layout's *ambushes* wait: faults that hit
+    /// when a thread reaches a *place*, a point in a program such as a function or a line of its log.
     MainPhase(bool),
     /// Waits for these places, in place of those of the last such request.
     AwaitPlaces(Vec<Ambush>),

@@ -167,7 +167,8 @@ impl Range {
 }
 
 /// The time at which a node's monotonic clock would have been zero had it always been true, relative to an
-/// epoch of this process's clock.
+/// epoch of this process's clock. At the time `t` since that epoch, the clock shows `t - at + ahead`. `of`
+/// solves this for `at`, and `ClockSample::monotonic` for `ahead`.
 #[derive(Debug, Clone, Copy)]
 struct MonotonicOrigin {
     epoch: Instant,

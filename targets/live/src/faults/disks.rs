@@ -142,9 +142,6 @@ impl LossyDisks {
     /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them
     /// survives. `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the
     /// node may call sync(2). Returns what was lost, and the whole answer of the disk.
-    ///
-    /// # Errors
-    /// If the node has no lossy disk, or the underlying file system fails.
     fn cut_power(
         &self,
         node: NodeId,

@@ -7,8 +7,7 @@ use cluster::ClusterEvent;
 use history::{Fault, Injection, NodeId, StrikeHit, fact};
 use linux::virtual_time::{Answer, PlaceHit, Request};
 
-/// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this
-/// process.
+/// Starts a thread that reports each hit as `ClusterEvent::Triggered`. The thread ends with this process.
 pub fn report(cluster: &ClusterState) {
     let events = cluster.events.clone();
     let calm = cluster.calm.clone();
@@ -22,6 +21,8 @@ pub fn report(cluster: &ClusterState) {
     });
 }
 
+/// Describes a hit. `ambush` is what has waited at the place: the length of the hold, and the text of its
+/// fault. With a length of 0, the whole machine stands still for a moment instead.
 fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEvent {
     let node = NodeId(host);
     let milliseconds = ambush.held.as_millis() as u64;

@@ -111,7 +111,7 @@ struct TimedThread {
 impl DelayLoop {
     fn run(mut self) {
         while !self.is_over() {
-            // If a thread cannot be released, the one that has stopped it must end.
+            // A failed `hold` may leave a thread traced until its tracer ends, so each error ends the tracer.
             let _panicked = thread::scope(|scope| scope.spawn(|| self.delay_until_error()).join());
         }
     }

@@ -47,7 +47,9 @@ impl StackReader {
 }
 
 impl Places {
-    /// Like [`Places::reach`], for a call on a file or to a receiver.
+    /// Notes that a thread is about to make a call on a file or to a receiver. The name of the call is a
+    /// *place*, a point for which a fault can wait. Returns how long the thread is held, if a fault waits
+    /// here.
     pub fn reach_call(
         &mut self,
         program: &Program,

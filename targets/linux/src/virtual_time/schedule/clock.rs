@@ -128,7 +128,8 @@ impl Scheduler {
     }
 }
 
-/// Returns the multiple of the resolution that follows the nearest one. So a wait never ends early.
+/// Rounds a time to the nearest multiple of `RESOLUTION` and adds one more step, so that a wait never ends
+/// early. With steps of 10 µs, 14 µs becomes 20 µs, and 16 µs becomes 30 µs.
 fn rounded(time: u64) -> u64 {
     let end = time.checked_add(RESOLUTION * 3 / 2).map_or(NEVER, |time| time / RESOLUTION * RESOLUTION);
     debug_assert!(end >= time, "a wait ends early");

@@ -16,8 +16,9 @@ use crate::virtual_time::trace::tracee::{SignalInfo, Stop, Tracee, field};
 /// The signals that do nothing unless they have a handler.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINCH) | bit(libc::SIGCONT);
 
-/// A descriptor of signalfd(2), which has a token while one of its signals is pending. The kernel's own is
-/// ready only for the process with the signal, so the supervisor could not watch it.
+/// A descriptor of signalfd(2). The kernel's signalfd is ready only for the process with the signal, so the
+/// supervisor could not watch it. A socket pair (`channel`) stands in for it, and holds one byte (a token)
+/// while one of the `signals` is pending.
 #[derive(Debug)]
 pub struct SignalFile {
     /// The leaders of the processes that have this descriptor.
@@ -158,7 +159,9 @@ impl Scheduler {
     /// Stops the waiting threads of a process for which a stop is pending or has begun.
     pub fn stop_process(&mut self, leader: Tracee) {
         let suspended: Vec<_> = self.processes.iter().filter_map(|process| process.suspends).collect();
-        // The parent is told only when each thread has passed through the kernel's stop.
+        // The parent is notified only when each thread has passed through the kernel's group stop.
+        // `enter_again` takes a thread through that stop and back to its call. A thread in `vfork` cannot
+        // run.
         for thread in self.threads_of(leader) {
             match thread.call {
                 Some(call) => call.enter_again(),

@@ -196,7 +196,9 @@ impl Footprint {
     }
 
     /// Records the use of a path, at which there is a file of the type `found`. Returns whether the rehearsal
-    /// may go on.
+    /// may go on. A setup may change the directory of its node, `HOME`, and the unshared parts of `/tmp` and
+    /// `/dev/shm`. In the rest of `RUN`, the run directory, it may only look up the directories above its
+    /// own. Elsewhere it may only read. Devices and `/sys` are always allowed, and are not recorded.
     fn note(&mut self, path: &Path, usage: Use, found: Option<fs::FileType>) -> bool {
         let changes = usage == Use::Change || usage == Use::Create && found.is_none();
         let is_device = path.parent() == Some(Path::new("/dev")) && found.is_some();
@@ -235,7 +237,8 @@ impl Footprint {
     }
 }
 
-/// Returns whether a path below `/proc` may be used. Its links are not followed.
+/// Returns whether a path below `/proc` may be used. `walk` does not follow the links there, so a path
+/// through `fd`, `cwd` or `root` is refused. Only the descriptors 1 and 2 may be opened for writing.
 fn admits_in_proc(path: &Path, usage: Use) -> bool {
     let parts: Vec<_> = path.iter().map(|part| part.to_str().unwrap_or_default()).collect();
     match parts[..] {

@@ -51,8 +51,8 @@ impl Input {
 
 /// Returns a hash of the mode and the contents of the file at a path; `None` if there is no such file.
 fn state(root: &Path, path: &Path, was_listed: bool) -> Option<u64> {
-    /// A file may be written anew in each run, so its contents count unless it is installed or longer than
-    /// this.
+    /// A file may be written anew in each run, so its contents are hashed. For a file below `/usr` or longer
+    /// than this, the length and the `ctime` stand in for the contents.
     const LONGEST: u64 = 1 << 20;
 
     let outside = below(root, path);

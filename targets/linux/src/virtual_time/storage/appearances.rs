@@ -120,7 +120,8 @@ impl Appearances {
             };
         }
 
-        // No traced call has set this time. It must not be later than a change that was recorded.
+        // If no traced call has set this time, it is guessed once: `now` for a regular file, and `first_time`
+        // for others. The guess must not be later than a change that was recorded.
         let first_sight = if seen.is_regular { seen.now } else { first };
         let guess = times[Stamp::Changed as usize].map_or(first_sight, |changed| changed.min(first_sight));
         Some(*times[stamp as usize].get_or_insert(guess))

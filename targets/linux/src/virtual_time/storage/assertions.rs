@@ -86,8 +86,9 @@ impl Assertions {
         copy.open.insert(process, (text, now));
     }
 
-    /// Writes each copy beside its file, and returns the times of their lines. Containers have other paths
-    /// for the folders, so these are found by their ids.
+    /// Writes each copy that differs from its file beside that file, as `NAME.as-written-N.jsonl`. Returns
+    /// the times of all lines since the main phase began, negative for earlier lines; nothing if it never
+    /// began. Containers have other paths for the folders, so these are found by their ids.
     pub fn save(&mut self, run: &Path) -> std::io::Result<AssertionTimes> {
         let nodes = fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
         let folders = nodes.map(|node| Path::new("nodes").join(node.file_name()).join(ASSERTIONS_FOLDER));

@@ -43,8 +43,8 @@ impl CrashPoints {
             *count += 1;
             match point.nth {
                 Some(nth) => *count >= nth.into(),
-                // Calls of a kind that was often chosen are more often passed, so that rare ones get their
-                // turn.
+                // The chance falls from 1/2 to 1/10 as calls of this kind are chosen, so that rare kinds get
+                // their turn.
                 None => self.rng.below(2 + (*visits).min(MAX_VISITS)) == 0,
             }
         });

@@ -54,7 +54,8 @@ impl Files {
         Ok(())
     }
 
-    /// Cuts the power of a disk. That makes some files anew, which keep their times and their numbers.
+    /// Cuts the power of a disk. That recreates some files, which get new real inodes. The disk's own number
+    /// for a file stays the same, so by that number each file keeps its times and its virtual inode number.
     pub fn cut_power(&mut self, host: Host, tear: Option<u64>, now: u64) -> io::Result<PowerCut> {
         let disk = self.disk_at(host, now)?;
         let before = disk.numbers();
@@ -74,8 +75,9 @@ impl Files {
         Ok(cut)
     }
 
-    /// Returns whether a machine whose disk has no file needs none. If no disk has a file, the nodes may
-    /// just not have written their data yet.
+    /// Returns whether a machine with an empty disk keeps no data at all. It must have written no data
+    /// elsewhere, and be a Compose service or have a peer whose disk has files. If all disks are empty, the
+    /// nodes may just not have written their data yet.
     fn is_stateless(&self, host: Host) -> bool {
         let outside = self.outside.get(&host);
         if outside.is_some_and(OutsideFiles::may_have_data) {

@@ -254,6 +254,7 @@ impl OutsideFiles {
         let mut suspects = Vec::new();
         for (path, written) in &self.written {
             let shown = self.shown(path);
+            // A file beside the definition outlasts the run. That is expected only in `layout.shared`.
             let stays = match (shown.strip_prefix(DEFINITION_LABEL), &self.project) {
                 (Ok(below), Some(project)) => {
                     !layout.shared.iter().any(|shared| project.join(below).starts_with(shared))

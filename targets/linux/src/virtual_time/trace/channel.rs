@@ -175,7 +175,7 @@ impl Channel {
 
     /// Shuts down the direction from the program, so that its writes fail.
     pub fn end_writes(&mut self) {
-        // Afterwards, `close` could not leave the byte that it needs for an error.
+        // To cause an error, `close` needs a byte of filler, which cannot be written after the shutdown.
         self.fill(1);
         self.has_ended_writes = true;
         if let Some(end) = &self.end {
@@ -210,7 +210,7 @@ impl Channel {
 
     /// Closes the supervisor's end. `poll` reports that to the program, with or without an error.
     pub fn close(&mut self, has_failed: bool) {
-        // The kernel reports an error if data is unread.
+        // The program gets `ECONNRESET` if the supervisor's end is closed with unread data, such as filler.
         if has_failed {
             self.fill(1);
         } else {

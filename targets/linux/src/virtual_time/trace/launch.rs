@@ -415,7 +415,7 @@ fn trace_and_release(child: Tracee, opener: &mut impl Write) -> Result<(), Refus
     opener.write_all(&[0]).map_err(Refusal::of_io)
 }
 
-/// Starts a program with these standard streams. It stands before its first instruction of preparation.
+/// Starts a program with these standard streams. Its process is left stopped before `Recipe::execute`.
 pub fn start(
     program: &Program,
     interior: Option<&Interior<'_>>,
@@ -432,6 +432,7 @@ pub fn start(
 
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
+    // A machine runs as `USER`. A container (a machine with `sources`) and a single program begin as root.
     let inside = if interior.is_some_and(|interior| interior.sources.is_empty()) { USER } else { 0 };
     let flags = recipe.new_namespaces(user == 0);
     // SAFETY: like fork(2). The child has a copy of the memory, makes only system calls, and never returns.

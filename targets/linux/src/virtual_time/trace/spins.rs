@@ -56,6 +56,7 @@ pub fn examine(tracee: Tracee, longest: usize, rng: &mut Rng) -> Finding {
 fn step_to_chosen_state(tracee: Tracee, longest: usize, rng: &mut Rng) -> Result<usize, Finding> {
     let states = round(tracee, longest)?;
 
+    // The round has begun at a point that depends on real time, so the states are sorted by their registers.
     // Equal registers can stand for different memory, so only a state that occurs once may be chosen.
     let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
     sorted.sort_unstable();
@@ -115,7 +116,6 @@ fn step(tracee: Tracee) -> Result<(), Finding> {
         }
         other => return Err(Finding::Stopped(other)),
     }
-    // A system call leaves the flags in a register.
     let registers = tracee.registers();
     // The `syscall` instruction copies the flags to `r11`, where the trap flag of the step must not remain.
     if registers.orig_rax as i64 >= 0 {

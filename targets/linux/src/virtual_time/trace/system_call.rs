@@ -93,10 +93,10 @@ impl SystemCall {
         });
     }
 
-    /// Takes the thread back to the beginning of the call, and lets it pass through a stop of its process on
-    /// the way.
+    /// Runs the thread out of the call without executing it, and back to the entry of the same call. On the
+    /// way the thread passes through any pending stop, from `SIGSTOP` or from `PTRACE_INTERRUPT`.
     pub fn enter_again(&self) {
-        // The handler of a signal would run in between.
+        // Signals are blocked meanwhile, or their handlers would run on the way.
         let blocked = self.tracee.blocked_signals();
         self.tracee.block_signals(u64::MAX);
         self.return_to_beginning(blocked);
@@ -120,6 +120,7 @@ impl SystemCall {
 
     /// Ends the call as a pending signal does: it fails or begins again, as the handler has requested.
     pub fn interrupt(&self) {
+        // Skip the call. At its exit, the kernel turns `ERESTARTSYS` into `EINTR` or a restart.
         self.set_result(0);
         self.finish();
         self.tracee.set_registers(&Registers { rax: -ERESTARTSYS as u64, ..self.registers });
@@ -134,7 +135,7 @@ impl SystemCall {
         }
         self.tracee.resume_until_call(0);
 
-        // The kernel waits for the end of each other thread, and no call of ours waits for just these.
+        // `execve` waits until the other threads are reaped. No `waitpid` selects just these, so poll them.
         loop {
             for tracee in &all {
                 match tracee.stop_if_any() {

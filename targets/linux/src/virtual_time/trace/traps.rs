@@ -79,15 +79,15 @@ pub fn remove(tracee: Tracee, address: u64, original: u8) {
 
 /// Removes the breakpoint at which a thread stands, and takes the thread back to it.
 ///
-/// If the signal was blocked or ignored, the kernel has unblocked it and reset its action. It leaves no sign
-/// of that, but programs block it only together with the other signals of faults.
+/// If `SIGTRAP` was blocked or ignored, the kernel has unblocked it and reset its action. This restores the
+/// mask, and `action`, which the program had set for `SIGTRAP`.
 pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAction>) {
     let registers = Registers { rip: address, ..tracee.registers() };
     tracee.change_code(address, &[original]);
     tracee.set_registers(&registers);
 
     let blocked = tracee.blocked_signals();
-    // A blocked `SIGILL` is taken as the sign that `SIGTRAP` was blocked too.
+    // The old mask is lost. But programs block `SIGTRAP` only together with signals such as `SIGILL`.
     let was_blocked = blocked & bit(libc::SIGILL) != 0;
     if let Some(action) = action.filter(|[handler, ..]| was_blocked || *handler == libc::SIG_IGN as u64) {
         tracee.block_signals(u64::MAX);
@@ -107,7 +107,7 @@ pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAct
 pub fn step_over(tracee: Tracee, address: u64) -> Option<Stop> {
     let blocked = tracee.blocked_signals();
     tracee.block_signals(blocked & !bit(libc::SIGTRAP));
-    // A request to stop may be left from a look at the thread.
+    // A `PTRACE_INTERRUPT` may still be pending. Its stop comes in place of the step, which is repeated.
     let stop =
         std::iter::repeat_with(|| tracee.step()).find(|stop| *stop != Stop::Event(libc::PTRACE_EVENT_STOP));
     tracee.block_signals(blocked);

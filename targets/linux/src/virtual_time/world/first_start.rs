@@ -10,7 +10,9 @@ impl World {
         self.shared.borrow().first_start.hit.clone()
     }
 
-    /// Restarts a machine if it has just reached the chosen call.
+    /// Restarts a machine if it has just reached the chosen call: the Nth write, sync or rename of nodes that
+    /// are not ready yet (`calls/places.rs` counts them). `hit` stays set, but only a first program is
+    /// killed.
     pub(super) fn interrupt_first_start(&mut self, host: Host) -> Result<(), String> {
         let is_hit = matches!(self.shared.borrow().first_start.hit, Some((hit, _)) if hit == host);
         let Some(state) = self.hosts.get_mut(&host) else { return Ok(()) };
@@ -21,7 +23,8 @@ impl World {
         let waiter = state.waiter.take();
         self.end_program(host, libc::SIGKILL);
 
-        // The controller knows the program by its process id, which follows from this number.
+        // A process id follows from the number of its start in the world. The new program reuses the old
+        // number, and so has the id that the controller knows.
         let next = std::mem::replace(&mut self.starts, number);
         self.start_node(start)?;
         self.starts = next;

@@ -49,7 +49,8 @@ impl LogTimes {
     }
 }
 
-/// Changes the sizes of a log of this length into those of the shortened log.
+/// Changes the sizes of a log of this length into those of the shortened log: its first `HEAD` bytes, the
+/// line `LOG_GAP`, and its last `TAIL` bytes. Sizes in the removed middle become the end of that line.
 fn cut_out_middle(sizes: &mut Vec<Size>, length: u64) {
     let tail_before = length - TAIL;
     let tail_after = HEAD + LOG_GAP.len() as u64;

@@ -658,8 +658,9 @@ impl World {
         let now = self.now as i64;
         let state = self.wake(host);
 
-        // A new program has had the wrong time from its beginning. The controller sets it again, and compares
-        // it with the true one.
+        // The offset of a machine outlasts a restart. But the controller sets it again for the new program,
+        // and expects true clocks before that. So the first change for each program reports no earlier
+        // offset.
         let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
         state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
         state.was_clock_set = true;

@@ -116,7 +116,7 @@ impl World {
             return Ok(None);
         }
 
-        // Another node may have changed what the setup reads while its time passed.
+        // The node asks again after its wait. Another node may have changed the setup's inputs meanwhile.
         let last = self.hosts.get_mut(&pending.host).and_then(|state| state.setup.take());
         if let Some(last) = last {
             return Ok(Some(if last.holds_in(&root) { last } else { Record { result: None, ..last } }));
@@ -246,8 +246,9 @@ impl Rehearsal {
         })
     }
 
-    /// Returns the files that turn the root `before` into the root `after`; `None` if writing files is not
-    /// enough for that. `own` is the directory of the node.
+    /// Returns the files that turn the root `before` into the root `after`: what is new or changed in `own`,
+    /// the directory of the node, and what is new outside it. Returns `None` if the setup has changed an
+    /// existing path outside `own`, has removed a given file, or has left files that cannot be archived.
     fn new_files(&self, footprint: &Footprint, own: &Path, before: &Path, after: &Path) -> Option<Archive> {
         let temporary: Vec<_> = footprint.changed.iter().filter(|path| !path.starts_with(own)).collect();
         if temporary.iter().any(|path| exists(before, path))

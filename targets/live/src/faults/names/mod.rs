@@ -24,7 +24,7 @@ const USUAL_DELAY: Duration = Duration::from_secs(3);
 enum Lookups {
     /// The nodes have a name server, whose responses are changed under this number.
     Tapped(u64),
-    /// They have hosts files, and ask this server instead.
+    /// They have hosts files, and use this server instead. The fault owns it, and drops it at the repair.
     Served(Weak<Mutex<NameServer>>),
 }
 

@@ -7,6 +7,11 @@
 //! Each container has an [`InputFilter`], which is lost with its network namespace. So this module records
 //! the faults and the counts of each link, and installs the faults again when a restarted container is
 //! registered. Until then, the peers from which it is cut off drop its replies.
+//!
+//! A filter counts by source address, not by link. The counts of a link are `past_counts`, plus what the
+//! receiver's filter shows for the sender's current addresses, minus `excluded`. Counts move to `past_counts`
+//! before that sum would lose them: when a cut is repaired (the kernel deletes its counter), when the filter
+//! is replaced, and when the sender gives up its addresses.
 
 use super::process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
@@ -58,8 +63,7 @@ struct State {
     conditions: BTreeMap<Link<NodeId>, LinkCondition>,
     /// The receiving side of each container that has a network namespace. Its process may have ended.
     ingresses: BTreeMap<NodeId, Ingress>,
-    /// The packet counts of each link from before the receiving container's last restart or the link's last
-    /// repair.
+    /// The packet counts of each link that its filter no longer shows for the sender's current addresses.
     past_counts: BTreeMap<Link<NodeId>, LinkCounts>,
     /// What the filters have counted for each link, but is not its traffic: the probes of its cuts, and the
     /// packets of earlier owners of its addresses.

@@ -296,6 +296,9 @@ impl ChildProcess for Container {
         let is_unattached = self.process.is_alive() && !self.is_detached();
         let status = if is_unattached { self.outlast_command() } else { None };
         let status = status.or_else(|| self.query_status());
+        // Without a `reported_status`, `wait` uses the status of the command. A command that has ended before
+        // its container says nothing about the exit, so then even `None` is recorded, which makes `wait`
+        // fail.
         if status.is_some() || (is_unattached && !self.is_detached()) {
             let _only_once = self.reported_status.set(status);
         }

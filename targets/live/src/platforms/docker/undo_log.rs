@@ -203,9 +203,6 @@ fn revert_in(directory: &Path, of: impl Fn(RunId) -> bool) -> Vec<Result<String,
 }
 
 /// Returns which of these containers have faults that a killed run left behind.
-///
-/// # Errors
-/// If an undo log cannot be read.
 fn find_unreverted(directory: &Path, names: &[&str]) -> Result<Vec<String>, String> {
     let mut left = Vec::new();
     for (_, file) in files(directory).into_iter().filter(|(run, _)| run.is_over()) {
@@ -319,9 +316,6 @@ impl ContainerChanges {
 
 /// Calls `restore` for a recorded process, if it has not ended. Version 0.1 recorded every PID that an engine
 /// reported, so this checks again that the process belongs to the container.
-///
-/// # Errors
-/// If it does not, or `restore` fails.
 fn if_still_in(
     process: Process,
     engine: &Engine,

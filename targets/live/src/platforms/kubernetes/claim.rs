@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Removes the footprint when it is released or dropped. Its warden does that if this process is killed.
+/// Removes the footprint on release or drop. If this process is killed, its warden (a child process) does.
 pub struct Claim {
     pub footprint: Footprint,
     /// The directory that contains the directories of the nodes.

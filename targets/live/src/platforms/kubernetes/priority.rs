@@ -38,7 +38,8 @@ impl Priority {
             all.iter().filter(|class| class["globalDefault"] == true).min_by_key(|class| value(class));
         let default_value = default.map_or(0, value);
 
-        // Pods that are older than a default class have the priority 0.
+        // A victim is a pod with a priority below the default, which the run's pods would get. It may have a
+        // lower class, or be older than the default class and so have the priority 0.
         let has_victims =
             classes.is_none() || default_value > 0 || all.iter().any(|class| value(class) < default_value);
         if !has_victims || default.is_some_and(never_preempts) {

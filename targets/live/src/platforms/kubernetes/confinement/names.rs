@@ -167,7 +167,9 @@ impl<'n> Names<'n> {
             Some(service) => self.own.contains(&&**service) && self.old.is_none_or(|old| old == namespace),
             None => self.old.unwrap_or("default") == namespace,
         };
-        // Without `.svc`, it may as well be a file or a property.
+        // Without `.svc`, `db.prod` may as well be a file or a property. It counts if the cluster has that
+        // Service, or if it is an own Service in the namespace that the manifests name and is used like a
+        // host.
         let has_port =
             after.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()));
         let is_host = has_port

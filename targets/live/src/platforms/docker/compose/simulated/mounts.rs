@@ -147,6 +147,7 @@ impl SimulatedProject {
                 "several containers have the volume {source}, so no fault of a disk affects it"
             ));
         }
+        // An unshared volume lies on the node's disk. The flag is whether it begins with the image's files.
         let disk = if is_shared { "nodes/volumes".into() } else { container.directory.join("data") };
         Ok(Mount::Volume(disk.join(name), volume["type"] == "volume" && volume["volume"]["nocopy"] != true))
     }
