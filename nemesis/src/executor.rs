@@ -1,7 +1,8 @@
 //! Follows a plan while the cluster runs.
 //!
-//! The executor does no I/O. The harness calls `Executor::due_actions` with the current state of the cluster,
-//! and gets the faults to inject or repair. When a step of the plan is due, one of three things happens:
+//! The executor does no I/O. The harness calls `Executor::due_actions` with a *view*, the current state of
+//! the cluster, and gets the faults to inject or repair. When a step of the plan is due, one of three things
+//! happens:
 //!
 //! - Without a trigger, its nodes are chosen and its fault is returned at once.
 //! - With a trigger such as a new leader or a message, it waits until a later view shows that event.
@@ -43,7 +44,8 @@ pub struct Executor {
     /// The strikes of `--strike` that have not hit. Unlike steps, they are neither postponed nor cancelled by
     /// a repair.
     given: Vec<WaitingStrike>,
-    /// Whether one of `at_places` waited for a message after the last view.
+    /// Whether one of `at_places` waited for a role and a message, such as `leader:append`, at the end of the
+    /// last `due_actions`.
     awaits_role: bool,
     /// The strikes that have hit since the last view, each with its node.
     hits: Vec<(Strike, NodeId)>,
@@ -200,9 +202,10 @@ impl Executor {
         }
     }
 
-    /// Delays a fault that is due together with the repairs before it, and all later steps, until just after
-    /// `now`. A real clock passes such steps at once, and the fault could then not wait for the recovery from
-    /// these repairs.
+    /// If the next steps are repairs, and the fault after them is due too, moves that fault to just after
+    /// `now`, and all later steps by the same amount. On a real clock, steps that are close together become
+    /// due at once. The fault would then be injected along with the repairs, before the harness could
+    /// postpone it until the system has recovered.
     pub fn part_fault_from_repairs(&mut self, now: Time) {
         let first = self.steps.iter().position(|step| !step.action.is_repair()).unwrap_or(self.steps.len());
         if let Some(fault) = self.steps.get(first).filter(|fault| first > 0 && fault.at <= now) {
@@ -388,7 +391,7 @@ impl Executor {
     pub fn end(&mut self) -> Vec<Due> {
         self.steps.clear();
         self.struck.clear();
-        // Only strikes have their repairs among the series.
+        // The repairs among the series are those of strikes, and those between the cuts of `partition:flap`.
         let repairs = self
             .series
             .drain(..)

@@ -76,9 +76,6 @@ fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Comparison>), Harn
 }
 
 /// Parses the test of each column, and plans the runs.
-///
-/// # Errors
-/// If a test is invalid.
 fn plan(request: &CompareOptions) -> Result<ComparePlan, HarnessError> {
     let matrix = Matrix::of(request)?;
     // All targets are chosen before a test is prepared, because that needs a process with a single thread.

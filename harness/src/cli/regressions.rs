@@ -88,9 +88,6 @@ impl Outcome {
     }
 
     /// Runs a regression test. `code` describes the version of the system that the test runs.
-    ///
-    /// # Errors
-    /// If a run cannot take place.
     pub fn of(regression: &Regression, code: &Code) -> Result<Outcome, HarnessError> {
         let status = regression.run(&*signals::stop_flag()?, &Terminal);
         progress::show("");
@@ -115,9 +112,6 @@ impl Outcome {
     }
 
     /// Like [`Outcome::of`], for a test that follows a scenario.
-    ///
-    /// # Errors
-    /// If a run cannot take place.
     pub fn of_scenario(spec: &TestSpec, code: &Code) -> Result<Outcome, HarnessError> {
         let status = regression::scenario::run(spec, &*signals::stop_flag()?, &Terminal);
         progress::show("");

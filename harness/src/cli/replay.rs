@@ -140,7 +140,7 @@ fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<Recorded
     if args.until.is_some() && !args.shell && args.branches.is_none() {
         return Err(HarnessError::new("use --until", "it requires --shell or --branches"));
     }
-    // An enclosure can be copied for only one branch.
+    // `has_copies` stands for `--on vm`. A virtual machine can be copied for only one branch.
     if args.until.is_some() && !run.spec.branch.is_empty() && has_copies {
         let why = "this run is a branch already";
         return Err(

@@ -1,7 +1,8 @@
 //! What `tribunal search` adds to a sweep: its defaults, its corpus, and the coverage report.
 //!
-//! A *sweep* runs many tests. A *search* is a sweep that records what its runs have reached. The *corpus* is
-//! the directory that keeps these records for later searches.
+//! A *sweep* runs many tests. A *search* is a sweep that records which *places* its runs have reached: points
+//! in a node's execution, such as a function or a sync. The *corpus* is the directory that keeps these
+//! records for later searches.
 
 use super::terminal;
 use cluster::HarnessError;
@@ -62,7 +63,7 @@ impl Corpus {
             self.add(search)?;
         }
         let ledger = Ledger::of(&corpus::read(&self.directory, |_| {})?);
-        // Scenarios record no places.
+        // The runs of classic scenarios record no places.
         let guided = results.iter().filter(|line| line.classic.is_none());
         let systems: BTreeSet<_> = guided.map(|line| &line.subject.system).collect();
         let mut systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();

@@ -135,6 +135,7 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
         return Ok(Exit::Unknown);
     }
 
+    // A strike is a fault that waits for a point in a node's code. A hold only stops a thread there.
     if search.replaced_strikes > 0 {
         let strikes = counted(search.replaced_strikes, "strike", "strikes");
         terminal::print(&format!(
@@ -173,6 +174,7 @@ fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
         needed_faults::store_all(&smallest, runs);
     }
 
+    // The search for the scenario has a budget of its own, at most a quarter of `--time-budget`.
     let time = budget.map(|budget| (budget / 4).min(scenario::BUDGET_OF_TRANSCRIPT));
     let limits = Limits { time, usual: Some(scenario::BUDGET_OF_TRANSCRIPT), stop, ..Limits::default() };
     progress::show("writing the run as a scenario");

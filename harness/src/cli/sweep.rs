@@ -180,6 +180,7 @@ fn run(
         unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
     }
     triage.recognise(&results);
+    // `max` takes the worse conclusion. `best` is unknown if a signal ended the sweep before its last test.
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
     // Print and store the results, and warn of the work that is left for `--resume`.
@@ -189,6 +190,7 @@ fn run(
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
     let failure = failure.or(unsaved);
+    // A search is not meant to use up its seeds, so it reports no tests as left.
     let left = if corpus.is_some() { 0 } else { left };
     let missing = match (left, unfinished) {
         (0, 0) => None,

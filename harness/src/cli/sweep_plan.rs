@@ -69,9 +69,6 @@ pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<Swe
 
 /// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must
 /// consent to the programs that it names. `trusted` is `--trust`.
-///
-/// # Errors
-/// If it cannot be read, or is not trusted.
 pub fn resumed_plan(sweep: &Path, trusted: bool) -> Result<SweepPlan, HarnessError> {
     let plan = directory::read_plan(sweep)?;
     if directory::was_created_here(sweep) {
@@ -88,9 +85,6 @@ pub fn resumed_plan(sweep: &Path, trusted: bool) -> Result<SweepPlan, HarnessErr
 }
 
 /// Opens the sweep with this plan in its directory.
-///
-/// # Errors
-/// Those of [`Sweep::open`].
 pub fn open(directory: PathBuf, plan: &SweepPlan) -> Result<Sweep, HarnessError> {
     Sweep::open(directory, plan, specs(plan.combinations()), specs(plan.scenario_combinations()))
 }
@@ -108,7 +102,8 @@ fn refused(why: String) -> HarnessError {
     HarnessError::new("use the options of the tests", why)
 }
 
-/// Makes a plan that of a search for this time.
+/// Turns a plan into that of a search of the length `time`, and gives the search a unique name. Automatic
+/// seeds begin after `last_seed`, the last one in the corpus, and are meant to outlast the time.
 fn make_search(plan: &mut SweepPlan, time: Duration, last_seed: u64) -> Result<(), HarnessError> {
     // These rates are upper bounds for any machine. A longer list of seeds would only fill the memory.
     const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
@@ -296,8 +291,10 @@ fn combinations(args: &SweepArgs, is_search: bool) -> Result<Vec<Combination>, H
     Ok(combinations)
 }
 
-/// Gives each scenario of the systems a combination of its own, unless the options say what to test. A
-/// scenario's faults may be too harsh for other nodes or settings than its own.
+/// Gives each `[[scenario]]` in the definitions of the systems a combination of its own. Such a scenario is a
+/// named preset of test options, and not one of the classic scenarios. Returns `all` unchanged without
+/// `--swarm`, or if the options say what to test: a preset's faults may be too harsh for other nodes or
+/// settings than its own.
 fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
     let choices = [
         "--nodes",

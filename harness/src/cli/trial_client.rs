@@ -97,7 +97,9 @@ impl TrialClient {
 
             let is_over = cluster.now() >= end;
             match failure {
-                // The number of the failed attempt may have been given up since.
+                // A failure is the result if the serving node has executed the operation, or if the time is
+                // over and no attempt may have taken effect. It gets the current process number, because a
+                // later attempt of unknown outcome may have retired its own.
                 Some(failure)
                     if may_fail && (self.is_answer(&failure) || is_over && self.unknown.is_empty()) =>
                 {
@@ -113,7 +115,8 @@ impl TrialClient {
     ///
     /// Many systems report a mismatch like any other failure, such as "not the leader". So the failure only
     /// counts if the same node accepts a compare-and-set both before and after it. The later one is not
-    /// printed, so the register gets its value back.
+    /// printed, so the register is then set back to `first`. There are up to three tries, each with another
+    /// new value.
     pub fn fail_to_swap(
         &mut self,
         cluster: &mut dyn Cluster,

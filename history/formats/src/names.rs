@@ -143,7 +143,8 @@ impl Names {
         self.values.lost_types = true;
     }
 
-    /// Whether the system returned strings of digits for integers, or the reverse.
+    /// Whether the system returned strings of digits for integers, or the reverse. It is false after
+    /// `allow_lost_types`, which alone sets the flag of the keys.
     pub(super) fn has_lost_types(&self) -> bool {
         self.values.lost_types && !self.keys.lost_types
     }
@@ -193,8 +194,8 @@ impl Table {
         self.intern(NameKind::Other, &integer.to_string(), what)
     }
 
-    /// Records the first integer. If a history contains both `1` and `"1"`, a driver may have lost types, and
-    /// it is unknown whether they are the same.
+    /// Records the first integer, and returns the number of names before it. If a history contains both `1`
+    /// and `"1"`, a driver may have lost types, and it is unknown whether they are the same.
     fn admit(&mut self, integer: i64, what: &str) -> Result<u64, String> {
         self.lost_types |= self.digits.is_some() && (self.is_result || self.digits_are_result);
         if !self.lost_types

@@ -60,9 +60,6 @@ impl Processes {
     }
 
     /// Returns the number in the history of the process that the file names by this integer.
-    ///
-    /// # Errors
-    /// If the file has too many processes.
     pub fn integer(&mut self, process: i64) -> Result<u32, String> {
         let Some(number) = u32::try_from(process).ok().filter(|number| *number < 1 << 31) else {
             return self.named(&process.to_string());
@@ -80,9 +77,6 @@ impl Processes {
     }
 
     /// Returns the number in the history of the process that the file names by this string.
-    ///
-    /// # Errors
-    /// If the file has too many processes.
     pub fn named(&mut self, name: &str) -> Result<u32, String> {
         if let Some(number) = self.named.get(name) {
             return Ok(*number);
@@ -100,9 +94,6 @@ impl Processes {
 
     /// Returns the process number for the next call of a client: `process`, or a new one if its last call is
     /// still open.
-    ///
-    /// # Errors
-    /// If the file has too many processes.
     pub fn next_number(&mut self, process: u32) -> Result<u32, String> {
         if self.crashed.is_empty() || !self.crashed.remove(&process) {
             return Ok(process);

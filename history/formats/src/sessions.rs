@@ -27,9 +27,6 @@ pub(super) struct RegisterMop {
 
 impl RegisterMop {
     /// Returns a write of this value if `write` is set, or else a read that returned it.
-    ///
-    /// # Errors
-    /// If the key is negative.
     pub fn new(write: bool, key: i64, value: i64) -> Result<RegisterMop, String> {
         let number =
             u64::try_from(key).map_err(|_| format!("key {key} is negative: number keys from 0 on"))?;
@@ -37,9 +34,6 @@ impl RegisterMop {
     }
 
     /// Returns a read that found the initial value of a register.
-    ///
-    /// # Errors
-    /// If the key is negative.
     pub fn unwritten(key: i64) -> Result<RegisterMop, String> {
         Ok(RegisterMop { value: None, ..RegisterMop::new(false, key, 0)? })
     }

@@ -70,8 +70,9 @@ pub enum Event {
 }
 
 impl Event {
-    /// Creates the event for a trigger that has fired at a node. Files have each trigger that a cluster
-    /// reports as a message, and so has this event: a history must be the same before and after it is stored.
+    /// Creates the event for a trigger that has fired at a node. Each trigger other than `NewLeader` and
+    /// `Started` becomes a `Trigger::Message`, because a file is read back like that, and a history must be
+    /// the same before and after it is stored.
     pub fn noticed(trigger: Trigger, node: NodeId) -> Event {
         let moment = trigger.reported_as().map_or(trigger, Trigger::Message);
         Event::Noticed { moment: Box::new(moment), node }

@@ -1,11 +1,13 @@
-//! Shows the calls and replies of the workload for any API as the requests and answers that they are.
+//! Displays generated API requests and their responses as `POST /issues {…}` and `201 {…}`. The workload for
+//! any API records them as custom operations, so only the shape of their JSON identifies them.
 
 use crate::JsonText;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
-/// The arguments of a call of that workload. The step tells them from the arguments of a user's operation.
+/// The arguments of a call of that workload. The field `step` is required only to distinguish them from the
+/// arguments of a user's operation.
 #[derive(Deserialize)]
 struct Arguments {
     request: Request,

@@ -1,5 +1,5 @@
-//! What Jepsen records about calls on logs: the results of a transaction that did not succeed, and where a
-//! consumer continues after an assignment.
+//! What Jepsen records about calls on logs (partitions in Kafka): the results of a transaction that did not
+//! succeed, and where a consumer continues after an assignment.
 
 use crate::{FailReason, Key, MopResult, Outcome, Reply, UnknownReason};
 use serde::{Deserialize, Serialize};

@@ -128,7 +128,8 @@ pub enum PodFault {
     Scale,
 }
 
-/// A strike that has met its place in a program.
+/// A strike that has hit. A strike is a fault that waits until a thread reaches a place in its program, such
+/// as a function.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StrikeHit {
     /// The exact place.

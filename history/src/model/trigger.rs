@@ -41,8 +41,9 @@ impl Trigger {
             Trigger::NewLeader | Trigger::Started => None,
             Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => Some(name),
             Trigger::Call(call) => Some(call.to_string().parse().expect("each such name is short enough")),
-            // The name of a place in code is too long for that. In a history, the hold before the event has
-            // it.
+            // A place such as `leader:append` is reported as its message. A place in code may not fit into a
+            // `MessageKind`, so it is reported as `held`. In a history, the `Fault::Hold` before the event
+            // names the place.
             Trigger::Place(at) => {
                 let message = at.of_role().and_then(|(_, message)| message.parse().ok());
                 message.or_else(|| ANY_PLACE.parse().ok())

@@ -218,6 +218,7 @@ fn of_service(Named { name, nodes, repair, variant, parameters }: Named) -> Resu
         }
     };
 
+    // Serde has skipped unknown parameters. Refuse each one that would not be written back as it was read.
     let (_, kept) = fault.settings();
     if let Some((name, value)) = parameters.iter().find(|(name, value)| kept.get(*name) != Some(*value)) {
         return Err(refused(format!("this fault of the kind {kind} cannot have \"{name}\": {value}")));

@@ -88,7 +88,8 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
         parameters_of(draw_link_fault(draw.given.variant_name(), given.message(), rng))
     };
 
-    // A single node may have no traffic that a fault could affect.
+    // A single node may have no traffic. So a fault that must take effect (`is_sure`) hits all nodes, unless
+    // the nodes are given (`!is_open`).
     let of = if draw.is_sure && draw.is_open { Selector::All } else { draw.of.clone() };
     Intent { parameters, ..draw.intent("").of(of) }
 }

@@ -68,6 +68,8 @@ fn check(intent: &Intent) -> Result<(), String> {
     Ok(())
 }
 
+/// Draws the shape and its nodes. Without a variant, nodes that are given (`!is_open`) are isolated, and a
+/// fault that must take effect in any cluster (`is_sure`) cuts it into halves.
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     // Isolating all nodes together, or making all of them deaf, would cut no link. Use a minority instead.
     let some = match &draw.of {

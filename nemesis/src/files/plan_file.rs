@@ -169,9 +169,6 @@ fn check(step: &Step, nodes: u16) -> Result<(), String> {
 }
 
 /// Replaces comments and trailing commas by blanks, so that all else keeps its line and column.
-///
-/// # Errors
-/// If a comment is malformed.
 fn without_comments(text: &str) -> Result<String, String> {
     let mut blanked = text.to_owned();
     json_strip_comments::strip(&mut blanked)

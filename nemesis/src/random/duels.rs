@@ -55,7 +55,9 @@ impl Duel {
         Duel { start, armed: start + sixth, elected, returned, healed, over: healed + sixth * 2 }
     }
 
-    /// Returns when a fault begins, and when it is repaired.
+    /// Returns when a fault begins, and when it is repaired. Packet faults cut off the old leader, so they
+    /// end when it returns. Partitions cut off the successor, so they end at `healed`. A fault that stops
+    /// nodes ends at `elected` if it waits for an event, and otherwise begins then.
     fn times(&self, request: &Request) -> (Time, Time) {
         let begin = if request.when.is_some() { self.armed } else { self.start };
         match request.intent.effect() {
@@ -108,7 +110,8 @@ pub(super) fn draw_duels(
 
         let duel = Duel::draw(start, interval, event.is_some(), &mut rng);
         let mut steps = Vec::new();
-        // The first duel of each event has all faults that fit, so that each is tried.
+        // The first duel of each event has all faults that fit, so that each is tried. `is_first` also makes
+        // `Request::draw` choose a form of the fault that takes effect in any cluster.
         let is_first = number < events.len();
         for request in choose(&schedule.faults, *event, is_first, &mut rng) {
             if request.intent.effect() == Effect::Members && request.when.is_none() {

@@ -205,7 +205,10 @@ impl<'s> Planner<'s> {
         Some((self.free_at(request, now), request))
     }
 
-    /// Returns the earliest time from `now` on at which nothing stands in the way of a fault.
+    /// Returns the earliest time from `now` on at which all conflicting faults are repaired. With the order
+    /// `paced`, all faults count as conflicting, except for the second of a pair that begins together. A
+    /// custom fault and a triggered fault of another kind never conflict, because the one may cause the event
+    /// of the other.
     fn free_at(&self, request: &Request, now: Time) -> Time {
         let origin = Origin::of(request);
         let is_alone = self.schedule.order.paced && !self.is_joined;

@@ -127,6 +127,7 @@ impl<'s> Rounds<'s> {
     /// Adds the steps that inject one fault in a round, and returns when the last of them is done.
     fn add_fault(&mut self, request: &Request, start: Time, length: Duration, steps: &mut Vec<Step>) -> Time {
         let effect = request.intent.effect();
+        // The first fault of each request is drawn in a form that takes effect in any cluster.
         let is_first = self.unused.contains(&request);
         self.unused.retain(|unused| *unused != request);
 

@@ -40,6 +40,7 @@ impl Listener for SweepProgress {
 
         let now = self.begun.elapsed();
         let mut next = self.next.lock();
+        // An empty line ends a stage, so the first line of the next stage need not wait for the pause.
         if line.is_empty() {
             *next = self.first;
         } else if now >= *next {

@@ -98,9 +98,6 @@ impl CallParser {
 
     /// Converts the function and the value of an invocation into a request. `tape` holds the parsed record,
     /// and `record` the positions of its fields.
-    ///
-    /// # Errors
-    /// If the function is unknown, or the value does not fit it.
     pub fn request(&mut self, tape: &Tape, record: &Record) -> ParseResult<Request> {
         let f = match tape.non_nil(record.f) {
             Some(f) => tape.word(f).ok_or("the :f of the record is not a name")?,

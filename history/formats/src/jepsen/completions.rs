@@ -19,8 +19,9 @@ pub(crate) struct DeferredEvent {
     pub event: Event,
 }
 
-/// Returns the places of the reads whose nil may have been copied from the call: no read of the transaction
-/// has another result, and it writes their key later.
+/// Returns the indexes in `mops` of the reads whose nil may be no result. An invocation has nil in place of
+/// each result, and a completion may be a mere copy of it. That is assumed for a read of nil before a write
+/// of the same key, as in `[[:r x nil] [:w x 1]]`, unless some read of the transaction returned a value.
 pub(super) fn placeholders(mops: &[Mop], results: &[MopResult]) -> Vec<usize> {
     if results.iter().any(|result| matches!(result, MopResult::Value(Some(_)))) {
         return Vec::new();

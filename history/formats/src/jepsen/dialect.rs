@@ -78,7 +78,8 @@ impl Shapes {
     }
 }
 
-/// The shapes of plain values, and of values behind a key.
+/// The shapes of values in both readings, since it may be unknown yet whether `[a b]` is a key with its
+/// value. `whole` has the shape of the pair, and `inner` the shape of `b`. Any other value counts for both.
 #[derive(Debug, Clone, Copy, Default)]
 struct ValueShapes {
     whole: Shapes,
@@ -299,8 +300,8 @@ impl Survey {
 
     /// Returns the dialect that the evidence suggests.
     pub fn dialect(&self) -> Dialect {
-        // Many sets are read only at the end. If their additions did not show this, such files would be read
-        // twice.
+        // Reads show whether values name their object, but many sets are read only at the end. So that such a
+        // file need not be read twice, the additions decide until then, if all or none of them are pairs.
         let is_uniform = self.additions.yes != self.additions.no && !self.changes;
         let keyed = match self.objects.known() {
             None if is_uniform => Some(self.additions.yes),

@@ -107,6 +107,7 @@ impl Doubts {
                 }
             }
             Node::Nil => {}
+            // The values may name locks if acquisitions have had several, and a release repeats one of them.
             _ if is_of_lock && kind == RecordType::Invoke && record.key.is_none() => {
                 self.calls_have_others = true;
                 let name = forms::name(tape, value).unwrap_or_default();

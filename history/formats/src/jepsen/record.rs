@@ -110,9 +110,6 @@ impl Record {
     }
 
     /// Returns the type of the record.
-    ///
-    /// # Errors
-    /// If there is no type, or an unknown one.
     pub fn kind(&self, tape: &Tape) -> Result<RecordType, String> {
         match self.kind.and_then(|kind| tape.word(kind)).ok_or("the record has no :type")? {
             b"invoke" => Ok(RecordType::Invoke),
@@ -133,9 +130,6 @@ impl Record {
 
     /// Returns the process of the record. The program that wrote the file may have changed the type of its
     /// number, so `"0"` and `0.0` are process 0.
-    ///
-    /// # Errors
-    /// If the record has no process.
     pub fn source_process(&self, tape: &Tape) -> Result<SourceProcess, String> {
         let process = tape.non_nil(self.process).ok_or("the record has no :process")?;
         if let Some(number) = forms::integer(tape, process) {

@@ -25,9 +25,6 @@ pub(crate) fn is_read_in_value(name: &[u8]) -> bool {
 
 impl CallParser {
     /// Returns the reply to a call that took effect, from the value of its completion.
-    ///
-    /// # Errors
-    /// If the value is no possible reply to the call.
     pub fn reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
         // EDN keeps the types of the client, so there it is the system that returned "1" for 1.
         self.names.expect_any_type(self.syntax == Syntax::Edn);

@@ -57,8 +57,9 @@ impl WrittenValues {
         }
     }
 
-    /// Whether the results of a function are written values. A counter returns values that were never
-    /// written.
+    /// Whether the completions of a function have only values that invocations had. That holds if the
+    /// function is invoked with a value itself, or if all functions with values are `WRITES`. It does not
+    /// hold for the reads of a counter, which return sums.
     fn comes_from_a_write(&self, f: &[u8]) -> bool {
         let written = self.functions.iter().any(|known| **known == *f);
         written || self.functions.iter().all(|known| WRITES.contains(&&**known))

@@ -273,6 +273,9 @@ impl<'s> Fields<'s> {
             Role::Function if matches!(&*vocabulary::plain(path), "name" | "type" | "kind") => {
                 self.words(column).any(|word| is_function(word, mapping))
             }
+            // `return` and `response` may also name the end. Such a column is left to that role if it has
+            // only times, at least half of the rows have one, and there is a column such as `call` for the
+            // start.
             Role::Result if vocabulary::rank(path, Role::End).is_some() => {
                 !sheet.cells(column).map(word).all(is_time)
                     || sheet.cells(column).count() < sheet.rows.len() / 2
@@ -291,7 +294,8 @@ impl<'s> Fields<'s> {
         covering.any(|other| other == path || is_inside(path, other)) || KEPT_FIELDS.contains(&path.as_str())
     }
 
-    /// Returns the columns without a role that could matter.
+    /// Returns the columns without a role that could name the object or the outcome. Unlike `unread`, it
+    /// leaves out versions, tokens, lifetimes and the fields inside a value that is read.
     pub fn unused(&self) -> impl Iterator<Item = usize> {
         let columns = &self.sheet.columns;
         (0..columns.len()).filter(|column| {

@@ -40,8 +40,10 @@ fn is_change(function: &str) -> bool {
     !vocabulary::has_result(function) || matches!(function, "txn" | "send")
 }
 
-/// Returns the outcome of an operation, given the one that its other fields show. `words` are those of the
-/// mapping.
+/// Returns the outcome of an operation, given the `kind` that its other fields show. `words` are the entries
+/// `applied.WORD=yes` and `=no` of the mapping. A flag changes only a success. "Not applied" makes it a
+/// failure if the user or the flag's name vouches for the flag, and otherwise `Kind::Refused`, which is a
+/// failure only for a cas or a lock. A value that means neither makes the outcome unknown.
 pub(super) fn outcome(
     fields: &Fields<'_>,
     words: &BTreeMap<String, bool>,
@@ -94,9 +96,10 @@ pub(super) fn suspect(
 
     let mut suspected = 0;
     for column in unread {
+        // For each value of the column, the functions of the successes that returned it.
         let mut functions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for operation in &successes {
-            // What the call had already is no part of the answer.
+            // A cell that only repeats the invocation is no part of the response.
             if let Some(cell) = operation.done.and_then(|done| done.row.cell(column))
                 && (!operation.has_call() || operation.first.row.cell(column) != Some(cell))
             {

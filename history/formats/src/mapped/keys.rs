@@ -5,7 +5,7 @@ use super::sheet::word;
 use super::timeline::Operation;
 use super::values::{Cell, Values};
 
-/// Returns one string for the parts of a name.
+/// Returns one quoted string for the parts of a name, such as `"bucket+name"`.
 fn join<'p>(parts: impl Iterator<Item = Option<&'p str>>) -> String {
     let parts: Vec<String> = parts.map(|part| part.map_or("nil", word).replace('+', "%2B")).collect();
     serde_json::Value::from(parts.join("+")).to_string()
@@ -19,8 +19,8 @@ pub(super) fn key<'c>(values: &Values<'_>, operation: &Operation<'c>) -> Cell<'c
     }
 }
 
-/// Returns the key and the value of a record. If values name objects themselves, the key becomes a part of
-/// those names.
+/// Returns the key and the value of a record. If the user named a key field although values name objects
+/// themselves, the key moves into the value: the key `b` and the value `[k 5]` become no key and `["b+k" 5]`.
 pub(super) fn key_and_value<'c>(
     values: &Values<'_>,
     operation: &Operation<'c>,
@@ -39,6 +39,7 @@ pub(super) fn key_and_value<'c>(
 
 /// Returns a value with `key` as a part of the name of its object; `None` if the value names no object.
 fn with_key_inside(values: &Values<'_>, key: Option<&str>, value: &str) -> Option<String> {
+    // A transaction becomes `[key transaction]`, so that each key has registers of its own.
     if value.starts_with("[[") {
         return Some(format!("[{} {value}]", key.unwrap_or("nil")));
     }

@@ -127,7 +127,9 @@ pub(super) fn find_names(
             continue;
         }
 
-        // The name of a holder belongs to one client, and the id of a request to one call.
+        // The name of a lock is shared: there are more pairs of a name and a client than names, and than
+        // clients. The name of a holder, or the id of a request, has only one client. A release must have a
+        // name too.
         let pairs: FxHashSet<_> = uses.map(|(name, call)| (name, call.client)).collect();
         let clients: FxHashSet<_> = calls.iter().map(|call| call.client).collect();
         let is_shared = pairs.len() > acquired.len().max(clients.len())
@@ -202,9 +204,6 @@ struct Length {
 
 impl Leases {
     /// Reads the leases of all acquisitions.
-    ///
-    /// # Errors
-    /// If a lease is no length of time.
     pub fn of(
         fields: &Fields<'_>,
         timeline: &Timeline<'_>,

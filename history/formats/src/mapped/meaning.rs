@@ -59,9 +59,6 @@ fn has_nested_list(fields: &Fields<'_>, row: &Row) -> bool {
 }
 
 /// Returns the records of clients, and the number of those of the nemesis.
-///
-/// # Errors
-/// If a type or a function is unknown.
 pub(super) fn entries<'s>(
     fields: &Fields<'s>,
     mapping: &Mapping,

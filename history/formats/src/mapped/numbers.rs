@@ -183,6 +183,7 @@ fn guess_mark(
         return usual;
     }
 
+    // The decimal mark under which the separator in `sample` separates thousands.
     let for_thousands = if sample.contains(',') { '.' } else { ',' };
     let as_thousands = disorder(sheet, roles, for_thousands);
     let as_fraction = disorder(sheet, roles, other(for_thousands));
@@ -199,6 +200,8 @@ fn guess_mark(
     let meaning = plain(sample, mark).unwrap_or_default();
     let kind = if are_thousands { "a separator of thousands" } else { "a decimal mark" };
     notes.warnings.push(format!("the time {sample} has {kind}, and is read as {meaning}"));
+    // The choice is certain if only one reading lets an operation end before it starts. Thousands are also
+    // certain if the usual mark or the order of the times supports them. Otherwise both marks are checked.
     let is_settled = as_thousands.ends_early != as_fraction.ends_early
         || are_thousands && (mark == usual || as_thousands != as_fraction);
     if !is_settled {
@@ -240,8 +243,8 @@ fn is_fraction(cell: &str) -> bool {
     cell.contains('.') && cell.parse::<f64>().is_ok()
 }
 
-/// Makes strings of the names in a column that look like fractions. pandas writes the integer 1 as `1.0` in a
-/// whole column.
+/// Makes strings of the names in a column that look like fractions, so that `1.1` and `1.10` differ. If all
+/// numbers of the column end in `.0`, they stay numbers: pandas writes integers like that.
 fn keep_names_apart(sheet: &mut Sheet, column: usize) {
     let is_from_pandas = sheet
         .cells(column)

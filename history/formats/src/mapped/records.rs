@@ -93,7 +93,8 @@ fn label_unit(entries: &[Entry<'_>], sheet: &Sheet) -> LabelUnit {
     }
 }
 
-/// Returns the class of a cell; `None` if it has none.
+/// Returns the class of a cell; `None` for others, such as a collection. A record with such a cell has no
+/// `Shape`, so the survey never skips it.
 fn class(cell: &Cell<'_>) -> Option<Class> {
     let Some(cell) = cell else { return Some(Class::Nil) };
     let mut rest = cell.as_bytes();

@@ -216,7 +216,8 @@ impl<'f> File<'_, 'f> {
     /// Whether a column divides the operations among more than `undivided` objects. `keys` has the key of
     /// each operation.
     fn divides(&self, column: usize, keys: &[impl Hash + Eq], undivided: usize) -> bool {
-        // Completions of Jepsen often have remarks, but not all of them.
+        // In Jepsen, a field that some successful completions lack is a remark there, and names no object.
+        // Then only the cells of invocations count.
         let mut ok = self
             .operations
             .iter()
@@ -294,7 +295,8 @@ impl<'f> File<'_, 'f> {
             return Vec::new();
         }
         let words = self.values.unwritten(self.operations, |word| could_be_nil(word, self.is_jepsen));
-        // Where there are many, reads compose what was written, and only the first can precede all writes.
+        // Many such words suggest that reads combine written values, such as appended texts. Then only the
+        // first word can be from before all writes, and so stand for nil.
         let count = if words.len() > MAX_SUSPECTS { 1 } else { MAX_SUSPECTS };
         words.into_iter().take(count).map(Hint::Nil).collect()
     }

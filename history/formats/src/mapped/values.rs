@@ -316,7 +316,9 @@ impl<'f> Values<'f> {
         if value == self.fields.cell(operation.first.row, Role::Value) { None } else { value }
     }
 
-    /// Returns the result of an operation that has one.
+    /// Returns the result of an operation that has one. `None` stands for nil. The field of results counts if
+    /// the user named it, or if the completion has no value other than the argument. Otherwise the value of
+    /// the completion counts, as in Jepsen.
     pub fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
         let value = operation.completion_cell(self.fields, Role::Value);
         if self.has_only_types {
@@ -333,6 +335,7 @@ impl<'f> Values<'f> {
             Some(result) if self.fields.is_given(Role::Result) || self.returned(operation).is_none() => {
                 Some(result)
             }
+            // A 0 or "" without a result is the unused argument of a read, from a program without null.
             None if is_argument
                 && !self.is_keyed
                 && self.fields.has(Role::Start)
@@ -408,6 +411,8 @@ impl<'f> Values<'f> {
         let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
         let said = self.verdict(operation).and_then(|result| self.said(result));
         let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
+        // The first arm that fits decides. `Return` is a type that only says that the call ended, and
+        // `Refused` one such as `false`. `said` is the outcome that the result of a change reports.
         let kind = match (done.kind, said) {
             _ if self.found_nothing(operation) => Kind::Ok,
             (Kind::Ok | Kind::Return, _) if self.has_error_text(operation) => Kind::Info,

@@ -109,7 +109,9 @@ pub(super) fn check(
         return None;
     }
 
-    // A deletion may begin the count anew.
+    // If the field was only guessed, violations are certain only if writes have versions that agree with each
+    // other, and only in registers that are never deleted: a deletion may begin the count anew. If there is
+    // no such violation, those that were found are reported with a doubt.
     let is_proven = writes_agree
         && all.values().any(|one| !one.is_read)
         && found.iter().any(|violation| !deleted.contains(&violation.register));

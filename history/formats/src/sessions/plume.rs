@@ -1,9 +1,10 @@
 //! The text format of Plume (Liu et al., OOPSLA 2024), IsoVista, PolySI and AWDIT:
 //! `r(key,value,session,transaction)` a line.
 //!
-//! Transaction -1 is an aborted one. The lines of a transaction are contiguous within its session, and the
-//! transactions of a session are in order: their numbers only distinguish them. An unwritten register
-//! holds 0.
+//! The lines of different sessions may be interleaved. Within a session, the transactions are in the order in
+//! which they ran, and a line with another transaction number ends the open transaction. The number -1 marks
+//! an aborted operation: each such line becomes an aborted transaction of its own, and leaves the open
+//! transaction open. An unwritten register holds 0.
 
 use super::{RegisterMop, Sessions};
 use crate::syntax::lines;
@@ -27,13 +28,13 @@ struct Line {
 struct OpenTransaction {
     line: usize,
     number: i64,
-    /// The largest transaction number so far: a larger one is new.
+    /// The largest transaction number of this session so far.
     largest: i64,
     mops: Vec<RegisterMop>,
 }
 
-/// The numbers of all started transactions, as a sparse bit set, because they are mostly consecutive. The map
-/// has one 64-bit word for each block of 64 numbers.
+/// The numbers of the started transactions of all sessions, as a sparse bit set, because they are mostly
+/// consecutive. The map has one 64-bit word for each block of 64 numbers.
 #[derive(Default)]
 struct Begun(FxHashMap<i64, u64>);
 
@@ -59,7 +60,8 @@ pub(crate) fn scan(
     lines::scan(source, parse, |line, Line { write, key, value, session, number }| {
         let mop = RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?;
         let before = open.get_mut(&session);
-        // The open transaction may continue after an aborted line, which has no effect and so can come first.
+        // An aborted line is passed on at once, ahead of the open transaction. The order does not matter,
+        // because the line had no effect.
         if number < 0 && before.is_some() {
             return sessions.transaction(line, session, &[mop], false);
         }
@@ -71,6 +73,8 @@ pub(crate) fn scan(
         let new = number < 0 || begun.add(number);
         let done = open.remove(&session);
         let largest = done.as_ref().map_or(-1, |done| done.largest);
+        // Sessions may share one count or each have their own. So a number counts as repeated only if some
+        // session has used it, and it is not above all numbers of this session.
         if !new && number <= largest {
             let why = format!("transaction {number} of session {session} continues after another one began");
             return Err(ReadError::Garbled { line, why });

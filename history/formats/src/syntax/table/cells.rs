@@ -154,6 +154,8 @@ pub(super) fn record(names: &Names, cells: &[Cell<'_>], tape: &mut Tape) -> Resu
     Ok(record)
 }
 
+/// Returns the notation of a cell that is a collection; `None` for any other cell. Braces without a colon
+/// inside, as in PostgreSQL's `{1,2}` or EDN's `#{1 2}`, become a list. `tape` is scratch space.
 fn collection(cell: &str, tape: &mut Tape) -> Option<Vec<u8>> {
     let array =
         cell.strip_prefix('#').unwrap_or(cell).strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
