@@ -116,7 +116,6 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     };
     let checked = checked(&*checker, &histories);
 
-    // Compare the verdicts of the checker and of `tribunal check` with the known verdicts.
     let mut wrong = Vec::new();
     let mut undecided = 0;
     for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {

@@ -266,8 +266,8 @@ pub fn masked(text: &str, kept: &[&str]) -> String {
         .into_owned()
 }
 
-/// Masks the message of an exit, except for the lines of source files, which tell two panics apart. Each line
-/// stands where [`masked`] has a `*`, so the patterns of earlier known findings still match.
+/// Masks the message of an exit, except for line numbers such as the 9 in `wal.rs:9`, which tell two panics
+/// apart. A known finding with `*` in that position, as [`masked`] writes it, still matches.
 fn masked_exit(message: &str) -> String {
     const SOURCES: [&str; 9] = [".rs:", ".go:", ".c:", ".h:", ".cc:", ".cpp:", ".java:", ".js:", ".py:"];
     let message = message.trim();

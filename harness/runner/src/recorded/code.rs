@@ -12,7 +12,8 @@ pub enum Code {
     BuiltIn(String, Option<String>),
     /// The definition at this path, with the files beside it.
     Today(PathBuf),
-    /// The copies of these files, because the definition is not at its `original` path.
+    /// The copies in the run, because the definition is not at its `original` path. The first of the `files`
+    /// is always the definition, and the others are its scripts.
     Packed { original: String, files: Vec<String> },
 }
 

@@ -72,6 +72,8 @@ fn is_inert(setting: &Setting, system: &str) -> bool {
     !is_path(system) && systems::find(system).is_ok_and(|system| is_inert_in(setting, &system))
 }
 
+/// Returns whether a setting is a number, a switch, an isolation level, or a value that the definition itself
+/// lists: in a scenario, for swarms, or as the name of a scenario.
 pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool {
     // Protocols have only numbers as settings, and refuse all else.
     let SystemSpec::Defined(definition) = system else { return true };

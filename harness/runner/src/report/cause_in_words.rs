@@ -145,7 +145,8 @@ impl Past<'_> {
         None
     }
 
-    /// Returns whether a node is a leader whose pause ends at this time. It does not count as one meanwhile.
+    /// Returns whether a node led before a pause that ends at about this time. A paused node is not among the
+    /// leaders, so its return would otherwise look like an election.
     fn resumes(&self, node: NodeId, time: Time) -> bool {
         let mut pauses =
             self.sources.analysis.faults.iter().filter(|attempt| attempt.kind == FaultKind::Pause);
@@ -274,6 +275,7 @@ impl Sides {
     /// Returns `None` unless the links are all those from one group of nodes to another, or between them.
     fn of(links: &[Link]) -> Option<Sides> {
         let cut: BTreeSet<(End, End)> = links.iter().map(|link| (link.from, link.to)).collect();
+        // Any one link gives both sides: all senders to its receiver, and all receivers of its sender.
         let (first_sender, first_receiver) = *cut.first()?;
         let mut senders: Vec<End> =
             cut.iter().filter(|(_, to)| *to == first_receiver).map(|(from, _)| *from).collect();

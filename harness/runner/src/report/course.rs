@@ -93,6 +93,7 @@ struct Hit {
     caller: Option<NodeId>,
     server: NodeId,
     what: String,
+    /// Whether the fault has only listed the request, as for `--step`, and has let it pass.
     listed: bool,
 }
 
@@ -368,7 +369,8 @@ impl<'s> Sources<'s> {
 
     /// Returns the leaders after each change; none if the protocol has no single leader.
     pub(super) fn changes_of_leader(self) -> &'s [(Time, Vec<NodeId>)] {
-        // Where every node coordinates, the first to start is alone only for a moment.
+        // A protocol has a single leader if it had one for longer than several, or if it has terms and never
+        // three at once. Where every node coordinates, the first to start is alone only for a moment.
         let has_terms = !self.observations.terms.is_empty();
         let has_single_leader = self.time_with_leaders(1..=1) > self.time_with_leaders(2..)
             || has_terms && self.time_with_leaders(3..).is_zero();

@@ -32,10 +32,9 @@ use vm::{Notice, OnInterrupt};
 /// The name of the file in which the machine reports how the run ended.
 const OUTCOME: &str = "outcome.json";
 
-/// How a run in a virtual machine ended. The machine reports it to the host in a file.
+/// How a run in an enclosure ended. The guest reports it to the host in a file.
 #[derive(Debug, Serialize, Deserialize)]
 struct GuestResult {
-    /// Why it ended, unless it failed.
     end: End,
     /// The violation that ended the main phase early, if any.
     early_violation: Option<String>,

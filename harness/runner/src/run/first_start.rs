@@ -17,7 +17,8 @@ use live::FirstStart;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// Returns why a run has ended. `end` is the reason that its enclosure has reported.
+/// Returns `end`, the reason that the simulator has reported, or `Violated` if the kill has kept the cluster
+/// from starting. `survey.first_start` has the killed node and the system call before which it was killed.
 pub(super) fn judge_first_start(
     context: &Context,
     survey: &Survey,

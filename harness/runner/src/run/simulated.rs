@@ -61,7 +61,6 @@ impl Resolved {
         let mut cluster = nodes.into_cluster()?;
         cluster.start()?;
 
-        // Run the test, and record its history in memory.
         let mut history = History::new();
         let mut observer = Observer::of_leaders();
         let recording = Recording {
@@ -80,7 +79,6 @@ impl Resolved {
         cluster.stop()?;
         let messages_sent = cluster.resource_usage().messages;
 
-        // Check the history.
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let mut reports = Vec::from_iter(self.check_limits(&history, messages_sent));
         reports.extend(self.check(&history, &faults)?);

@@ -57,7 +57,8 @@ fn request_line(section: &toml::Value) -> String {
     format!("{request}{headers} {marker}{body}")
 }
 
-/// Marks the blanks in the value of a header, except for those within a hole.
+/// Replaces the blanks in the value of a header by `BLANK`, because blanks separate the parts of the line.
+/// Those inside the braces of `{{ token }}` are removed instead.
 fn with_marked_blanks(value: &str) -> String {
     value.replace("{{ ", "{{").replace(" }}", "}}").replace(' ', BLANK)
 }

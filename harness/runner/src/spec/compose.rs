@@ -220,7 +220,7 @@ impl Outline {
         if let Some(InService { service, has_own_container, command, .. }) = suite {
             let named = whole.clone().selected(names).map_err(|why| unreadable(list, why))?;
             selected = named.services().into_iter().map(|named| named.name).collect();
-            // A service that exists for the tests is not also started with the others.
+            // A service that exists for the tests is not started with the others: `NAME=0` keeps it stopped.
             let is_for_tests = !selected.contains(service)
                 || command.words.is_empty()
                 || whole.purpose(service, false) == Purpose::Client;

@@ -29,7 +29,8 @@ pub fn parse(text: &str) -> Result<Parsed, String> {
     let phases = file.as_object_mut().into_iter().flat_map(|phases| phases.values_mut());
     let calls = phases.filter_map(Value::as_array_mut).flatten();
     let times: Vec<&mut Value> = calls.filter_map(|call| call.get_mut("time")).collect();
-    // Only the first error has a line and a column.
+    // If all times are whole numbers, they have not caused the error. Report it now, because an error from
+    // parsing a `Value` has no line and column.
     if let Err(why) = in_nanoseconds
         && times.iter().all(|time| time.is_u64())
     {

@@ -464,7 +464,7 @@ impl Rules {
             });
         }
 
-        // Without any load, a node has no work to show. The command of `steps` has ended before the repairs.
+        // Progress checks need load after the repairs. With `--step`, the command has ended by then.
         let has_load = spec.steps.is_empty() && (workload != NONE || checks.iter().any(Check::is_load));
         checks.retain(|check| has_load || !matches!(check.method, Method::Progress(..)));
         checks

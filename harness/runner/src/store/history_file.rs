@@ -127,10 +127,8 @@ fn cannot_check(path: &Path, why: impl Display) -> HarnessError {
     HarnessError::new(format!("check {}", path.display()), why)
 }
 
-/// Returns the metadata of an entry of a directory; `None` if there is no such entry.
-///
-/// # Errors
-/// If it is a link that leads out of the directory.
+/// Returns the metadata of an entry of a directory; `None` if there is no such entry. A link that leads
+/// out of the directory is an error.
 fn look_up(directory: &Path, name: &str) -> Result<Option<Metadata>, HarnessError> {
     match files::metadata(directory, name) {
         Err(error) if files::is_refusal(&error) => {

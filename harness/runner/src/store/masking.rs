@@ -138,7 +138,8 @@ fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets, has_calls: bool) 
     Ok(true)
 }
 
-/// Puts pseudonyms into the texts of events. A password may also be a word of the format.
+/// Replaces the secrets in a history by pseudonyms, and returns whether it has changed. A password that is
+/// also a keyword of the format stays where a pseudonym would make its line unreadable.
 fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
     let mut source = BufReader::new(File::open(path)?);
     let file = File::options().write(true).open(path)?;

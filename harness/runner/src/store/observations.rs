@@ -24,7 +24,7 @@ const CLOCK_INTERVAL: Duration = Duration::from_millis(100);
 /// messages. The report page shows it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Observations {
-    /// When the clock of the history was at zero, in nanoseconds since 1970; `None` in the simulator.
+    /// When the clock of the history was at zero, in nanoseconds since 1970; `None` for simulated protocols.
     pub epoch_ns: Option<i64>,
     /// The nodes that reported that they are the leader: none, one or several. Each entry is a change, with
     /// its time.

@@ -121,9 +121,6 @@ fn access(command: &[&[u8]], registers: &mut HashMap<Vec<u8>, Vec<u8>>, response
 
 /// Splits the first command, a RESP array of bulk strings, from the received bytes. Returns the command and
 /// the remaining bytes, or `None` if the command is not complete.
-///
-/// # Errors
-/// If it has another form.
 fn parse(bytes: &[u8]) -> io::Result<Option<(Command<'_>, &[u8])>> {
     let Some((count, mut rest)) = length(b'*', bytes)? else { return Ok(None) };
     let mut words = Vec::with_capacity(count.min(8));

@@ -114,7 +114,8 @@ pub fn ran_no_test(output: &str) -> Option<String> {
         let numbers: Vec<&str> = counts.iter().skip(1).flatten().map(|number| number.as_str()).collect();
         let total = numbers[0];
         let skipped = numbers.get(1).copied().unwrap_or("0");
-        // unittest also counts a skipped class as skipped, although it has not counted its tests.
+        // Equal numbers usually mean that all tests were skipped. But unittest counts a skipped class as
+        // skipped without adding its tests to the total, so a sign of an executed test overrules them.
         let has_success =
             ending::marks_of_executed_tests(&output) > 0 || !ending::passed_tests(&output).is_empty();
         if total != skipped || total != "0" && has_success {
@@ -151,6 +152,7 @@ pub fn hides_failure(stream: &str) -> Option<String> {
 pub struct Pass {
     pub begin: Time,
     pub end: Time,
+    /// When a node last sent data to the machine of the clients.
     pub answer: Answer<Time>,
 }
 
@@ -202,8 +204,8 @@ pub fn missed_the_faults(
         let has_met_fault = if idle.is_none() {
             pass.begin <= last && contact >= first
         } else {
-            // A suite that passes without the system could not fail. Then one answer from before or after a
-            // fault proves too little.
+            // An idle pass shows that the suite can succeed without the system. Then a pass counts only if it
+            // ran in the middle of a fault, and got an answer after that fault had taken effect.
             !is_shared && faults.iter().any(|fault| pass.covers_middle_of(fault) && contact >= fault.seen)
         };
         if has_met_fault {

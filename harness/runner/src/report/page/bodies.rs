@@ -14,6 +14,7 @@ const MAX_CHARACTERS: usize = 400;
 pub fn read(run: &Path, nodes: &[String], columns: &Columns) -> (usize, Vec<String>) {
     let shown = &columns.shown_messages;
     let near = columns.message_at_anomaly;
+    // Centre the bodies on the anomaly, as far as they then stay among the messages of the page.
     let first =
         near.saturating_sub(MAX_BODIES / 2).min(shown.end.saturating_sub(MAX_BODIES)).max(shown.start);
     let mut bodies = Vec::new();

@@ -99,7 +99,7 @@ impl Window {
         // microsecond for up to 71 minutes. Beyond that, it is as long as necessary.
         let length = end.0 - begin.0;
         let tick = if length < u64::from(NONE) { 1 } else { (length / u64::from(NONE - 1) + 1).max(1_000) };
-        // Formats without times number the events instead.
+        // A format without times uses the numbers of its events as nanoseconds, so its history is this short.
         let is_timeless = length <= 2 * history.len() as u64;
         Window { operations, begin, end, tick, is_timeless, note }
     }

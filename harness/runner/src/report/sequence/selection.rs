@@ -126,6 +126,7 @@ fn is_reply(entry: &Traced) -> bool {
     OF_REPLIES.iter().any(|name| kind.contains(name))
 }
 
+/// Returns whether an entry is a message of an election, or a record without a list of log entries.
 fn is_of_election(entry: &Traced) -> bool {
     match entry.activity {
         Activity::Sent { .. } => OF_ELECTIONS.iter().any(|name| kind(entry).contains(name)),
@@ -134,13 +135,15 @@ fn is_of_election(entry: &Traced) -> bool {
 }
 
 /// Returns the part of a message that stays the same in a retry, even if the retry has further log entries.
+/// Of a message with a list, that is the text up to its first `,` or `=`, and the item with the topic.
 fn gist(text: &str, topic: &Topic) -> String {
     let Some(list) = split_list(text) else { return text.to_owned() };
     let start = list.head.split([',', '=']).next().unwrap_or(list.head);
     format!("{start}{}", list.item_of(topic).unwrap_or_default())
 }
 
-/// Returns the index of the reply to a `request`, unless replies name their topics themselves.
+/// Returns the index of the reply to a `request`. Returns `None` if there is none, and for replies that name
+/// their own topic: those in elections, and those with a transaction or a key.
 fn reply(trace: &[Traced], request: &Traced, topic: &Topic) -> Option<usize> {
     let Activity::Sent { to: receiver, arrives: Some(arrival) } = &request.activity else { return None };
     if topic.is_round || is_reply(request) || kind(request).contains("vote") {
@@ -251,7 +254,8 @@ fn shortened(text: &str, topics: &[Topic]) -> String {
     let mut rest = text.split(", round ").next().unwrap_or(text);
     let mut short = String::new();
     while let Some(List { head, mut items, tail }) = split_list(rest) {
-        // The request of the client has shown what a transaction does.
+        // Drop a final list whose head names the topic. It has the operations of a transaction, which the row
+        // with the request of the client already shows.
         if names_topic(head, topics) && tail.is_empty() && !head.contains("txn") {
             rest = head.trim_end();
             break;

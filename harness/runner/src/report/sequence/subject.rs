@@ -74,7 +74,8 @@ pub fn has_word(text: &str, word: &str) -> bool {
     text.match_indices(word).any(|(at, _)| {
         let before = &text[..at];
         let after = &text[at + word.len()..];
-        // Each later entry of a log names the one that it follows.
+        // The term in `8@3` is not the word `3`. And `after 8@3` does not concern the index 8: it only names
+        // the entry that the new ones follow.
         !before.ends_with(|character: char| character.is_alphanumeric() || ".@".contains(character))
             && !before.ends_with("after ")
             && (is_open || !after.starts_with(char::is_alphanumeric))
@@ -226,7 +227,8 @@ fn of_explanation(story: &str, end: Time) -> Vec<Topic> {
         Topic { is_round, ..Topic::new(word, Time::ZERO..=end) }
     });
 
-    // Each key has its own ballots.
+    // An explanation that names a key is about a protocol in which each key has its own ballots. Each topic
+    // then joins the first key with one ballot. Without ballots, the keys are the topics.
     let (keys, others): (Vec<Topic>, Vec<Topic>) = topics.partition(|topic| topic.words[0].starts_with('k'));
     let Some(key) = keys.first() else { return others };
     let mut ballots = Vec::new();

@@ -1,4 +1,7 @@
-//! Turns the requests of a workload for any API into faults of its database.
+//! Injects the faults that a workload for any API requests for the database behind that API.
+//!
+//! The workload makes a special call, an `Interruption`, which reaches no node. Just before that call, this
+//! part injects a `request` fault that loses the nth next write to the database or its reply, or repairs it.
 
 use crate::run::engine::Part;
 use crate::spec::{TestSpec, api, faults};
@@ -8,7 +11,7 @@ use history::{Call, Rng, Time};
 use nemesis::{Intent, Registry, Step};
 use systems::SystemSpec;
 
-/// Makes a write to the database fail just before the request of an experiment that needs it.
+/// The part that turns each `Interruption` into a step of the plan.
 pub struct Interruptions {
     registry: Registry,
     /// The nodes, as faults name them.

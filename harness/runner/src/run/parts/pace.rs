@@ -90,6 +90,7 @@ impl Pace {
     /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing
     /// leader shows that.
     fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
+        // Separate a due fault from the repairs that are due before it, so that it can wait for their effect.
         executor.part_fault_from_repairs(now);
 
         let Some(step) = executor.next_step().filter(|step| step.at <= now) else { return };

@@ -21,6 +21,7 @@ pub fn postpone_after_repairs(
     state: &State<'_>,
     is_early: impl FnOnce() -> bool,
 ) {
+    // Separate a due fault from the repairs that are due before it, so that it can wait for their effect.
     executor.part_fault_from_repairs(now);
     if !state.faults.unrepaired.is_empty() {
         return;

@@ -11,7 +11,8 @@ use workloads::{Context, Generator, GeneratorStep, Workload};
 /// The periods of bursts from which a seed draws, in milliseconds. `None` stands for no bursts.
 const PERIODS: [Option<u64>; 3] = [None, Some(100), Some(250)];
 
-/// Gives the workload of a server with strikes the bursts of its seed, if that has any.
+/// Gives a workload the bursts that its seed draws, if the test has servers and strikes: faults that wait for
+/// a thread to reach a point in its program.
 pub fn of_seed(mut workload: Workload, spec: &TestSpec, rng: &Rng) -> Workload {
     let is_struck = !spec.strikes.is_empty() && !spec.on.properties().is_simulated;
     let period = rng.split("bursts").pick(&PERIODS).copied().flatten();

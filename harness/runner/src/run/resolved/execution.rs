@@ -202,7 +202,9 @@ impl Resolved {
         let mut rounds =
             Rounds::new(faults.extensible.clone()?, reports_leader, has_servers, rng.split("extension"));
 
-        // Each further round would cost a pass of a test runner.
+        // Faults without effect cause no further round if the run has strikes, or if they are optional and
+        // aimed at the requests of a test suite. There, each round would cost one more execution of the
+        // suite.
         rounds.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
         Some(rounds)
     }

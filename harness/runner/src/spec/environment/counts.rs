@@ -27,8 +27,9 @@ impl Environment {
         self.listed_nodes().or(self.last_forgotten_zone(usual).map(|zone| zone as u16 + 1))
     }
 
-    /// Returns the last zone that would stay empty although the user has neither placed the nodes, nor taken
-    /// it from `three-regions`.
+    /// Returns the last zone without a node or a client, unless the item `nodes` places the nodes. Without
+    /// that item, the nodes fill the zones in order, so the zone with the index `z` needs `z + 1` nodes. The
+    /// zones of `three-regions` may stay empty.
     fn last_forgotten_zone(&self, nodes: u16) -> Option<Zone> {
         let layout = self.layout.as_ref()?;
         if self.lists_nodes {
@@ -59,6 +60,7 @@ impl Environment {
         }
 
         let listed = self.listed_nodes()?;
+        // The list must repeat a whole number of times, or cover all nodes and at most their spares.
         if nodes.is_multiple_of(listed) || (nodes..=nodes.saturating_add(spares)).contains(&listed) {
             return None;
         }
@@ -110,6 +112,7 @@ pub fn fit(spec: &mut TestSpec, nodes: u16, clients: u32, has_spares: bool) {
     spec.environment = Some(fitted(text, Counts { nodes, spares, clients }));
 }
 
+/// Returns the items of an environment, with new items `clients` and `nodes` where its lists do not fit.
 pub(super) fn fitted(text: &str, counts: Counts) -> String {
     let mut fitted = items::without_replaced(text);
     if let Ok(Some(environment)) = Environment::parse(&fitted)

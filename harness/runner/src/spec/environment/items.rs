@@ -106,7 +106,8 @@ fn repetitions(items: &[String]) -> Vec<Repetition> {
     let mut repetitions = Vec::new();
     for (again, item) in items.iter().enumerate() {
         let Some((name, _)) = item.split_once('=') else {
-            // A ready environment replaces round trips itself.
+            // A ready environment such as `three-regions` sets round trips itself. So a pair of zones after
+            // it does not repeat one before it.
             if is_ready(item) {
                 positions.retain(|key, _| !key.contains('/'));
             }

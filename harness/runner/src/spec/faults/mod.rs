@@ -84,7 +84,8 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
     let mut faults = Vec::new();
     // The system call for which the next fault has waited.
     let mut call = None;
-    // Whether the next fault is that of a strike.
+    // Whether the next fault is that of a strike. A strike at a place in code leaves a hold in the history,
+    // then a `Noticed` event with the name `ANY_PLACE`, and then its fault.
     let mut is_struck = false;
     let has_strikes = !strikes::recorded(history).is_empty();
     let mut unrepaired = BTreeSet::new();

@@ -492,7 +492,7 @@ fn repairs(step: &Step, kind: &FaultKind) -> bool {
 /// tried again.
 fn for_extension(mut schedule: Schedule) -> Schedule {
     schedule.faults.append(&mut schedule.last);
-    // In a plan, `paced` keeps faults from overlapping.
+    // Of the order, `together` stays. `paced` stays in a sparse schedule, to keep faults from overlapping.
     let Order { together, paced, sparse, .. } = schedule.order;
     Schedule { order: Order { together, paced: paced && sparse, ..Order::default() }, ..schedule }
 }

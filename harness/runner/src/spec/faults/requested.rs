@@ -48,8 +48,8 @@ impl RequestedFaults {
         rng: &Rng,
     ) -> Result<RequestedFaults, HarnessError> {
         if !spec.steps.is_empty() {
-            // The failures are only validated here. The world applies them, and the plan only lists the
-            // requests.
+            // The failures of `--step` are only validated here, because the simulator applies them. The only
+            // fault of the plan lists the network requests.
             super::steps::failures(spec, system)?;
             return Ok(RequestedFaults::Plan(super::steps::plan()));
         }

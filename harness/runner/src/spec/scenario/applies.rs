@@ -141,6 +141,7 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
         });
         let step = fault_step(&example, &registry, nodes, Rng::new(0))?;
         let stops_nodes = step.action.kind() == FaultKind::Kill || step.action.kind() == FaultKind::Crash;
+        // A step without an intent is a repair. That of kills or power cuts starts the nodes again.
         let Some(intent) = step.action.intent() else {
             if stops_nodes {
                 down.clear();

@@ -85,7 +85,7 @@ fn scaled(length: Length, factor: f64) -> String {
 
 /// Returns a scenario with the steps of both; `None` if the second cannot follow the first.
 fn in_a_row(first: &Scenario, second: &Scenario) -> Option<String> {
-    // What a call must return may depend on keys that were never written.
+    // A `must` of the second scenario may assume that a key is unwritten, but the first may have written it.
     let has_demand = second.lines.iter().any(|line| line.text.contains(" must "));
     if first.nodes != second.nodes || first.has_load != second.has_load || has_demand {
         return None;

@@ -46,7 +46,9 @@ fn is_number(text: &str) -> bool {
     text.parse::<f64>().is_ok()
 }
 
-/// Returns whether the bytes at `place`, which spell a secret, are that secret.
+/// Returns whether the bytes at `place`, which spell a secret, are that secret. A common secret counts only
+/// where passwords stand, and a short one or a number only as a whole word. Numbers, literals and lower-case
+/// keys of JSON never count, because masking them would break the format.
 pub fn is_secret_at(bytes: &[u8], place: Range<usize>, is_common: bool) -> bool {
     let before = &bytes[place.start.saturating_sub(CONTEXT)..place.start];
     let after = &bytes[place.end..bytes.len().min(place.end + CONTEXT)];

@@ -185,6 +185,8 @@ impl Secrets {
                     if !texts.insert(text.clone()) {
                         continue;
                     }
+                    // The tag follows from the variable, and never from the text. If a spelling of the same
+                    // length has it already, the next free one is taken, so that pseudonyms differ.
                     let mut tag = xxh3_64(format!("{} {number}", secret.variable).as_bytes()) as usize % TAGS;
                     while tags.len() < TAGS && !tags.insert((text.len(), tag)) {
                         tag = (tag + 1) % TAGS;
@@ -209,6 +211,8 @@ impl Secrets {
             }
         }
 
+        // At each start, the longest match comes first. A match within another is dropped, and two that
+        // overlap in part become one that has neither a pseudonym nor a placeholder.
         all.sort_by_key(|found| (found.place.start, usize::MAX - found.place.end, found.tag.is_none()));
         let mut separate: Vec<Found<'_>> = Vec::new();
         for found in all {

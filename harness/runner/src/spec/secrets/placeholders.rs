@@ -32,6 +32,7 @@ impl Secrets {
             } else {
                 placeholder(found, &format!("{OF_DEFINITION}_{}", found.variable))
             };
+            // A number in TOML has no quotation marks, but its placeholder needs them.
             let is_number = source[found.place.clone()].parse::<u64>().is_ok();
             let is_bare = is_number && source[..found.place.start].ends_with("= ");
             if is_bare { format!("\"{hidden}\"") } else { hidden }

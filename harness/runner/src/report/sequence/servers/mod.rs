@@ -4,6 +4,8 @@
 //! [`text`] makes bytes readable. The diagram has the first message with such a value on each link, the
 //! messages that follow it between the two nodes, and the first write of the value on each node. An operation
 //! without a value that can be followed gets the first messages of its node, and an exit the last ones.
+//!
+//! A *piece* is what a node has sent or written at once, and the *trail* of a value lists the pieces with it.
 
 mod text;
 mod traffic;

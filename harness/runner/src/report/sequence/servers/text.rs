@@ -33,7 +33,9 @@ pub fn with_base64_decoded(bytes: &[u8]) -> Vec<u8> {
     decoded
 }
 
-/// Decodes base64, unless the text may as well be a word or a number.
+/// Decodes base64, unless the text may as well be a word or a number. It is evidently base64 if it has
+/// padding, if it decodes to plain text, or if it is long, in mixed case, and no name such as
+/// `AppendEntriesReq`. A name has only letters, and no `AAA`, which encodes zero bytes.
 fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
     let plain = BASE64_STANDARD.decode(text).ok()?;
     let has_both_cases = text.iter().any(u8::is_ascii_uppercase) && text.iter().any(u8::is_ascii_lowercase);

@@ -62,7 +62,7 @@ impl Rounds {
         self.add(Plan(repairs))
     }
 
-    /// Returns all faults again, for `duration` from the time `at` on, because a job has not ended yet.
+    /// Returns all faults again, for `duration` from the time `at` on, because a test suite has not ended.
     pub fn repetition(&mut self, at: Time, duration: Duration) -> Plan {
         let timing = Timing { start: Duration::ZERO, ..self.schedule.timing };
         let schedule = Schedule { timing, ..self.schedule.clone() };

@@ -79,7 +79,8 @@ impl Faults {
                 }
             }
             Step::RepairAll => {
-                // A node that starts may need the others.
+                // Repair links and disks before nodes restart, because a node that starts may need the
+                // others.
                 let (slow, quick): (Vec<&FaultKind>, Vec<&FaultKind>) =
                     self.unrepaired.iter().partition(|kind| takes_time(kind));
                 steps.extend(quick.into_iter().chain(slow).map(|kind| plan::Step::repair(Time::ZERO, *kind)));
@@ -95,6 +96,7 @@ impl Faults {
         self.awaited.clear();
         for mut step in steps {
             let kind = step.action.kind();
+            // The repair of a whole kind is left out if no fault of that kind is in force.
             if step.action == plan::Step::repair(step.at, kind).action {
                 if !self.unrepaired.remove(&kind) {
                     continue;

@@ -54,7 +54,8 @@ impl Logs {
         Poll::Waiting(now + READ_INTERVAL, "no log had this text")
     }
 
-    /// Reads on in the log of a node, up to the end of the text if that is there.
+    /// Reads on in the log of a node, up to the end of the text if that is there. Returns whether it is;
+    /// `None` if the log cannot be read.
     fn search(&mut self, node: NodeId, text: &str) -> Option<bool> {
         let mut log = self.open(node)?;
         let offset = self.offsets.entry(node).or_default();

@@ -140,7 +140,7 @@ impl<'r> ScenarioSteps<'r> {
         {
             let began = *self.current.began.get_or_insert(now);
             let limit = self.limit_of(line);
-            // These end by themselves.
+            // A wait for a time and a call in progress end by themselves, so the limit does not apply.
             let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open;
 
             let what = match self.poll(line, executor, now, state) {
@@ -229,7 +229,8 @@ impl<'r> ScenarioSteps<'r> {
     fn measure_failover(&mut self, now: Time) {
         let Some(fault) = self.faults.last_request else { return };
         let took = now.since(fault);
-        // A leader that was there at once has not replaced another. It counts only until one has.
+        // If the leader was there at the first look, `took` is not the length of its election. Such a time
+        // counts only if no other is known.
         let failover = match self.failover {
             Some(known) if self.names.has_waited => known.min(took),
             Some(known) => known,
