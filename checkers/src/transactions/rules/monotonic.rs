@@ -65,7 +65,8 @@ impl Checker for Monotonic {
             let Some((read, rows)) = read else { continue };
             reads += 1;
             row_count += rows.len();
-            let sorted = sorted_rows(rows, &additions(&ops));
+            let additions = additions(&ops);
+            let sorted = sorted_rows(rows, &additions);
             checked_rows += sorted.len();
             for [first, second] in out_of_order(&sorted) {
                 let explanation = format!(
@@ -98,7 +99,7 @@ impl Checker for Monotonic {
                         let explanation = format!("{value} was acknowledged, but is missing.");
                         anomalies.push(anomaly("lost row", key, explanation, read, &[op.invoked]));
                     }
-                    Outcome::Fail(_) if copies.contains_key(value) => {
+                    Outcome::Fail(_) if copies.contains_key(value) && !additions.contains_key(value) => {
                         let explanation =
                             format!("{value} is present, though its addition certainly failed.");
                         anomalies.push(anomaly("aborted read", key, explanation, read, &[op.invoked]));
@@ -208,6 +209,8 @@ mod tests {
             ("A add 1 ok; A add 2 ok; B watch 0 [10:1]", Verdict::Invalid, "lost row"),
             ("A add 1 ok; B watch 0 [10:1 11:1]", Verdict::Invalid, "duplicate row"),
             ("A add 1 fail; B watch 0 [10:1]", Verdict::Invalid, "aborted read"),
+            ("A add 1 fail; A add 1 ok; B watch 0 [10:1]", Verdict::Valid, ""),
+            ("A add 1 fail; A add 1 ?; B watch 0 [10:1]", Verdict::Valid, ""),
             ("A add 1 ?; B watch 0 [10:1]", Verdict::Valid, ""),
             // The first addition was retried without an answer, and took effect late.
             ("A add 1 ?; B add 2 ok; B watch 0 [10:2 20:1]", Verdict::Valid, ""),
