@@ -251,3 +251,12 @@ fn a_time_that_is_not_clear_is_named() {
         assert!(error.contains(&format!("{named}\" in the field")), "{error}");
     }
 }
+
+#[test]
+fn a_cas_that_has_not_found_its_key_is_unknown_in_each_spelling_of_false() {
+    for found in ["false", "f", "0"] {
+        let file = format!("client,op,key,from,to,found,start,end\n1,cas,7,1,2,{found},1,2\n");
+        let history = read(file.as_bytes()).unwrap();
+        assert!(matches!(history.ops().next().unwrap().outcome, Outcome::Unknown(_)), "{found}");
+    }
+}

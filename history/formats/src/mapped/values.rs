@@ -59,6 +59,11 @@ pub(super) fn is_error(cell: &str) -> bool {
         && !vocabulary::means_null(word(cell))
 }
 
+/// Whether a cell is the boolean false, as JSON, PostgreSQL or MySQL writes it.
+fn is_false(cell: &str) -> bool {
+    matches!(word(cell), "false" | "f" | "0")
+}
+
 /// Whether a cell is a list, a set or a map.
 pub(super) fn is_collection(cell: &str) -> bool {
     matches!(cell.as_bytes(), [b'[' | b'{' | b'#', ..])
@@ -325,8 +330,7 @@ impl<'f> Values<'f> {
             return value.map(Cow::Borrowed);
         }
 
-        let found = operation.completion_cell(self.fields, Role::Found);
-        let is_missing = found.is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
+        let is_missing = operation.completion_cell(self.fields, Role::Found).is_some_and(is_false);
         // Where one record has both, its value is the argument.
         let is_argument =
             !operation.has_call() && self.fields.has(Role::Result) && operation.first.function != "txn";
@@ -410,7 +414,7 @@ impl<'f> Values<'f> {
 
         let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
         let said = self.verdict(operation).and_then(|result| self.said(result));
-        let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
+        let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(is_false);
         // The first arm that fits decides. `Return` is a type that only says that the call ended, and
         // `Refused` one such as `false`. `said` is the outcome that the result of a change reports.
         let kind = match (done.kind, said) {
