@@ -164,8 +164,9 @@ pub fn remove(cache: &Path, kept: usize) -> io::Result<usize> {
     entries.truncate(entries.len().saturating_sub(kept));
     let mut removed = 0;
     for (_, path) in entries {
-        let lock = File::open(path.join(LOCK));
-        if lock.is_ok_and(|lock| lock.try_lock().is_ok()) {
+        if let Ok(lock) = File::open(path.join(LOCK))
+            && lock.try_lock().is_ok()
+        {
             fs::remove_dir_all(&path)?;
             removed += 1;
         }
