@@ -45,7 +45,7 @@ impl ComposeFile {
         retain(&mut self.model, "services", |name| kept.contains(name));
 
         for (name, service) in fields_mut(&mut self.model, "services") {
-            if given.contains(&format!("{name}=0")) {
+            if given.iter().any(|word| word.trim().strip_suffix("=0") == Some(name.as_str())) {
                 remove(service, "deploy");
                 service["scale"] = json!(0);
             }
