@@ -16,7 +16,7 @@ name = "idle"
 nodes = 2
 [[process]]
 name = "idle"
-start = ["python3", "-m", "http.server", "--bind", "{{ ip }}", "{{ port.client }}"]
+start = ["python3", "-u", "-m", "http.server", "--bind", "{{ ip }}", "{{ port.client }}"]
 ports = { client = 7312 }
 [[check]]
 name = "no panic"
