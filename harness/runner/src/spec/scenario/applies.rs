@@ -116,6 +116,7 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
                 let mut chosen = named(of, &names);
                 chosen.retain(|node| !excluded.contains(node));
                 if *pick != Pick::All {
+                    // Prefer a node that runs.
                     chosen.sort_by_key(|node| down.contains(node));
                     chosen.truncate(1);
                 }
@@ -132,6 +133,7 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
                 continue;
             }
             Step::Fault(fault) => fault,
+            // Whichever links it keeps, such a step needs a system that tolerates partitions.
             Step::Connect(_) => "partition:drop=n1/n2",
             Step::Call { .. } | Step::Resume(_) | Step::Wait(_) => continue,
         };
@@ -152,8 +154,10 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
         let mut victims: BTreeSet<NodeId> = match &intent.of {
             Some(Selector::These(listed)) => listed.iter().copied().collect(),
             Some(Selector::All) => (1..=nodes).map(NodeId).collect(),
+            // The other selectors choose their nodes during the run, so any one stands for them.
             _ => BTreeSet::from([NodeId(1)]),
         };
+        // The system must tolerate the loss of all nodes that are down together.
         if stops_nodes {
             down.append(&mut victims);
             victims.clone_from(&down);

@@ -3,6 +3,9 @@
 //! The *disk* of a node (a `Mirror`) tracks which changes a power cut would lose, and fails changes during a
 //! disk fault. A *layer* is an overlayfs mount of a container, whose files the disk tracks too. All other
 //! files are *outside*: no fault tests them, so writes to them are noted for a warning.
+//!
+//! A call is executed only once: `Step::Execute` runs it unless its handler has already called `execute`. A
+//! handler that returns `Step::Wait` runs again from its beginning, and `call.waited` then names that wait.
 
 use super::paths::path_of;
 use super::syncs;
@@ -107,6 +110,7 @@ impl Call<'_> {
         act: impl FnOnce(&mut Mirror) -> io::Result<()>,
     ) -> Result<(), i32> {
         let host = self.machine.host;
+        // Only containers have simulated users.
         let is_in_layer = self.machine.profile.has_users
             && *self
                 .machine
