@@ -15,6 +15,9 @@ pub struct Profile {
     pub has_users: bool,
     /// How many processors it seems to have, from 1 to 64.
     pub processors: u32,
+    /// Whether a loop that does nothing but read the clock lets time pass ever more quickly. Without that, a
+    /// Maelstrom node that waits in such a loop makes the simulation many times slower.
+    pub hurries_clock_loops: bool,
 }
 
 impl Profile {
@@ -25,10 +28,12 @@ impl Profile {
         is_rehearsal: false,
         has_users: false,
         processors: 1,
+        hurries_clock_loops: true,
     };
 
     pub const PROGRAM_WITH_DISK: Profile = Profile { has_disks: true, ..Profile::PROGRAM };
 
     /// The profile of a machine in a world.
-    pub const MACHINE: Profile = Profile { has_network: true, ..Profile::PROGRAM_WITH_DISK };
+    pub const MACHINE: Profile =
+        Profile { has_network: true, hurries_clock_loops: false, ..Profile::PROGRAM_WITH_DISK };
 }

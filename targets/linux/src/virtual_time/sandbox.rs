@@ -191,7 +191,14 @@ impl Sandbox {
 
             // Reading the output makes room in its pipes, for which a thread may wait.
             let has_data = [stdout, stderr].map(|stream| stream.revents & libc::POLLIN != 0);
-            self.needs_poll |= self.streams.collect(has_data, output);
+            if self.streams.collect(has_data, output) {
+                // Python reads the clock for each line that it prints. That is work, and no loop that waits
+                // for a time.
+                for thread in threads.iter_mut() {
+                    thread.streak.clock_waits = 0;
+                }
+                self.needs_poll = true;
+            }
             if sockets.revents != 0 {
                 network.collect();
                 self.needs_poll |= network.woken.contains(&self.machine.host);

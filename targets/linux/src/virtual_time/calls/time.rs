@@ -11,6 +11,8 @@ pub const NANOS: u64 = 1;
 pub const MICROS: u64 = 1_000;
 /// The unit of `clock_t`.
 pub const TICK: u64 = 10_000_000;
+/// After so many waits for the clock in a row, the next ones take twice as long, if loops are hurried.
+const CLOCK_WAITS_PER_DOUBLING: u32 = 32;
 /// The shortest sleep: the default of `PR_SET_TIMERSLACK`. It grows while a thread does nothing but sleep, as
 /// the monitor of Go does every 20 µs.
 const TIMER_SLACK: u64 = 5 * RESOLUTION;
@@ -67,11 +69,15 @@ impl Call<'_> {
     /// Each reading advances the clock that programs see, although no virtual time passes. If that clock is
     /// too far ahead, this sets a short deadline and returns true, and the caller must let the thread wait.
     fn waits_for_clock(&mut self) -> bool {
+        let waits = &mut self.thread.streak.clock_waits;
+        *waits = self.streak.clock_waits;
         if self.waited.is_some() || !self.scheduler.is_clock_ahead() {
             return false;
         }
 
-        self.thread.deadline = self.scheduler.after(RESOLUTION);
+        *waits = waits.saturating_add(self.machine.profile.hurries_clock_loops.into());
+        let doublings = (*waits / CLOCK_WAITS_PER_DOUBLING).min(16);
+        self.thread.deadline = self.scheduler.after((RESOLUTION << doublings).min(LONGEST_IDLE_PAUSE));
         self.thread.is_throttled = true;
         true
     }

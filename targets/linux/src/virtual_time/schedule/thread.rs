@@ -104,6 +104,7 @@ pub struct Credentials {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Streak {
     pub sleeps: u64,
+    pub clock_waits: u32,
     pub counter_readings: u32,
 }
 
