@@ -158,8 +158,7 @@ fn a_streak_repeats_a_fault() {
 fn in_rounds_a_deposed_leader_still_holds_its_lease() {
     let is_found = |bug: Option<&str>, faults: &str| {
         let mut spec = TestSpec::new("raft");
-        let mut options = SimOptions::default();
-        options.black_box = true;
+        let options = SimOptions { black_box: true, ..SimOptions::default() };
         (spec.on, spec.nodes, spec.seed, spec.bug) =
             (Target::Sim(options), Some(3), Some(1), bug.map(str::to_owned));
         (spec.faults, spec.time_limit) = (Faults::List(faults.to_owned()), Duration::from_secs(8));

@@ -181,7 +181,7 @@ impl ContainerNetwork {
             let seen = PacketCounts::at(&mut ingress.filter)?.from(&old);
             *past_counts.entry(Link { from: node, to: *peer }).or_default() += seen;
             ingress.filter.heal(&old)?;
-            ingress.filter.impair(&old, LinkFault::default().into(), 0)?;
+            ingress.filter.impair(&old, LinkFault::default(), 0)?;
         }
 
         state.addresses.remove(&node);
