@@ -150,11 +150,17 @@ fn publish(comparison: &Comparison, baseline: Option<&Comparison>, folder: &Resu
     terminal::data(
         || json!({"options": comparison.options, "systems": comparison.systems, "scenarios": comparison.scenarios, "worse": regressions}),
     );
-    let claims = baseline.map(|baseline| baseline::claims(baseline, comparison)).unwrap_or_default();
-    for (label, text) in claims.lines() {
+    let promises = baseline.map(|baseline| baseline::promises(baseline, comparison)).unwrap_or_default();
+    for (label, text) in promises.lines() {
         terminal::print(&format!("{label}: {text}\n"));
     }
-    let exit = if regressions.is_empty() { Exit::from(claims.verdict()) } else { Exit::Invalid };
+    let exit = if !regressions.is_empty() {
+        Exit::Invalid
+    } else if promises.missing().is_some() {
+        Exit::Unknown
+    } else {
+        Exit::Valid
+    };
 
     match output::write(comparison, folder) {
         Ok(()) => {

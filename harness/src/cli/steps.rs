@@ -223,11 +223,9 @@ fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
         return Exit::Invalid;
     }
 
-    let claims = steps::claims(rows, left_out, is_simulated);
+    let promises = steps::promises(rows, left_out, is_simulated);
     terminal::print("\n");
-    for (label, text) in claims.lines() {
-        terminal::print(&format!("{:11}{text}\n", format!("{label}:")));
-    }
-    terminal::print(&format!("\n{}\n", claims.verdict().to_string().to_uppercase()));
-    Exit::from(claims.verdict())
+    terminal::print(&runner::report::promises::text(&promises));
+    terminal::print(&format!("\n{}\n", promises.verdict().to_string().to_uppercase()));
+    Exit::from(promises.verdict())
 }

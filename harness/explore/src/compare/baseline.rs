@@ -13,7 +13,7 @@ use super::{Cell, Comparison, Row, SystemMeasurement};
 use checkers::Verdict;
 use cluster::HarnessError;
 use formats::read_text;
-use runner::check::claims::Claims;
+use runner::check::promises::{Promises, Standing};
 use runner::spec::command::{has_option, value_of};
 use runner::spec::environment::{Environment, ONE_ZONE, without_replaced};
 use runner::stored;
@@ -188,8 +188,8 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
 }
 
 /// Returns the cells of which it is not known whether they are as safe as in the baseline.
-pub fn claims(baseline: &Comparison, now: &Comparison) -> Claims {
-    let mut claims = Claims::default();
+pub fn promises(baseline: &Comparison, now: &Comparison) -> Promises {
+    let mut promises = Promises::default();
     for row in &now.scenarios {
         for Cell { measured, untested, .. } in &row.cells {
             let earlier = measurements(baseline, row).into_iter().find(|cell| cell.system == measured.system);
@@ -201,10 +201,13 @@ pub fn claims(baseline: &Comparison, now: &Comparison) -> Claims {
                 }
                 _ => continue,
             };
-            claims.add(format!("{} in {} is as safe as before", measured.system, row.name), Err(why), true);
+            promises.add(
+                format!("{} in {} is as safe as before", measured.system, row.name),
+                Standing::NotTested(why),
+            );
         }
     }
-    claims
+    promises
 }
 
 impl SystemMeasurement {

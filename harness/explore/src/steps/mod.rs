@@ -28,7 +28,7 @@ pub use requests::{LeftOut, Step};
 pub use runs::Runner;
 
 use cluster::{HarnessError, Roles};
-use runner::check::claims::Claims;
+use runner::check::promises::Promises;
 use runner::check::rules::live::time_for_retries;
 use runner::report::count::counted;
 use runs::Ended;
@@ -192,7 +192,7 @@ impl Finding {
 }
 
 /// Returns what rows without a violation prove: that any one request may fail, or why that remains open.
-pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims {
+pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promises {
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
     let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
     let untried: usize =
@@ -211,9 +211,9 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims 
             counted(held, "run", "runs")
         ))
     };
-    let mut claims = Claims::default();
-    claims.add("any one request may fail", evidence, true);
-    claims
+    let mut promises = Promises::default();
+    promises.add("any one request may fail", evidence.into());
+    promises
 }
 
 /// Returns what a run shows about a step. The step holds only if the fault has certainly affected its

@@ -10,7 +10,7 @@ use super::findings::{Finding, Smallest, State, Triage};
 use super::results::{self, Subject, TestLine};
 use crate::Conclusion;
 use minijinja::{Value, context};
-use runner::check::claims::Support;
+use runner::check::promises::Standing;
 use runner::check::rules::SUITE_FOLDER;
 use runner::check::signs::{HOLD_AT, group_of};
 use runner::report::count::counted;
@@ -171,12 +171,13 @@ impl<'r> Report<'r> {
     fn scope(&self) -> Scope {
         let mut scope = Scope { not_tested: results::gaps(self.results), ..Scope::default() };
         let has_new_finding = self.new_findings().next().is_some();
-        for claim in results::claims(self.results, &self.triage.known).0 {
-            let (texts, text) = match claim.support {
-                Support::Shown(_) if has_new_finding => continue,
-                Support::Shown(evidence) => (&mut scope.shown, format!("{}: {evidence}", claim.statement)),
-                Support::Dropped(why) => (&mut scope.not_shown, why),
-                Support::Missing(why) => (&mut scope.incomplete, why),
+        let promises = results::promises(self.results, &self.triage.known);
+        scope.not_shown.extend(promises.left_out().iter().map(|left_out| left_out.why.clone()));
+        for promise in promises.iter() {
+            let (texts, text) = match &promise.standing {
+                Standing::Held(_) if has_new_finding => continue,
+                Standing::Held(evidence) => (&mut scope.shown, format!("{}: {evidence}", promise.statement)),
+                Standing::NotTested(why) | Standing::Violated(why) => (&mut scope.incomplete, why.clone()),
             };
             if !texts.contains(&text) {
                 texts.push(text);

@@ -5,7 +5,7 @@ use crate::Conclusion;
 use crate::search::Record;
 use cluster::HarnessError;
 use parking_lot::Mutex;
-use runner::check::claims::{self, Claims};
+use runner::check::promises::{self, Promises, Standing};
 use runner::check::reach::Reach;
 use runner::check::signs::Signs;
 use runner::spec::command;
@@ -294,10 +294,11 @@ pub fn seed(test: &[String]) -> Option<u64> {
     test.last()?.parse().ok()
 }
 
-/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`claims`]
+/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`promises`]
 /// lacks its evidence. One that has only known findings counts as valid.
 pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
-    let best = Conclusion::from(claims(results, known).verdict());
+    let best =
+        if promises(results, known).missing().is_some() { Conclusion::Unknown } else { Conclusion::Valid };
     results
         .iter()
         .filter(|line| line.counts() && !known.excuses(line))
@@ -306,25 +307,26 @@ pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
 }
 
 /// Returns what these tests claim together, if none has a new finding.
-pub fn claims(results: &[TestLine], known: &Known) -> Claims {
+pub fn promises(results: &[TestLine], known: &Known) -> Promises {
     let has_finding = results.iter().any(|line| line.verdict == Conclusion::Invalid && !known.excuses(line));
     let results: Vec<&TestLine> = results.iter().filter(|line| line.classic.is_none()).collect();
-    let mut claims = claims::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
+    let mut promises =
+        promises::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
     if results.is_empty() && !has_finding {
-        claims.add("the tests pass", Err("no test has ended; allow more time".to_owned()), true);
+        promises.add("the tests pass", Standing::NotTested("no test has ended; allow more time".to_owned()));
     }
     for (system, message) in never_held(&results) {
         let why = format!("the assertion {message:?} of {system} has held in no run");
-        claims.add("the assertions hold", Err(why), true);
+        promises.add("the assertions hold", Standing::NotTested(why));
     }
 
     // Without its known anomaly, such a run would be unknown.
     let mut excused = results.into_iter().filter(|line| known.excuses(line));
     if let Some(line) = excused.find(|line| !line.signs.undecided.is_empty()) {
         let why = format!("{} ({})", line.signs.undecided[0], reproduce_command(&[line]));
-        claims.add("the known findings hide nothing", Err(why), true);
+        promises.add("the known findings hide nothing", Standing::NotTested(why));
     }
-    claims
+    promises
 }
 
 /// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached

@@ -2,7 +2,6 @@
 
 pub mod analyze;
 pub mod check_file;
-pub mod claims;
 mod events;
 pub mod extra_input;
 pub mod fault_results;
@@ -10,6 +9,7 @@ pub mod limits;
 pub mod original_names;
 pub mod panic_places;
 pub mod pipes;
+pub mod promises;
 pub mod reach;
 pub mod read_ahead;
 pub mod read_history;

@@ -6,8 +6,8 @@
 //! different workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a
 //! program at which a thread was stopped for a while.
 
-use super::claims::{self, FaultEvidence};
 use super::panic_places;
+use super::promises::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
 use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
@@ -80,7 +80,7 @@ impl Signs {
     pub fn of(reports: &[Report], history: &History) -> Signs {
         let mut signs = Signs {
             rules: reports.iter().map(|report| (report.checker.clone(), report.verdict)).collect(),
-            tested: claims::fault_evidence(reports),
+            tested: promises::fault_evidence(reports),
             ..Signs::default()
         };
         for report in reports.iter().filter(|report| report.verdict == Verdict::Invalid) {

@@ -1,8 +1,8 @@
 //! Qualifies a verdict with the faults that took effect, which may be fewer than those requested.
 
 use crate::check::analyze::Analysis;
-use crate::check::claims;
 use crate::check::fault_results::counts_by_label;
+use crate::check::promises;
 use crate::store::run_directory::TestFile;
 use checkers::Verdict;
 use history::FaultKind;
@@ -19,7 +19,7 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     // Only a pass claims anything about its faults.
     let mut untested = Vec::new();
     if analysis.verdict == Verdict::Valid {
-        untested = claims::faults_without_evidence(&analysis.reports);
+        untested = promises::faults_without_evidence(&analysis.reports);
     }
     let mut tested = installed(analysis);
     tested.retain(|kind| !untested.contains(kind));

@@ -11,6 +11,7 @@ pub mod junit;
 pub mod markup;
 pub mod page;
 mod panics;
+pub mod promises;
 pub mod results;
 pub mod sequence;
 pub mod text;

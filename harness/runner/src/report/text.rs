@@ -2,8 +2,8 @@
 
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::check_file::CheckedFile;
-use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, FaultResult, counts_by_label};
+use crate::check::promises;
 use crate::check::scenario::split_likely_mistake;
 use crate::report::anomaly_plots::Plot;
 use crate::report::cause_in_words::CauseInWords;
@@ -266,8 +266,8 @@ fn summary_text(
         let _ = writeln!(page, "            {torn}");
     }
     // The report of `claims` lists what the run has and has not shown. It gets no line as a checker.
-    let (of_claims, mut of_checkers): (Vec<&Report>, Vec<&Report>) =
-        analysis.reports.iter().partition(|report| report.checker == claims::NAME);
+    let (of_promises, mut of_checkers): (Vec<&Report>, Vec<&Report>) =
+        analysis.reports.iter().partition(|report| report.checker == promises::NAME);
     // A shrunk run is short on purpose.
     if has_fixed_operations && analysis.verdict == Verdict::Invalid {
         of_checkers.retain(|report| !asks_for_longer_run(report));
@@ -285,11 +285,11 @@ fn summary_text(
     }
     // An anomaly needs no other evidence, and only a pass makes claims.
     let labels: &[&str] = match analysis.verdict {
-        Verdict::Valid => &[claims::SHOWN, claims::NOT_SHOWN],
-        Verdict::Unknown => &[claims::NOT_SHOWN],
+        Verdict::Valid => &[promises::SHOWN, promises::NOT_SHOWN],
+        Verdict::Unknown => &[promises::NOT_SHOWN],
         Verdict::Invalid => &[],
     };
-    for report in of_claims {
+    for report in of_promises {
         push_measures(&mut page, report, labels);
     }
     if analysis.verdict == Verdict::Valid {

@@ -3,7 +3,7 @@
 use super::engine::EndReason;
 use super::parts::places::Explored;
 use super::resolved::{Executed, Recording, Resolved};
-use crate::check::claims::{self, Demands};
+use crate::check::promises::{self, Demands};
 use crate::check::reach::Reach;
 use crate::check::{rules, scenario};
 use crate::store::observations::Observer;
@@ -97,7 +97,7 @@ impl Resolved {
             has_custom_operations: self.application.operations.is_some(),
             unreachable_file: None,
         };
-        reports.extend(claims::of_run(&history, &reports, &demands));
+        reports.extend(promises::of_run(&history, &reports, &demands));
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
             reports,

@@ -8,8 +8,8 @@
 use checkers::own_model::{Answer, Request, Role};
 use checkers::{Anomaly, Report, Verdict, own_model};
 use history::{Call, CallName, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
-use runner::check::claims::{self, measures};
 use runner::check::fault_results::{FaultResult, fault_attempts};
+use runner::check::promises::{self, measures};
 use runner::check::rules::{self, SuiteLog};
 use runner::spec::faults::strikes;
 use runner::store::run_directory::TestFile;
@@ -225,7 +225,7 @@ impl Passed {
         if let Some(report) = self.report(rules::recovery::NAME) {
             return Err(report.summary.clone());
         }
-        if let Some(why) = claims::why_not_recovered(&self.reports) {
+        if let Some(why) = promises::why_not_recovered(&self.reports) {
             return Err(why.to_owned());
         }
         let mut last = self.history.ops().filter(|op| writes.contains(op.call)).collect::<Vec<_>>();
@@ -264,7 +264,7 @@ fn applied_faults(history: &History) -> BTreeMap<String, bool> {
 }
 
 fn tested_faults(reports: &[Report]) -> impl Iterator<Item = Witness> {
-    let tested = claims::fault_evidence(reports).into_iter().filter(|(_, is_tested)| *is_tested);
+    let tested = promises::fault_evidence(reports).into_iter().filter(|(_, is_tested)| *is_tested);
     tested.map(|(kind, _)| Witness::TestedFault(kind))
 }
 

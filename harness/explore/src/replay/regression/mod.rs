@@ -14,7 +14,7 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use evidence::{Needed, Passed};
 use neighbours::Neighbours;
-use runner::check::claims::Claims;
+use runner::check::promises::{Promises, Standing};
 use runner::check::rules::{self, SuiteLog};
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
@@ -140,24 +140,24 @@ impl Regression {
             }
         })?;
 
-        let mut claims = Claims::default();
+        let mut promises = Promises::default();
         let evidence = if RUNS_PER_TESTED * runs >= count {
             Ok(counted(runs, "run", "runs"))
         } else {
             Err(format!("in {} of {count} runs, {doubt}", count - runs))
         };
-        claims.add("the faults have met the code", evidence, true);
+        promises.add("the faults have met the code", evidence.into());
         if let Some(target) = &self.moved_from {
             let why = format!(
                 "it was only ever seen on {target}; `tribunal shrink --on sim` makes a file for the simulator"
             );
-            claims.add("the target can show the bug", Err(why), true);
+            promises.add("the target can show the bug", Standing::NotTested(why));
         }
-        if claims.missing().is_none() {
+        if promises.missing().is_none() {
             listener.status("control runs");
-            self.run_controls(&mut claims, lacking, stop)?;
+            self.run_controls(&mut promises, lacking, stop)?;
         }
-        Ok(match claims.missing() {
+        Ok(match promises.missing() {
             Some(why) => Status::Undecided(why),
             None => Status::Fixed { runs: runs as u32, longer_by },
         })
@@ -166,14 +166,19 @@ impl Regression {
     /// Adds the claims that need other runs than the neighbours. A fixed system may rightly refuse an
     /// operation during the fault. But it must answer the read after the repair, and accept the write without
     /// the fault.
-    fn run_controls(&self, claims: &mut Claims, mut lacking: Needed, stop: &AtomicBool) -> Result<(), Ended> {
+    fn run_controls(
+        &self,
+        promises: &mut Promises,
+        mut lacking: Needed,
+        stop: &AtomicBool,
+    ) -> Result<(), Ended> {
         if let Some(control) = self.neighbours.with_recovery() {
             pass_all(vec![control.test], stop, &Silent, |rerun| {
                 let passed = self.evidence(rerun);
                 if self.needed.why_untested(&passed).is_none() {
                     lacking.remove_shown(&passed);
                 }
-                claims.add("the system recovers", passed.recovery(&control.writes), true);
+                promises.add("the system recovers", passed.recovery(&control.writes).into());
             })?;
         }
         if lacking.may_be_shown_without_faults() {
@@ -182,7 +187,7 @@ impl Regression {
             })?;
         }
         let evidence = lacking.first().map_or_else(|| Ok("as in the stored run".to_owned()), Err);
-        claims.add("what showed the bug was compared", evidence, true);
+        promises.add("what showed the bug was compared", evidence.into());
         Ok(())
     }
 

@@ -39,7 +39,7 @@ pub use suite::log::{
 };
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
-use crate::check::claims::{self, Demands};
+use crate::check::promises::{self, Demands};
 use crate::check::{extra_input, scenario};
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
@@ -278,7 +278,7 @@ pub fn with_coverage(
         }
         _ => {}
     }
-    if let Some(report) = claims::of_run(history, &reports, &Demands::of(run, test)) {
+    if let Some(report) = promises::of_run(history, &reports, &Demands::of(run, test)) {
         reports.push(report);
     }
     reports

@@ -9,7 +9,7 @@ mod rounds;
 
 pub use rounds::Rounds;
 
-use crate::check::claims::DataAcross;
+use crate::check::promises::DataAcross;
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
 use checkers::coverage::{MIN_SUCCESSES, OutcomeCount};
 use cluster::HarnessError;

@@ -2,7 +2,7 @@
 //! each kind of fault that took effect must have been tested in at least one run of the system.
 
 use super::run::{WITH_EVIDENCE, WITHOUT_EVIDENCE};
-use super::{Claims, NAME, measures};
+use super::{NAME, Promises, Standing, measures};
 use checkers::Report;
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub fn fault_evidence(reports: &[Report]) -> FaultEvidence {
 }
 
 /// Returns the claims of the runs of some systems, each of which is given with its name.
-pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) -> Claims {
+pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) -> Promises {
     let mut systems: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
     for (system, evidence) in runs {
         for (kind, is_tested) in evidence {
@@ -31,7 +31,7 @@ pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) ->
         }
     }
 
-    let mut claims = Claims::default();
+    let mut promises = Promises::default();
     for (system, kinds) in systems {
         let mut tested = Vec::new();
         for (kind, runs) in &kinds {
@@ -43,13 +43,18 @@ pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) ->
             // The seeds have chosen the faults, so one kind of restart may stand in for the other.
             let has_other =
                 is_restart(kind) && kinds.iter().any(|(other, runs)| is_restart(other) && *runs > 0);
-            claims.add(format!("{system} survives {kind}"), Err(why), !has_other);
+            let statement = format!("{system} survives {kind}");
+            if has_other {
+                promises.leave_out(statement, why);
+            } else {
+                promises.add(statement, Standing::NotTested(why));
+            }
         }
         if !tested.is_empty() {
-            claims.add(format!("runs that have tested {system}"), Ok(tested.join(", ")), true);
+            promises.add(format!("runs that have tested {system}"), Standing::Held(tested.join(", ")));
         }
     }
-    claims
+    promises
 }
 
 fn is_restart(kind: &str) -> bool {

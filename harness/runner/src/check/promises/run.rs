@@ -6,7 +6,7 @@
 //! fault, as [`Demands`] records.
 
 use super::faults::{self, CustomSuccesses, Installed};
-use super::{Claims, DataAcross, NAME, measures};
+use super::{DataAcross, NAME, NOT_SHOWN, Promises, SHOWN, Standing, measures};
 use crate::store::files;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use checkers::coverage::ended_early;
@@ -69,7 +69,7 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
         return None;
     }
 
-    let mut claims = Claims::default();
+    let mut promises = Promises::default();
     let mut evidence = Vec::new();
     let mut met = Vec::new();
     let of_api = reports.iter().find(|report| report.checker == own_model::NAME);
@@ -91,14 +91,17 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
         evidence.push((measure, *kind));
 
         match tested {
-            Tested::Across(shown) => claims.add(statement(kind, demands, of_api), Ok(shown), is_required),
-            Tested::Not(why) => claims.add(statement(kind, demands, of_api), Err(why), is_required),
+            Tested::Across(shown) => promises.add(statement(kind, demands, of_api), Standing::Held(shown)),
+            Tested::Not(why) if is_required => {
+                promises.add(statement(kind, demands, of_api), Standing::NotTested(why))
+            }
+            Tested::Not(why) => promises.leave_out(statement(kind, demands, of_api), why),
             Tested::During(count) => met.push(format!("{count} during {kind}")),
             Tested::ByItsChecker => {}
         }
     }
     if !met.is_empty() {
-        claims.add("operations have met the faults", Ok(met.join(", ")), true);
+        promises.add("operations have met the faults", Standing::Held(met.join(", ")));
     }
 
     let mut obstacles = Vec::new();
@@ -106,10 +109,19 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
         if let Err(why) = &evidence {
             obstacles.push(why.clone());
         }
-        claims.add(statement, evidence, demands.recovery && !ended_early(history));
+        match evidence {
+            Err(why) if !demands.recovery || ended_early(history) => promises.leave_out(statement, why),
+            evidence => promises.add(statement, evidence.into()),
+        }
     }
 
-    let mut report = claims.report();
+    let mut report = match promises.missing() {
+        Some(why) => Report::unknown(NAME, why),
+        None => Report::valid(NAME, "each claim has its evidence"),
+    };
+    for (label, text) in promises.lines() {
+        report = report.measure(if label == "held" { SHOWN } else { NOT_SHOWN }, text);
+    }
     for why in obstacles {
         report = report.measure(NOT_RECOVERED, why);
     }
@@ -121,8 +133,8 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
 
 /// Returns the kinds of faults that took effect in a run with these reports, but were not tested.
 pub fn faults_without_evidence(reports: &[Report]) -> Vec<&str> {
-    let claims = reports.iter().filter(|report| report.checker == NAME);
-    claims.flat_map(|report| measures(report, WITHOUT_EVIDENCE)).collect()
+    let promises = reports.iter().filter(|report| report.checker == NAME);
+    promises.flat_map(|report| measures(report, WITHOUT_EVIDENCE)).collect()
 }
 
 /// How a kind of fault was tested.
