@@ -8,15 +8,16 @@ use runner::run::{Deployed, Test, program};
 use runner::spec::TestSpec;
 use std::ffi::{OsStr, OsString};
 
-/// Runs the test that the arguments of the program carry as JSON. Returns `None` if they carry no test.
+/// Runs the test that another process has passed as JSON. Returns `None` if the arguments ask for none.
 pub fn execute(arguments: &[OsString]) -> Option<Exit> {
-    let [_, command, store, json] = arguments else { return None };
+    let [_, command, store, rest @ ..] = arguments else { return None };
     let is_inside = command == program::EXECUTE_INSIDE;
     if !is_inside && command != program::EXECUTE {
         return None;
     }
     terminal::start_logging();
-    let spec = read_spec(json, store);
+    let json = rest.first().cloned().or_else(|| std::env::var_os(cluster::TASK_VARIABLE));
+    let spec = read_spec(&json.unwrap_or_default(), store);
     Some(terminal::conclude(if is_inside { test::record(spec) } else { run(spec) }))
 }
 

@@ -140,6 +140,8 @@ fn a_bug_is_shrunk_and_replayed_without_a_canary() {
     check_again(&mut project, 1);
     project.run("replay without variables", 255, &mut project.command("replay store/latest"));
     project.start_servers("replay", 1, &mut with_variables(&project, "replay store/latest"));
+    let branch = "replay store/latest --until 1ms --branches 1";
+    project.start_servers("replay --until", 1, &mut with_variables(&project, branch));
     project.start_servers("shrink", 1, &mut with_variables(&project, "shrink store/latest"));
 
     for name in ["bug.tribunal", "bug.scenario"] {

@@ -225,6 +225,27 @@ fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
 }
 
 #[test]
+fn a_pod_may_take_a_password_from_a_secret_but_not_have_it_in_env() {
+    let place = TempDir::new().unwrap();
+    let sweep = |source: &str| {
+        let file = place.path().join("pod.yaml");
+        let variable = format!("{{name: DB_PASSWORD, {source}}}");
+        fs::write(&file, format!("spec:\n  containers: [{{name: tribunal, env: [{variable}]}}]\n")).unwrap();
+        let mut command = tribunal(&["sweep", "raft"], &place.path().join("store"));
+        command.args(["--kubernetes", "image", "--dry-run", "--pod"]).arg(file);
+        command.env("PATH", place.path()).result()
+    };
+
+    let refused = sweep("value: tiger-lily");
+    refused.assert_err(254, &["is a secret", "valueFrom"]);
+    assert!(!refused.transcript().contains("tiger-lily"), "{}", refused.transcript());
+
+    // Without `kubectl`, the sweep may still fail later.
+    let accepted = sweep("valueFrom: {secretKeyRef: {name: db, key: password}}");
+    assert!(!accepted.err.contains("is a secret"), "{}", accepted.transcript());
+}
+
+#[test]
 fn a_sweep_names_the_files_that_its_pods_would_lack() {
     let project = TempDir::new().unwrap();
     let place = |name: &str| project.path().join(name).display().to_string();

@@ -1,7 +1,7 @@
 //! Secrets reach no stored file and no output, and checks see what the service has sent.
 
 use crate::project::Project;
-use crate::test_program::{Finish, ProgramResult, wait_until};
+use crate::test_program::{Finish, ProgramResult, command_lines, terminate, wait_until};
 use std::fs;
 use std::process::{Command, Stdio};
 
@@ -194,4 +194,43 @@ fn the_secrets_of_a_killed_run_are_masked() {
     controller.wait().expect("it is our child");
 
     wait_until("the secrets are masked", || project.files_with_secrets().is_empty());
+}
+
+/// Returns the command lines of all descendants of a process.
+fn command_lines_below(pid: u32) -> Vec<String> {
+    let mut below = Vec::new();
+    let mut parents = vec![pid];
+    while let Some(parent) = parents.pop() {
+        for child in linux::process::children(parent) {
+            parents.push(child.pid);
+            below.push(child.pid);
+        }
+    }
+    command_lines().into_iter().filter(|(pid, _)| below.contains(pid)).map(|(_, line)| line).collect()
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and python3"]
+fn no_process_that_tribunal_starts_has_a_typed_password_in_its_arguments() {
+    let secrets = "--set admin_password=rosebud --client-option password=sesame";
+    for (command, options) in [
+        ("sweep", "--on local --seeds 1 --nemesis none --time-limit 10m"),
+        ("sweep", "--on sim --seeds 1 --nemesis none --time-limit 10m"),
+        ("steps", "--on sim --nodes 2 --nemesis request:lose -- sleep 300"),
+    ] {
+        let project = Echo::new();
+        let typed = format!("{command} ./echo.toml {secrets} {options}");
+        let mut child = project.command(&typed).stdout(Stdio::null()).spawn().expect("the program starts");
+        let mut lines = Vec::new();
+        wait_until("a node runs", || {
+            lines = command_lines_below(child.id());
+            lines.iter().any(|line| line.contains(" supervise "))
+        });
+        terminate(&child);
+        child.wait().expect("it is our child");
+
+        // Between `fork` and `exec`, a child has the arguments of its parent.
+        lines.retain(|line| !line.contains(&typed) && SECRETS.iter().any(|secret| line.contains(secret)));
+        assert_eq!(lines, Vec::<String>::new(), "{typed}");
+    }
 }

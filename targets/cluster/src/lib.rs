@@ -31,7 +31,7 @@ pub use roles::Roles;
 pub use system::{
     AFTER_INIT, Addresses, BoxFuture, CLIENT_LOG, Calling, Client, ClockTimes, Connecting, Framing,
     HOSTS_FILE, NodeCommand, NodeConfig, NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports,
-    RESOLVER_FILE, System,
+    RESOLVER_FILE, System, TASK_VARIABLE,
 };
 pub use trace::{Activity, Traced, mark_synced};
 pub use zones::{Layout, Zone, Zones};

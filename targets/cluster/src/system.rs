@@ -23,6 +23,11 @@ pub const CLIENT_LOG: &str = "client.log";
 /// created for it.
 pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
 
+/// The environment variable in which another process of Tribunal gets its task as JSON: a test, or a node to
+/// supervise. A task has passwords, and all users can read the arguments of a process, but not its
+/// environment. The user's programs do not inherit it.
+pub const TASK_VARIABLE: &str = "TRIBUNAL_TASK";
+
 /// The file in the directory of a node that its processes see as `/etc/hosts`.
 pub const HOSTS_FILE: &str = "etc-hosts";
 /// The file beside it that they see as `/etc/resolv.conf`.

@@ -41,6 +41,7 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
     let (program, args) = words.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(program);
     command.args(args).current_dir(directory).stdin(Stdio::null());
+    command.env_remove(cluster::TASK_VARIABLE);
     Ok(command)
 }
 

@@ -276,14 +276,15 @@ impl System for DefinedSystem {
             control_port: config.ports.control,
             ready: config.ready.clone(),
         };
-        let spec = serde_json::to_string(&spec).expect("a specification consists of texts and numbers");
+        let task = serde_json::to_string(&spec).expect("a specification consists of texts and numbers");
 
         let mut args = vec!["supervise".to_owned(), "--parent".to_owned(), config.parent.to_string()];
         if self.has_clock_faults {
             args.push("--clock-faults".to_owned());
         }
-        args.push(spec);
-        NodeCommand { program: self.program.clone(), args, env: Vec::new() }
+        args.push(spec.variables.dir.display().to_string());
+        let env = vec![(cluster::TASK_VARIABLE.to_owned(), task)];
+        NodeCommand { program: self.program.clone(), args, env }
     }
 
     fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {

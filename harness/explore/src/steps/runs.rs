@@ -63,25 +63,30 @@ impl Runner {
     }
 
     pub(super) fn command(&self, fault: &str) -> String {
-        format!("tribunal {}", quote_for_shell(&passwords::hide(&self.words("tribunal", fault))))
+        format!(
+            "tribunal {}",
+            quote_for_shell(&passwords::hide(&self.words("tribunal", &self.options, fault)))
+        )
     }
 
     /// Returns the arguments of a run with this fault. `program` is how the command in it calls Tribunal.
-    fn words(&self, program: &str, fault: &str) -> Vec<String> {
+    fn words(&self, program: &str, options: &[String], fault: &str) -> Vec<String> {
         let (first, between) = match self.seed {
             Some(seed) => ("test", ["--seed", &seed.to_string(), "--step", fault, "--"].map(str::to_owned)),
             None => ("up", ["--", program, "fault", fault, "--"].map(str::to_owned)),
         };
-        [&[first.to_owned()][..], &self.options, &between, &self.command].concat()
+        [&[first.to_owned()][..], options, &between, &self.command].concat()
     }
 
     pub(super) fn run(&self, fault: &str, stop: &AtomicBool) -> Result<Ended, HarnessError> {
         let program = program::find()?;
-        let mut words = self.words(&program.to_string_lossy(), fault);
+        let (options, secrets) = passwords::move_to_environment(&self.options);
+        let mut words = self.words(&program.to_string_lossy(), &options, fault);
         words.insert(1, "--json".to_owned());
 
         let mut command = Command::new(&program);
-        let output = run_until_stopped(command.args(words).env_remove("GITHUB_ACTIONS"), stop);
+        command.args(words).envs(secrets).env_remove("GITHUB_ACTIONS");
+        let output = run_until_stopped(&mut command, stop);
         let output = output.map_err(|error| run_error(fault, error))?;
         if stop.load(Ordering::Relaxed) {
             return Err(run_error(fault, "it was interrupted"));

@@ -55,7 +55,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     let mut command = Command::new(program::find()?);
     let store = &spec.store;
     let spec = TestSpec { store: runner::spec::STORE.into(), ..spec.clone() };
-    command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
+    command.arg(program::EXECUTE).arg(store).env(cluster::TASK_VARIABLE, spec.to_json_with_passwords()?);
     // Groups of anomalies become annotations, not runs.
     command.env_remove("GITHUB_ACTIONS");
     // Only the first run of a finding is worth the search for the faults that its anomaly needs.

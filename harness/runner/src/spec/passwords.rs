@@ -12,7 +12,6 @@ use crate::backends::interface::secret::{self, HIDDEN};
 use crate::backends::ssh::SSH_PASSWORD_VARIABLE;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize, Serializer};
-use std::env;
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Range;
 
@@ -68,10 +67,7 @@ impl TestSpec {
             json[field] = texts.collect();
         }
         for secret in self.on.backend().secrets() {
-            // All users can read the arguments of a process, but not the environment that it inherits.
-            if env::var(secret.variable).as_deref() != Ok(secret.text) {
-                json["on"][self.on.name()][secret.field] = secret.text.into();
-            }
+            json["on"][self.on.name()][secret.field] = secret.text.into();
         }
         Ok(json.to_string())
     }
@@ -98,6 +94,23 @@ fn hide_from(words: &[String], is_command: bool) -> Vec<String> {
         });
     }
     hidden
+}
+
+/// Returns options for another process of this program with `…` in place of each secret, and the environment
+/// variables from which that process takes them.
+pub fn move_to_environment(options: &[String]) -> (Vec<String>, Vec<(String, String)>) {
+    let mut hidden = Vec::new();
+    let mut variables = Vec::new();
+    for (word, found) in options.iter().zip(secrets_of(options, false)) {
+        let mut found = found.unwrap_or_default();
+        // A secret that is hidden already has its variable.
+        found.retain(|secret| !secret.place.is_empty() && !word[secret.place.clone()].contains(HIDDEN));
+        hidden.push(with_secrets_as(HIDDEN, word, &found));
+        for Found { variable, place } in found {
+            variables.push((variable, word[place].to_owned()));
+        }
+    }
+    (hidden, variables)
 }
 
 /// Returns the text of a scenario with `…` in place of the secrets in its line `test`.
@@ -314,6 +327,20 @@ pub(super) fn variables_of_command(command: &[String]) -> Vec<(String, String)> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_secrets_of_options_move_to_their_variables() {
+        let typed =
+            "kv.toml --password open --set db=pg://ann:sesame@db --client-option password=… --set a=b";
+        let (hidden, variables) =
+            move_to_environment(&typed.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        assert_eq!(
+            hidden.join(" "),
+            "kv.toml --password … --set db=pg://ann:…@db --client-option password=… --set a=b"
+        );
+        let variables: Vec<_> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(variables, ["TRIBUNAL_SSH_PASSWORD=open", "TRIBUNAL_SET_DB=sesame"]);
+    }
 
     #[test]
     fn only_passwords_are_hidden() {

@@ -115,8 +115,8 @@ pub(crate) struct SupervisorStatus {
 #[derive(Debug, Clone)]
 #[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct SuperviseArgs {
-    /// What to run, as JSON
-    spec: String,
+    /// The directory of the node; what to run is in the variable `TRIBUNAL_TASK`, as JSON
+    directory: String,
     /// Process id of the parent; the node exits when the parent does
     #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     parent: Option<i32>,
@@ -133,7 +133,7 @@ pub struct SuperviseArgs {
 /// its exit code.
 pub fn supervise(args: &SuperviseArgs) -> ExitCode {
     let ended = match container::plan() {
-        Some(plan) => container::run(&plan, &args.spec, || run_processes(args)),
+        Some(plan) => container::run(&plan, &task(), || run_processes(args)),
         None => run_processes(args),
     };
     match ended {
@@ -145,6 +145,11 @@ pub fn supervise(args: &SuperviseArgs) -> ExitCode {
     }
 }
 
+/// Returns the [`NodeSpec`] of this process as JSON.
+fn task() -> String {
+    std::env::var(cluster::TASK_VARIABLE).unwrap_or_default()
+}
+
 fn run_processes(args: &SuperviseArgs) -> Result<u8, String> {
     let (spec, lease) = start(args)?;
     spec.run(lease)
@@ -153,8 +158,12 @@ fn run_processes(args: &SuperviseArgs) -> Result<u8, String> {
 /// Prepares this process, and reads what it is to run.
 fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
     node::exit_with_parent(args.parent).map_err(|error| error.to_string())?;
-    let mut spec: NodeSpec = serde_json::from_str(&args.spec).map_err(|error| {
-        format!("the argument of `tribunal supervise` comes from another build of Tribunal: {error}")
+    let mut spec: NodeSpec = serde_json::from_str(&task()).map_err(|error| {
+        format!(
+            "cannot supervise the node in {}: {} is missing, or comes from another build of Tribunal: {error}",
+            args.directory,
+            cluster::TASK_VARIABLE
+        )
     })?;
     let Variables { home, dir, .. } = &mut spec.variables;
     if !home.is_dir() {
@@ -468,6 +477,7 @@ impl NodeSpec {
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
+        command.env_remove(cluster::TASK_VARIABLE);
         if is_inside() {
             command.env_remove(PURGE_DELAY);
         }

@@ -16,10 +16,11 @@ pub fn delegate(command: &Command, variables: &Variables) -> Result<bool, String
         return Ok(false);
     }
 
+    let inherited = env::vars_os().filter(|(name, _)| name != cluster::TASK_VARIABLE);
     let added = command.get_envs().filter_map(|(name, value)| Some((name.into(), value?.into())));
     let setup = Setup {
         command: [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect(),
-        environment: env::vars_os().chain(added).collect(),
+        environment: inherited.chain(added).collect(),
         directory: command.get_current_dir().unwrap_or(&variables.home).to_owned(),
         node_directory: variables.dir.clone(),
     };

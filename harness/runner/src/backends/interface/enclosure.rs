@@ -51,7 +51,8 @@ pub struct Task<'t> {
     pub store: &'t Path,
     /// The files of the test, each with its path inside and outside.
     pub files: Vec<(PathBuf, PathBuf)>,
-    /// Returns the arguments of the program, given the name or path that the system has inside.
+    /// Returns the arguments of the program, given the name or path that the system has inside. The last
+    /// one is the test as JSON, which has passwords.
     pub arguments: &'t dyn Fn(String) -> Vec<String>,
     /// Whether it has a command of the user, which runs in the working directory of this process.
     pub has_command: bool,

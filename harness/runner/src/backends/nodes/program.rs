@@ -14,10 +14,11 @@ const VARIABLE: &str = "TRIBUNAL_PROGRAM";
 /// The environment variable for `--static-binary`.
 pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
 
-/// The first argument with which the program runs a test for another process. The store and the test as JSON
-/// follow.
+/// The first argument with which the program runs a test for another process. The store follows, and the
+/// test is in [`cluster::TASK_VARIABLE`].
 pub const EXECUTE: &str = "execute";
-/// Like [`EXECUTE`], but inside a virtual machine. The host of the machine checks the history.
+/// Like [`EXECUTE`], but inside an enclosure, whose host checks the history. A virtual machine has no other
+/// users, so there the test is a further argument.
 pub const EXECUTE_INSIDE: &str = "execute-inside";
 
 static IS_THIS_PROCESS: AtomicBool = AtomicBool::new(false);

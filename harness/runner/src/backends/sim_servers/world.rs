@@ -161,6 +161,12 @@ impl Enclosure for Plan {
         visible.extend_from_slice(&self.shared);
         visible.extend(paths::named_in(&self.text));
 
+        // Other users of this machine can read the arguments of simulated programs too.
+        let mut arguments = (task.arguments)(system);
+        let test = arguments.pop().unwrap_or_default();
+        let mut controller_environment = environment::completed(of_controller);
+        controller_environment.push((cluster::TASK_VARIABLE.into(), test.into()));
+
         let layout = Layout {
             run,
             program: program::find()?,
@@ -168,7 +174,7 @@ impl Enclosure for Plan {
             shared: self.shared.clone(),
             directory: typed_in.map(|path| path_inside(path, project.as_deref())),
             project,
-            controller_environment: environment::completed(of_controller),
+            controller_environment,
             environment: environment::completed(of_nodes),
             epoch: maelstrom::EPOCH_NS as u64,
             control_port: SimulatedPlatform::CONTROL_PORT,
@@ -182,8 +188,7 @@ impl Enclosure for Plan {
                 inherited => inherited,
             },
         };
-        let command =
-            [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
+        let command = [PROGRAM.to_owned()].into_iter().chain(arguments).map(OsString::from).collect();
         Ok(Box::new(Loaded {
             layout,
             command,

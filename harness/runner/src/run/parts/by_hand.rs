@@ -73,6 +73,7 @@ impl Session {
         let mut command = Command::new(program);
         command
             .args(arguments)
+            .env_remove(cluster::TASK_VARIABLE)
             .envs(environment(variables))
             .envs(cluster.facts().orchestration.unwrap_or_default().environment)
             .env(RUN_VARIABLE, run)

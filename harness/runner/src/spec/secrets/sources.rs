@@ -225,7 +225,7 @@ impl Sources {
             let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
             if name.starts_with(OF_DEFINITION) {
                 self.add_secret(name, value);
-            } else if !["PWD", "OLDPWD"].contains(&name) {
+            } else if !["PWD", "OLDPWD", cluster::TASK_VARIABLE].contains(&name) {
                 for place in
                     secrets_in(name, value).into_iter().filter(|place| place.len() >= SHORTEST_INHERITED)
                 {

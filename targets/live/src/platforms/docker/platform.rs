@@ -303,8 +303,9 @@ impl Hosts for ContainerHosts {
             ("env", format!("TRIBUNAL_LEASE_MS={LEASE_MS}")),
             ("env", format!("{}=1", cluster::OWN_HOSTS_FILE)),
         ];
-        for (name, value) in &launch.env {
-            options.push(("env", format!("{name}={value}")));
+        // The values may have passwords, so the engine's command takes them from its own environment.
+        for (name, _) in &launch.env {
+            options.push(("env", name.clone()));
         }
 
         let mut args = vec!["run".to_owned(), "--rm".to_owned()];
@@ -316,7 +317,7 @@ impl Hosts for ContainerHosts {
         }
         args.extend(image);
         args.extend(launch.args);
-        Ok(NodeCommand { program: self.resources.engine().command().into(), args, env: Vec::new() })
+        Ok(NodeCommand { program: self.resources.engine().command().into(), args, env: launch.env })
     }
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {

@@ -91,7 +91,7 @@ impl Program {
 
         let mut child = Command::new(tribunal);
         child.args(["agent", "--tie", &std::process::id().to_string(), "--"]).args(command);
-        child.current_dir(&variables.home).kill_on_drop(true);
+        child.current_dir(&variables.home).env_remove(cluster::TASK_VARIABLE).kill_on_drop(true);
         child.envs(crate::assertions::of_client(&endpoint.directory)?);
         let child = child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.try_clone()?).spawn();
         let doing = format!("start the client program in {}", variables.home.display());
