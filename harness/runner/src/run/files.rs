@@ -56,7 +56,8 @@ impl RunFiles {
             RunDirectory::create(&spec.store, &name, &started)?
         };
 
-        let secrets = Secrets::of(spec, &resolved.system);
+        let pods = spec.on.backend().pod_secrets(&resolved.system)?;
+        let secrets = Secrets::with_pods(spec, &resolved.system, &pods);
         secrets::remember(&secrets);
         Ok(RunFiles {
             warden: None,

@@ -331,6 +331,9 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
 
     cluster.deploy("shop");
     cluster.kubectl("label namespace shop pod-security.kubernetes.io/enforce=baseline");
+    cluster.kubectl("create secret generic shop --namespace=shop --from-literal=LICENCE=canary-of-secret");
+    cluster.kubectl("set env --namespace=shop deployment/web --from=secret/shop");
+    cluster.kubectl("set env --namespace=shop deployment/web DB_PASSWORD=canary-of-env");
     cluster.kubectl("set resources --namespace=shop deployment/web --limits=memory=1Gi");
     cluster.kubectl("rollout status --namespace=shop deployment/web");
     cluster.kubectl("create quota limits --namespace=shop --hard=limits.memory=16Gi");
@@ -352,6 +355,16 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
         assert_eq!(ended.err, "");
     }
     wait_at_most(60, "nothing is left", || cluster.is_sound("shop"));
+
+    // The server logs the path of each request.
+    let leak = "import os, urllib.request\n\
+                urllib.request.urlopen('http://' + os.environ['TRIBUNAL_SERVICE_WEB'] + '/leak/canary-of-secret/canary-of-env')";
+    fs::write(cluster.path("project/leak.py"), leak).unwrap();
+    let leaking = format!("test mended.yaml {shop} --nemesis none --time-limit 5s -- python3 leak.py");
+    let ended = cluster.run(&leaking, "store");
+    let log = |node: &str| fs::read_to_string(cluster.path(&format!("store/latest/nodes/{node}/node.log")));
+    let logs = log("n1").unwrap() + &log("n2").unwrap();
+    assert!(logs.contains("/leak/****") && !logs.contains("canary"), "{logs}\n{}", ended.transcript());
 
     cluster.create_role("pods.md", "ClusterRole", "default");
     cluster.kubectl("create clusterrolebinding tribunal --clusterrole=tribunal --user=user");

@@ -7,6 +7,7 @@
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
 use cluster::{Abilities, Cluster, HarnessError};
+use live::kubernetes::PodSecrets;
 use nemesis::Registry;
 use systems::SystemSpec;
 
@@ -104,6 +105,14 @@ pub trait Backend {
     /// Returns the options that are never stored or printed.
     fn secrets(&self) -> Vec<SecretOption<'_>> {
         Vec::new()
+    }
+
+    /// Reads what may be secret in the pods of a system, if they run already.
+    ///
+    /// # Errors
+    /// If that cannot be read, so that a run could not mask it.
+    fn pod_secrets(&self, _system: &SystemSpec) -> Result<PodSecrets, HarnessError> {
+        Ok(PodSecrets::default())
     }
 
     /// Names the external resource that a run would use, such as `--kernel`. Repeating such a run from an

@@ -15,7 +15,7 @@ use super::nodes::program;
 use super::{Backend, Created, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use live::LiveCluster;
-use live::kubernetes::{PodOptions, PodPlatform, Pods, Preview, clean_context};
+use live::kubernetes::{PodOptions, PodPlatform, PodSecrets, Pods, Preview, clean_context};
 use std::path::PathBuf;
 use systems::SystemSpec;
 
@@ -97,6 +97,14 @@ impl Backend for KubernetesOptions {
         for name in allow {
             words.if_some("--allow", Some(name));
         }
+    }
+
+    fn pod_secrets(&self, system: &SystemSpec) -> Result<PodSecrets, HarnessError> {
+        let Some(namespace) = &self.namespace else { return Ok(PodSecrets::default()) };
+        let kubectl = self.kubectl()?;
+        let (_, pod_nodes) = nodes::of(self, &kubectl, system)?;
+        let workloads: Vec<&str> = pod_nodes.iter().map(|node| node.workload.as_str()).collect();
+        PodSecrets::read(&kubectl.in_namespace(namespace), &workloads, &self.allow)
     }
 
     fn needs_trust(&self) -> Option<&'static str> {

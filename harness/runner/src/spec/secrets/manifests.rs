@@ -66,14 +66,20 @@ fn add_secret(secret: &Yaml, sources: &mut Sources) {
         }
     }
     for (key, encoded) in texts(&secret["data"]) {
-        if !is_naming(key) {
-            // The copy of the manifest needs a placeholder for the encoded text, and pods print the other.
-            let variable = variable(OF_DEFINITION, key);
-            sources.add_secret(&variable, encoded.trim());
-            let decoded = BASE64_STANDARD.decode(encoded.replace('\n', "")).unwrap_or_default();
-            sources.add_content(&variable, &String::from_utf8(decoded).unwrap_or_default());
-        }
+        add_encoded(key, encoded, sources);
     }
+}
+
+/// Adds a value in `data` of a Secret, unless it is the name of a user, a host or the like.
+pub fn add_encoded(key: &str, encoded: &str, sources: &mut Sources) {
+    if is_naming(key) {
+        return;
+    }
+    // The copy of the manifest needs a placeholder for the encoded text, and pods print the other.
+    let variable = variable(OF_DEFINITION, key);
+    sources.add_secret(&variable, encoded.trim());
+    let decoded = BASE64_STANDARD.decode(encoded.replace('\n', "")).unwrap_or_default();
+    sources.add_content(&variable, &String::from_utf8(decoded).unwrap_or_default());
 }
 
 /// Returns the keys of a mapping that have texts, each with its text.

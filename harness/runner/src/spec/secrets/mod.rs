@@ -15,6 +15,7 @@ mod lookalikes;
 mod manifests;
 mod named_file;
 mod placeholders;
+mod pods;
 mod sources;
 mod spellings;
 #[cfg(test)]
@@ -29,6 +30,7 @@ use super::TestSpec;
 use super::secret_forms::secrets_in;
 use cluster::HarnessError;
 use history::History;
+use live::kubernetes::PodSecrets;
 use lookalikes::{CONTEXT, SHORTEST};
 use memchr::memmem;
 use regex::bytes::Regex;
@@ -144,9 +146,16 @@ pub fn are_equal_but_for_masks(one: &[u8], other: &[u8]) -> bool {
 }
 
 impl Secrets {
-    /// Collects the secrets of a test from all sources but its history.
+    /// Collects the secrets of a test from all sources but its history and pods that run already.
     pub fn of(spec: &TestSpec, system: &SystemSpec) -> Secrets {
         Secrets::new(Sources::of(spec, system).into_secrets())
+    }
+
+    /// Like [`Secrets::of`], with the secrets of the pods that run already.
+    pub fn with_pods(spec: &TestSpec, system: &SystemSpec, running: &PodSecrets) -> Secrets {
+        let mut sources = Sources::of(spec, system);
+        pods::add(running, &mut sources);
+        Secrets::new(sources.into_secrets())
     }
 
     fn new(all: Vec<Secret>) -> Secrets {
