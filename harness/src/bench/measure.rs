@@ -121,8 +121,11 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
         let Some(known) = batch[index].verdict else { continue };
         let known = known.to_string();
-        let of_command = command_verdicts.get(index).cloned().unwrap_or_else(|| verdict.to_string());
-        for verdict in [verdict.to_string(), of_command] {
+        // The verdict of `tribunal check` counts only if the command has run and disagrees.
+        let mut verdicts = vec![verdict.to_string()];
+        verdicts.extend(command_verdicts.get(index).cloned());
+        verdicts.dedup();
+        for verdict in verdicts {
             if verdict == Verdict::Unknown.to_string() {
                 undecided += 1;
             } else if verdict != known {
@@ -351,6 +354,7 @@ mod tests {
         assert_eq!((right.verdict.as_deref(), right.wrong.len(), right.events), (Some("invalid"), 0, 1730));
         assert!(right.checking.is_some_and(|seconds| seconds > 0.0) && right.reading > 0.0);
         let wrong = of("862", Some(Verdict::Valid));
+        assert_eq!(wrong.wrong.len(), 1, "{:?}", wrong.wrong);
         assert!(wrong.wrong[0].ends_with(": invalid"), "{:?}", wrong.wrong);
         assert_eq!(of("862", None).wrong, [""; 0], "no verdict is expected");
     }

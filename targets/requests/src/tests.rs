@@ -201,6 +201,23 @@ fn a_statement_that_postgres_has_not_committed_is_doubtful() {
 }
 
 #[test]
+fn a_rollback_ends_a_transaction_of_postgres_before_the_next_sync() {
+    for (text, tag, expected) in
+        [("SAVEPOINT a", "SAVEPOINT\0", "EXECUTE"), ("ROLLBACK", "ROLLBACK\0", "EXECUTE (Uncommitted)")]
+    {
+        let turns = [
+            caller(&[&pg(b'Q', "BEGIN\0")]),
+            server(&[&pg(b'C', "BEGIN\0"), &pg(b'Z', "T")]),
+            caller(&[&pg(b'P', &format!("\0{text}\0\0\0")), &pg_execute(""), &pg(b'H', "")]),
+            server(&[&pg(b'C', tag)]),
+            caller(&[&pg_execute("s"), &pg(b'H', "")]),
+            server(&[&pg(b'C', "INSERT 0 1\0")]),
+        ];
+        loses_last_on_both(&writes(), &pg_login(), &turns, expected);
+    }
+}
+
+#[test]
 fn a_batch_for_postgres_loses_its_reply_only_after_its_commit() {
     let batch = [
         caller(&[&pg_execute("s"), &pg_execute("s")]),

@@ -28,13 +28,11 @@ struct Line {
 struct OpenTransaction {
     line: usize,
     number: i64,
-    /// The largest transaction number of this session so far.
-    largest: i64,
     mops: Vec<RegisterMop>,
 }
 
-/// The numbers of the started transactions of all sessions, as a sparse bit set, because they are mostly
-/// consecutive. The map has one 64-bit word for each block of 64 numbers.
+/// The numbers of the started transactions of one session, as a sparse bit set, because they are mostly
+/// close together. The map has one 64-bit word for each block of 64 numbers.
 #[derive(Default)]
 struct Begun(FxHashMap<i64, u64>);
 
@@ -56,7 +54,8 @@ pub(crate) fn scan(
 ) -> Result<Scanned, ReadError> {
     let mut sessions = Sessions::new(true, visit);
     let mut open: BTreeMap<i64, OpenTransaction> = BTreeMap::new();
-    let mut begun = Begun::default();
+    // Sessions may share one count or each have their own, so a number is unique only within its session.
+    let mut begun: FxHashMap<i64, Begun> = FxHashMap::default();
     lines::scan(source, parse, |line, Line { write, key, value, session, number }| {
         let mop = RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?;
         let before = open.get_mut(&session);
@@ -70,17 +69,11 @@ pub(crate) fn scan(
             return Ok(());
         }
         // The line begins another transaction, which ends the open transaction of its session.
-        let new = number < 0 || begun.add(number);
-        let done = open.remove(&session);
-        let largest = done.as_ref().map_or(-1, |done| done.largest);
-        // Sessions may share one count or each have their own. So a number counts as repeated only if some
-        // session has used it, and it is not above all numbers of this session.
-        if !new && number <= largest {
+        if number >= 0 && !begun.entry(session).or_default().add(number) {
             let why = format!("transaction {number} of session {session} continues after another one began");
             return Err(ReadError::Garbled { line, why });
         }
-        open.insert(session, OpenTransaction { line, number, largest: largest.max(number), mops: vec![mop] });
-        match done {
+        match open.insert(session, OpenTransaction { line, number, mops: vec![mop] }) {
             Some(done) => sessions.transaction(done.line, session, &done.mops, done.number >= 0),
             None => Ok(()),
         }
@@ -133,4 +126,27 @@ fn split_call(text: &[u8]) -> Option<(bool, &str)> {
 
 fn unexpected(text: &[u8]) -> String {
     format!("{:?} is not r(key,value,session,transaction) or w(…)", shown(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Format, Options, ReadError, scan};
+
+    fn count_events(text: &str) -> Result<usize, ReadError> {
+        let mut events = 0;
+        scan(Format::Plume, text.as_bytes(), &Options::default(), |_, _| {
+            events += 1;
+            Ok(())
+        })?;
+        Ok(events)
+    }
+
+    #[test]
+    fn a_session_may_use_numbers_in_any_order_but_each_only_once() {
+        let descending = "w(0,1,0,1)\nw(0,2,0,0)\nw(0,3,1,1)\nw(0,4,1,0)\n";
+        assert_eq!(count_events(descending).unwrap(), 8);
+
+        let repeated = count_events(&format!("{descending}w(0,5,1,1)\n"));
+        assert!(matches!(repeated, Err(ReadError::Garbled { line: 5, .. })), "{repeated:?}");
+    }
 }

@@ -182,7 +182,9 @@ impl Postgres {
     fn complete(&mut self, tag: &str) {
         self.has_progress = true;
         self.is_in_transaction |= is_among("BEGIN START", tag);
-        self.is_in_transaction &= tag != "COMMIT";
+        // ROLLBACK TO SAVEPOINT has the same tag, and leaves the transaction open. Until ReadyForQuery shows
+        // that, the writes after it are doubtful, which is the safe side.
+        self.is_in_transaction &= !is_among("COMMIT ROLLBACK", tag);
 
         let (id, request) = match self.waiting.pop_front() {
             Some(Waiting::Execute(Some(asked))) => asked,
