@@ -64,6 +64,8 @@ pub struct Node {
     pub stage: Stage,
     /// The number of the latest timeout that was scheduled for the node.
     latest_timeout: u32,
+    /// How often it was started.
+    pub starts: u32,
     pub is_paused: bool,
     /// Whether it is down because it has exited by itself.
     pub has_exited: bool,
@@ -144,12 +146,14 @@ impl Programs {
         let program = self.program(file, data);
         self.processes.start(node, &program).map_err(|why| self.cannot_run(node, why))?;
 
+        let starts = self.node(node).starts + 1;
         *self.node(node) = Node {
             latest_timeout: self.node(node).latest_timeout,
+            starts,
             early: Some(Vec::new()),
             ..Node::default()
         };
-        self.events.schedule(self.now() + LONGEST_HOLD, Event::Release(node));
+        self.events.schedule(self.now() + LONGEST_HOLD, Event::Release(node, starts));
         self.prepare(
             node,
             json!({"type": "init", "node_id": self.name(node), "node_ids": self.sorted_names()}),
@@ -440,5 +444,85 @@ impl Node {
     fn log_excerpt(&self) -> String {
         let lines: Vec<_> = self.last_log.iter().map(|line| String::from_utf8_lossy(line)).collect();
         if lines.is_empty() { String::new() } else { format!("; its log ends with:\n{}", lines.join("\n")) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Options;
+    use crate::processes::Processes;
+    use crate::programs::Config;
+    use history::Rng;
+    use std::collections::BTreeMap;
+
+    /// Processes that never answer, in virtual time.
+    struct Mute {
+        now: Time,
+    }
+
+    impl Processes for Mute {
+        fn now(&self) -> Time {
+            self.now
+        }
+
+        fn start(&mut self, _node: NodeId, _program: &Program) -> Result<(), String> {
+            Ok(())
+        }
+
+        fn write(&mut self, _node: NodeId, _bytes: &[u8]) {}
+
+        fn close_input(&mut self, _node: NodeId) {}
+
+        fn kill(&mut self, _node: NodeId) {}
+
+        fn terminate(&mut self, _node: NodeId) {}
+
+        fn set_paused(&mut self, _node: NodeId, _is_paused: bool) -> bool {
+            true
+        }
+
+        fn advance(&mut self, until: Time) -> Result<Option<Activity>, (NodeId, String)> {
+            self.now = until;
+            Ok(None)
+        }
+    }
+
+    fn cluster_of_one_mute_node() -> Programs {
+        let settings = json!({
+            "latency": 0, "latency_dist": "constant", "topology": "grid", "names": [], "args": [], "env": {},
+            "availability": "none", "max_messages_per_op": "none", "max_median_latency": "none",
+            "max_latency": "none",
+        });
+        let mut programs = Programs::new(Config {
+            command: vec![SHELL.to_owned()],
+            files: Vec::new(),
+            environment: BTreeMap::new(),
+            names: vec!["n0".to_owned()],
+            workload: "echo".to_owned(),
+            options: Options::of(&serde_json::from_value(settings).unwrap()).unwrap(),
+            home: None,
+            is_simulated: true,
+            messages: Vec::new(),
+            rng: Rng::new(1),
+        });
+        programs.processes = Box::new(Mute { now: Time::ZERO });
+        programs
+    }
+
+    #[test]
+    fn messages_are_held_for_the_whole_time_after_a_quick_restart() {
+        let node = NodeId(1);
+        let mut programs = cluster_of_one_mute_node();
+        programs.start_node(node).unwrap();
+        let restart = Time::ZERO + LONGEST_HOLD / 2;
+        programs.next(restart).unwrap();
+        programs.kill(node);
+        programs.start_node(node).unwrap();
+
+        programs.next(Time::ZERO + LONGEST_HOLD).unwrap();
+        assert!(programs.node(node).early.is_some(), "only the hold of the first start is over");
+        programs.next(restart + LONGEST_HOLD).unwrap();
+        assert!(programs.node(node).early.is_none());
     }
 }

@@ -81,8 +81,9 @@ pub(crate) enum Event {
     Timeout(ProcessId, u64),
     /// A timeout of a node expires. The number identifies the timeout; only the node's latest one counts.
     Overdue(NodeId, u32),
-    /// A node gets messages of others, even if it has not answered `init`.
-    Release(NodeId),
+    /// A node gets messages of others, even if it has not answered `init`. The number identifies the start
+    /// of the node; only its latest one counts.
+    Release(NodeId, u32),
     /// The effect of a disk fault is looked for.
     ObserveDisks(Box<Observation>),
     /// The files of these nodes are damaged.
@@ -138,7 +139,11 @@ impl Programs {
             match event {
                 Event::Deliver(message) => self.deliver(message),
                 Event::Timeout(process, call) => self.time_out(process, call),
-                Event::Release(node) => self.release(node),
+                Event::Release(node, start) => {
+                    if self.node(node).starts == start {
+                        self.release(node);
+                    }
+                }
                 Event::Overdue(node, limit) => self.handle_overdue(node, limit)?,
                 Event::ObserveDisks(observation) => self.observe_disks(*observation)?,
                 Event::Damage(nodes, damage) => self.damage(nodes, damage)?,
