@@ -392,11 +392,14 @@ impl Executor {
         self.steps.clear();
         self.struck.clear();
         // The repairs among the series are those of strikes, and those between the cuts of `partition:flap`.
-        let repairs = self
-            .series
-            .drain(..)
-            .filter(|(_, fault)| matches!(fault, Fault::Repair { .. }))
-            .map(|(_, repair)| Due::Inject(repair));
+        // A repair ends all faults of its kind, so one of each kind is enough.
+        let mut repairs = Vec::new();
+        let mut repaired = BTreeSet::new();
+        for (_, fault) in self.series.drain(..) {
+            if matches!(fault, Fault::Repair { .. }) && repaired.insert(fault.kind()) {
+                repairs.push(Due::Inject(fault));
+            }
+        }
         let waiting =
             self.waiting.drain(..).map(|(step, _)| step).chain(self.at_places.drain(..).map(step_of));
         waiting.map(|step| unmet(&step, "the main phase ended")).chain(repairs).collect()

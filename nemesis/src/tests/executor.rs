@@ -94,6 +94,14 @@ fn a_repair_ends_waiting_steps_and_series_of_its_kind() {
 }
 
 #[test]
+fn links_that_still_flap_at_the_end_are_repaired_once() {
+    let mut executor = executor(vec![step(Time::ZERO, "partition:flap=200ms:times=20")]);
+    let first = actions(&mut executor, 0, &[1], &[1, 2, 3]);
+    assert!(matches!(&first[..], [Due::Inject(Fault::Cut { .. })]), "{first:?}");
+    assert_eq!(executor.end(), [Due::Inject(Fault::Repair { kind: FaultKind::Partition })]);
+}
+
+#[test]
 fn a_waiting_fault_of_the_user_is_cancelled_only_by_its_own_repair() {
     let waits_after = |repaired: FaultKind| {
         let waiting = step(Time::ZERO, "compact:subject@new-leader");
