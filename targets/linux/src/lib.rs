@@ -14,6 +14,7 @@ pub mod elf;
 pub mod lineage;
 pub mod log_file;
 pub mod net;
+pub mod output;
 mod perf_event;
 pub mod pidfd;
 pub mod portable_program;

@@ -2,6 +2,7 @@
 
 use history::typed::shell_word;
 use history::wording::shortened;
+use linux::output::excess;
 use linux::process;
 use linux::tether::Tether;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -15,8 +16,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The size of the longest output, in bytes. It is kept in memory.
-const MAX_OUTPUT: u64 = 64 << 20;
 /// The number of lines of the longest stack trace that may follow an error.
 const MAX_TRACE: usize = 50;
 /// The number of characters of a command that an error shows.
@@ -134,12 +133,6 @@ pub(crate) async fn on_blocking_thread<T: Send + 'static>(
 
 fn file_in_memory() -> io::Result<File> {
     Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into())
-}
-
-/// Returns what a command has done wrong if this file with its output is too long.
-pub fn excess(output: &File) -> Option<String> {
-    let is_too_long = output.metadata().is_ok_and(|metadata| metadata.len() > MAX_OUTPUT);
-    is_too_long.then(|| format!("printed more than {} MiB", MAX_OUTPUT >> 20))
 }
 
 impl Finished {

@@ -129,7 +129,7 @@ impl Model {
     fn await_line(&self) -> Result<String, String> {
         let begin = Instant::now();
         loop {
-            if let Some(excess) = command::excess(&self.errors) {
+            if let Some(excess) = linux::output::excess(&self.errors) {
                 return Err(format!("the model {excess} to standard error"));
             }
             match self.responses.recv_timeout(POLL_INTERVAL) {

@@ -14,7 +14,8 @@ use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::schedule::timers::TimerId;
 use crate::virtual_time::trace::{channel, streams};
 use libc::POLLOUT;
-use std::io::{IsTerminal, Seek, SeekFrom, Write};
+use std::fs::File;
+use std::io::{self, IsTerminal, Seek, SeekFrom, Write};
 use std::path::Path;
 
 pub fn write(call: &mut Call<'_>, number: i32, buffer: u64, length: u64) -> Outcome {
@@ -133,12 +134,18 @@ fn limit_printing(call: &mut Call<'_>, transfer: &Transfer) -> Result<(), i32> {
     call.thread.printing.charge(call.scheduler.clocks.monotonic, moved);
 
     if file.kind == Kind::File {
-        let path = path_of(&file.file);
-        if log_file::is_too_large(&path) && path.read_link().is_ok_and(|name| is_log(&name)) {
-            // A command does not append. It shares its offset with this copy of its descriptor.
-            let shortened = log_file::shorten(&path).and_then(|()| (&file.file).seek(SeekFrom::End(0)));
-            shortened.map_err(|error| call.give_up("shorten a log", &error))?;
-        }
+        limit_log(&file.file).map_err(|error| call.give_up("shorten a log", &error))?;
+    }
+    Ok(())
+}
+
+/// Shortens a file if it is a log and too large.
+fn limit_log(mut file: &File) -> io::Result<()> {
+    let path = path_of(file);
+    if log_file::is_too_large(&path) && path.read_link().is_ok_and(|name| is_log(&name)) {
+        log_file::shorten(&path)?;
+        // A command does not append. It shares its offset with this copy of its descriptor.
+        file.seek(SeekFrom::End(0))?;
     }
     Ok(())
 }
@@ -194,4 +201,33 @@ pub(super) fn write_rest(call: &mut Call<'_>, transfer: &Transfer, mut done: usi
         }
     }
     Ok(Step::Return(done as i64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Prints the last line of a file of this length as a command does, limits the file, and prints another
+    /// line. Returns the length of the file then.
+    fn length_after_printing(path: &Path, length: u64) -> u64 {
+        let mut printed = File::create(path).unwrap();
+        printed.seek(SeekFrom::Start(length - 5)).unwrap();
+        printed.write_all(b"last\n").unwrap();
+        limit_log(&printed.try_clone().unwrap()).unwrap();
+        printed.write_all(b"next\n").unwrap();
+        assert_eq!(log_file::tail(path, 10).unwrap(), b"last\nnext\n");
+        printed.metadata().unwrap().len()
+    }
+
+    #[test]
+    fn the_log_of_a_command_in_a_container_is_shortened_but_no_other_file() {
+        use log_file::{HEAD, LIMIT, LOG_GAP, TAIL};
+
+        let node = tempfile::tempdir().unwrap();
+        std::fs::create_dir(node.path().join("commands")).unwrap();
+        let log = node.path().join("commands/1.log");
+        assert_eq!(length_after_printing(&log, LIMIT), LIMIT + 5);
+        assert_eq!(length_after_printing(&log, LIMIT + 1), HEAD + LOG_GAP.len() as u64 + TAIL + 5);
+        assert_eq!(length_after_printing(&node.path().join("dump.sql"), LIMIT + 1), LIMIT + 6);
+    }
 }

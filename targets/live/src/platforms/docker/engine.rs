@@ -1,7 +1,7 @@
 //! Runs the command line of a container engine.
 //!
 //! Tribunal does not use the engine's API. It runs `docker`, or a compatible command such as `podman`, with a
-//! timeout, and joins the error output to one line. An [`Engine`] can carry variables such as `DOCKER_HOST`,
+//! timeout and a limit on its output, and joins the error output to one line. An [`Engine`] can carry variables such as `DOCKER_HOST`,
 //! so that another process can later reach the same engine to clean up.
 
 use super::engine_location;
@@ -186,8 +186,13 @@ impl Engine {
 
     /// Returns the last lines of a container's output, joined to one line.
     pub fn log_tail(&self, container: &str) -> String {
-        let output = self.prepare().args(["logs", "--tail", "10", container]).stdin(Stdio::null()).output();
-        let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
+        let mut command = self.prepare();
+        command.args(["logs", "--tail", "10", container]);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let text = match command.spawn().and_then(linux::output::wait_for) {
+            Ok(output) => [output.stdout, output.stderr].concat(),
+            Err(why) => return format!("it cannot be read: {} logs: {why}", self.command),
+        };
         error_message(&cluster::without_colours(&String::from_utf8_lossy(&text)))
             .unwrap_or_else(|| "it is empty".to_owned())
     }
@@ -228,7 +233,7 @@ impl Engine {
                 // If the command does not read its input, its own error message says why.
                 let _unread = io::copy(&mut input, &mut stdin);
             }
-            let _not_waiting = sender.send(child.wait_with_output());
+            let _not_waiting = sender.send(linux::output::wait_for(child));
         });
 
         match receiver.recv_timeout(limit) {
@@ -297,6 +302,26 @@ mod tests {
         assert_eq!(Engine::new("cat").run_with_input(&[], &b"fed"[..]).unwrap(), "fed");
         let why = Engine::new("ls").run(&["/no/such/file"]).unwrap_err();
         assert!(why.starts_with("ls /no/such/file: ls:"), "{why}");
+    }
+
+    #[test]
+    fn an_engine_command_that_prints_too_much_is_ended() {
+        for stream in [1, 2] {
+            let place = tempfile::tempdir().unwrap();
+            // The process in the background holds both pipes open until it is killed.
+            let script = format!("sleep 100 &\nhead -c 65M /dev/zero >&{stream}\nwait");
+            let engine = Engine::of_script(place.path(), &script);
+            let why = engine.run(&["exec"]).unwrap_err();
+            assert!(why.contains("exec: it printed more than 64 MiB"), "{why}");
+            assert!(engine.log_tail("a").contains("logs: it printed more than 64 MiB"));
+        }
+    }
+
+    #[test]
+    fn the_input_of_an_engine_command_has_no_limit() {
+        let length = linux::output::LIMIT + 1;
+        let input = fs::File::open("/dev/zero").unwrap().take(length);
+        assert_eq!(Engine::new("wc").run_with_input(&["-c"], input).unwrap(), length.to_string());
     }
 
     /// An engine that fails with these lines on stderr.

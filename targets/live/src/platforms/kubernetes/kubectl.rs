@@ -1,6 +1,6 @@
 //! Calls the user's `kubectl`, which knows the cluster and the credentials.
 //!
-//! Every call has a time limit, and is killed if this process ends. The output goes to temporary files. If a
+//! Every call has limits on its time and its output, and is killed if this process ends. The output goes to temporary files. If a
 //! call is slow, its standard error is shown while it runs, because a credential plugin may be waiting for
 //! the user to log in.
 
@@ -120,7 +120,7 @@ impl Kubectl {
             .stdout(Stdio::null());
         linux::process::kill_on_parent_exit(&mut command);
         let _reported_by_next_call =
-            command.spawn().and_then(|mut child| wait(&mut child, LOGIN_TIME, || ()));
+            command.spawn().and_then(|mut child| wait(&mut child, LOGIN_TIME, || Ok(())));
     }
 
     /// Returns where the API has the pods of the namespace.
@@ -212,6 +212,7 @@ impl Kubectl {
         linux::process::kill_on_parent_exit(&mut command);
         let _partial_log_stays = wait(&mut command.spawn()?, TIME_LIMIT, || {
             let _reported_below = log_file::limit(log);
+            Ok(())
         });
         log_file::limit(log)
     }
@@ -305,14 +306,21 @@ fn call(mut command: Command, input: &str) -> io::Result<Output> {
                 tracing::warn!("kubectl: {line}");
             }
         }
+        linux::output::check(&data_file)?;
+        linux::output::check(&errors_file)
     })?;
     let data = written(&mut data_file)?;
     let errors = written(&mut errors_file)?;
     Ok(Output { is_success: status.success(), data, errors })
 }
 
-/// Waits for the exit of kubectl, and kills it after a time. It calls `meanwhile` regularly.
-fn wait(child: &mut Child, limit: Duration, mut meanwhile: impl FnMut()) -> io::Result<ExitStatus> {
+/// Waits for the exit of kubectl, and kills it after a time. It calls `meanwhile` regularly, and kills
+/// kubectl if that fails.
+fn wait(
+    child: &mut Child,
+    limit: Duration,
+    mut meanwhile: impl FnMut() -> io::Result<()>,
+) -> io::Result<ExitStatus> {
     let begun = Instant::now();
     loop {
         if let Some(status) = child.try_wait()? {
@@ -322,7 +330,10 @@ fn wait(child: &mut Child, limit: Duration, mut meanwhile: impl FnMut()) -> io::
             child.kill().and_then(|()| child.wait())?;
             return Err(io::Error::other(format!("the cluster did not answer in {} s", limit.as_secs())));
         }
-        meanwhile();
+        if let Err(error) = meanwhile() {
+            child.kill().and_then(|()| child.wait())?;
+            return Err(error);
+        }
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -395,11 +406,10 @@ pub(super) fn until_no_conflict<T>(
 /// Returns the text that a process has written into a temporary file.
 ///
 /// # Errors
-/// If the file cannot be read.
+/// If the file cannot be read, or is too long.
 pub fn written(file: &mut (impl Read + Seek)) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    file.rewind().and_then(|()| file.read_to_end(&mut bytes))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    file.rewind()?;
+    linux::output::read_text(file)
 }
 
 /// Returns the error output of kubectl as one line, without the lines of its log, which repeat the cause.
@@ -419,6 +429,20 @@ mod tests {
         errors.write_all(b"E0101 10:00:00 retrying\nEnter the code AB-12.\nError from server: no\n").unwrap();
         assert_eq!(new_notices(&errors, &mut shown), ["Enter the code AB-12."]);
         assert!(new_notices(&errors, &mut shown).is_empty());
+    }
+
+    #[test]
+    fn a_call_that_prints_too_much_fails_whether_it_goes_on_or_exits() {
+        let directory = tempfile::tempdir().unwrap();
+        for script in [
+            "truncate -s 65M /dev/stdout; exec sleep 100",
+            "truncate -s 65M /dev/stderr; exec sleep 100",
+            "exec truncate -s 65M /dev/stdout",
+        ] {
+            let kubectl = Kubectl::scripted(directory.path(), script);
+            let error = kubectl.text("list the pods", &["get"], "").map(|text| text.len()).unwrap_err();
+            assert!(error.why.contains("printed more than 64 MiB"), "{script}: {error}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! repairs all faults by itself.
 
 use super::deploy::AgentProgram;
-use super::session::Connection;
+use super::session::{Connection, read_available};
 use super::{HostLine, SshOptions};
 use agent::protocol::{
     AgentMessage, Answer, Hello, LOCK_TIMEOUT, NumberedRequest, ProcessExit, Request, VERSION,
@@ -113,7 +113,7 @@ impl AgentConnection {
             waker: woken,
             incoming: Vec::new(),
             outgoing: Vec::new(),
-            error_output: String::new(),
+            error_output: Vec::new(),
         };
 
         // The command starts a guard, which starts the agent and cleans up if the agent is killed. Each of
@@ -263,7 +263,7 @@ struct AgentChannel {
     waker: UnixStream,
     incoming: Vec<u8>,
     outgoing: Vec<u8>,
-    error_output: String,
+    error_output: Vec<u8>,
 }
 
 impl AgentChannel {
@@ -290,7 +290,7 @@ impl AgentChannel {
                 None => self.wait(Duration::from_millis(50)),
             }
         }
-        let output = match self.error_output.trim() {
+        let output = match String::from_utf8_lossy(&self.error_output).trim() {
             "" => "nothing".to_owned(),
             output => format!("{output:?}"),
         };
@@ -299,28 +299,29 @@ impl AgentChannel {
 
     /// Returns all messages that have arrived.
     fn receive(&mut self) -> Result<Vec<AgentMessage>, String> {
-        drain(&mut self.channel.stderr(), |bytes| {
-            self.error_output.push_str(&String::from_utf8_lossy(bytes));
-        })?;
-        drain(&mut self.channel, |bytes| {
-            self.incoming.extend_from_slice(bytes);
-            self.received.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        })?;
+        read_available(self.channel.stderr(), &mut self.error_output).map_err(|why| why.to_string())?;
+        let earlier = self.incoming.len();
+        let length = read_available(&mut self.channel, &mut self.incoming).map_err(|why| why.to_string())?;
+        self.received.fetch_add(length as u64, Ordering::Relaxed);
+
+        // Only the new bytes can end a line. A search of all would take minutes for a line without an end.
+        let last_end = self.incoming[earlier..].iter().rposition(|byte| *byte == b'\n');
+        let complete = last_end.map_or(0, |end| earlier + end + 1);
+        let lines: Vec<u8> = self.incoming.drain(..complete).collect();
         let mut messages = Vec::new();
-        while let Some(end) = self.incoming.iter().position(|byte| *byte == b'\n') {
-            let line: Vec<u8> = self.incoming.drain(..=end).collect();
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
             // The output of sudo and its modules is not a message.
-            match serde_json::from_slice(&line) {
+            match serde_json::from_slice(line) {
                 Ok(message) => messages.push(message),
-                Err(_) => self.error_output = String::from_utf8_lossy(&line).into_owned(),
+                Err(_) => self.error_output = line.to_vec(),
             }
         }
         if messages.is_empty() && self.channel.eof() {
-            let output = self.error_output.trim();
+            let output = String::from_utf8_lossy(&self.error_output).trim().to_owned();
             return Err(if output.is_empty() {
                 "the agent closed the connection".to_owned()
             } else {
-                output.to_owned()
+                output
             });
         }
         Ok(messages)
@@ -376,28 +377,14 @@ impl AgentChannel {
     fn wait_for_exit(&mut self) -> io::Result<(i32, String)> {
         self.channel.send_eof()?;
         self.channel.wait_eof()?;
-        let mut output = Vec::new();
-        self.channel.stderr().read_to_end(&mut output)?;
+        let output = linux::output::read_text(self.channel.stderr())?;
         self.channel.close()?;
         self.channel.wait_close()?;
         // Without an exit status, libssh2 reports zero.
         if let Some(signal) = self.channel.exit_signal()?.exit_signal {
             return Err(io::Error::other(format!("it was killed by SIG{signal}")));
         }
-        Ok((self.channel.exit_status()?, String::from_utf8_lossy(&output).into_owned()))
-    }
-}
-
-/// Passes all bytes that can be read without blocking to `take`.
-fn drain(source: &mut impl Read, mut take: impl FnMut(&[u8])) -> Result<(), String> {
-    let mut bytes = [0; 16 << 10];
-    loop {
-        match source.read(&mut bytes) {
-            Ok(0) => return Ok(()),
-            Ok(length) => take(&bytes[..length]),
-            Err(why) if why.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-            Err(why) => return Err(why.to_string()),
-        }
+        Ok((self.channel.exit_status()?, output))
     }
 }
 

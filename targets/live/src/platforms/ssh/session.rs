@@ -7,12 +7,15 @@ use super::route::{NO_ADDRESS, Route};
 use super::{HostLine, SshOptions};
 use cluster::HarnessError;
 use history::typed::shell_word;
+use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use ssh2::{Channel, HashType, MethodType, Session};
 use std::error::Error;
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream, ToSocketAddrs};
+use std::os::fd::AsFd;
+use std::time::{Duration, Instant};
 
 /// An SSH connection to one host. Only one thread can use it; doing two things at once takes two connections.
 pub struct Connection {
@@ -43,6 +46,9 @@ const START_SH: &str = "exec /bin/sh";
 const BEGIN: &str = "tribunal: the script begins";
 /// The length of the longest greeting, in bytes.
 const MAX_GREETING: usize = 1 << 20;
+/// The longest wait for the socket, in milliseconds. While libssh2 reads one stream, it may take bytes of the
+/// other from the socket, and `poll` does not report those.
+const POLL_MILLIS: u8 = 10;
 
 /// Held while a host's key is looked up and added, because other threads connect at the same time.
 static KNOWN_HOSTS: Mutex<()> = Mutex::new(());
@@ -121,7 +127,7 @@ impl Connection {
             .and_then(|()| skip_greeting(&mut channel.stderr(), &mut Vec::new()));
         let Err(error) = skipped else { return Ok(channel) };
         if error.kind() == io::ErrorKind::UnexpectedEof {
-            let _incomplete = channel.stderr().read_to_end(&mut greeting);
+            let _incomplete = linux::output::append(channel.stderr(), &mut greeting);
         }
         let printed = String::from_utf8_lossy(&greeting);
         let why = match printed.lines().rfind(|line| !line.trim().is_empty()) {
@@ -137,26 +143,32 @@ impl Connection {
     /// Runs a script in `/bin/sh`, and waits for its exit.
     ///
     /// # Errors
-    /// If the connection fails. A script that fails is not an error.
+    /// If the connection fails, or the script prints too much, which closes the connection. A script that
+    /// fails is not an error.
     pub fn run(&self, script: &str) -> Result<CommandOutput, HarnessError> {
         self.run_with_input(script, &[])
     }
 
     /// Like [`Connection::run`], for a script that reads `input`.
     pub fn run_with_input(&self, script: &str, input: &[u8]) -> Result<CommandOutput, HarnessError> {
-        Connection::finish(self.start(script)?, input)
+        self.finish(self.start(script)?, input)
             .map_err(|why| HarnessError::new(format!("run {script:?} on {}", self.label), why))
     }
 
-    fn finish(mut channel: Channel, input: &[u8]) -> Result<CommandOutput, Box<dyn Error>> {
+    fn finish(&self, mut channel: Channel, input: &[u8]) -> Result<CommandOutput, Box<dyn Error>> {
         for chunk in input.chunks(1 << 20) {
             channel.write_all(chunk)?;
         }
         channel.send_eof()?;
-        let mut out = String::new();
-        let mut err = String::new();
-        channel.read_to_string(&mut out)?;
-        channel.stderr().read_to_string(&mut err)?;
+
+        self.session.set_blocking(false);
+        let printed = self.read_output(&channel);
+        self.session.set_blocking(true);
+        if printed.is_err() {
+            // Otherwise, dropping the channel would wait for a script that may never exit.
+            let _closed = self.socket.shutdown(Shutdown::Both);
+        }
+        let [out, mut err] = printed?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
 
         // The order matters: libssh2 fails later if a channel is dropped while it is open.
         channel.wait_eof()?;
@@ -174,9 +186,60 @@ impl Connection {
         Ok(CommandOutput { out, err, code })
     }
 
+    /// Reads the standard output and the standard error of a script, in a session that does not block.
+    fn read_output(&self, channel: &Channel) -> io::Result<[Vec<u8>; 2]> {
+        let silence_limit = Duration::from_millis(self.session.timeout().into());
+        read_in_turns([channel.stream(0), channel.stderr()], silence_limit, || {
+            let has_ended = channel.eof();
+            if !has_ended {
+                // If a signal interrupts this, the streams are only read earlier.
+                let _woken = poll(&mut [PollFd::new(self.socket.as_fd(), PollFlags::POLLIN)], POLL_MILLIS);
+            }
+            has_ended
+        })
+    }
+
     /// Returns the host's name and address for messages, such as "db1 (10.0.0.1:22)".
     pub fn label(&self) -> &str {
         &self.label
+    }
+}
+
+/// Appends the bytes that can be read without blocking to `output`, and returns their number.
+///
+/// # Errors
+/// If the stream fails, or `output` exceeds the limit for the output of a command.
+pub(super) fn read_available(stream: impl Read, output: &mut Vec<u8>) -> io::Result<usize> {
+    let length = output.len();
+    match linux::output::append(stream, output) {
+        Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+        _ => Ok(output.len() - length),
+    }
+}
+
+/// Reads two streams that do not block. They share the window of their channel, so one that is not read would
+/// stall the other. `await_end` waits briefly for more bytes, and returns whether both streams have ended. A
+/// `silence_limit` of zero is no limit, as in libssh2.
+fn read_in_turns(
+    mut streams: [impl Read; 2],
+    silence_limit: Duration,
+    mut await_end: impl FnMut() -> bool,
+) -> io::Result<[Vec<u8>; 2]> {
+    let mut outputs = [Vec::new(), Vec::new()];
+    let mut last_received = Instant::now();
+    loop {
+        for (stream, output) in streams.iter_mut().zip(&mut outputs) {
+            if read_available(stream, output)? > 0 {
+                last_received = Instant::now();
+            }
+        }
+        if await_end() {
+            return Ok(outputs);
+        }
+        if !silence_limit.is_zero() && last_received.elapsed() > silence_limit {
+            let why = format!("timed out: the host sent nothing for {} s", silence_limit.as_secs_f64());
+            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        }
     }
 }
 
@@ -312,6 +375,7 @@ fn how_to_trust(route: &Route) -> String {
 mod tests {
     use super::*;
     use std::fs;
+    use std::os::unix::net::UnixStream;
     use std::process::Command;
 
     #[test]
@@ -324,6 +388,45 @@ mod tests {
         }
         assert!(skip_greeting(&mut &b"This account is not available.\n"[..], &mut Vec::new()).is_err());
         assert!(skip_greeting(&mut io::repeat(b'y'), &mut Vec::new()).is_err());
+    }
+
+    /// Returns a stream that would block, and the end from which it gets its bytes.
+    fn idle_stream() -> (UnixStream, UnixStream) {
+        let (stream, script) = UnixStream::pair().unwrap();
+        stream.set_nonblocking(true).unwrap();
+        (stream, script)
+    }
+
+    #[test]
+    fn a_script_that_floods_one_stream_fails_while_the_other_is_silent() {
+        for flooded in [0, 1] {
+            let (idle, _script) = idle_stream();
+            let flood = fs::File::open("/dev/zero").unwrap().take(2 * linux::output::LIMIT);
+            let mut streams: [Box<dyn Read>; 2] = [Box::new(flood), Box::new(idle)];
+            streams.swap(0, flooded);
+            let why = read_in_turns(streams, Duration::ZERO, || true).map(drop).unwrap_err().to_string();
+            assert!(why.contains("printed more than 64 MiB"), "{why}");
+        }
+    }
+
+    #[test]
+    fn output_that_arrives_in_pieces_is_read_whole() {
+        let (out, mut script_out) = idle_stream();
+        let (err, mut script_err) = idle_stream();
+        let mut pieces = ["a", "b"].into_iter();
+        let printed = read_in_turns([out, err], Duration::ZERO, || {
+            let Some(piece) = pieces.next() else { return true };
+            write!(script_out, "{piece}").unwrap();
+            write!(script_err, "{piece}!").unwrap();
+            false
+        });
+        assert_eq!(printed.unwrap(), [b"ab".to_vec(), b"a!b!".to_vec()]);
+    }
+
+    #[test]
+    fn a_silent_script_times_out() {
+        let printed = read_in_turns([io::empty(), io::empty()], Duration::from_millis(1), || false);
+        assert_eq!(printed.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[test]

@@ -94,10 +94,11 @@ impl Helper {
             end: OnceLock::new(),
         });
         let reader = Arc::clone(&shared);
-        let errors = thread::spawn(move || io::read_to_string(errors));
+        let errors =
+            thread::spawn(move || linux::output::read_text(errors).unwrap_or_else(|why| why.to_string()));
         thread::spawn(move || {
             reader.receive(output);
-            reader.close(&errors.join().ok().and_then(Result::ok).unwrap_or_default());
+            reader.close(&errors.join().unwrap_or_default());
         });
 
         Ok(Helper {

@@ -62,3 +62,31 @@ impl ServiceContainer {
         log_file::limit(&log)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_log_of_a_service_is_shortened_only_above_the_limit() {
+        let place = tempfile::tempdir().unwrap();
+        let engine = Engine::of_script(place.path(), "echo last");
+        let info = json!({
+            "Id": "1",
+            "Name": "/a",
+            "State": {"Running": false, "ExitCode": 0},
+            "Config": {"Labels": {(super::super::running::SERVICE): "db"}},
+        });
+        let container = ServiceContainer(serde_json::from_value(info).unwrap());
+        let log = place.path().join("db.log");
+        File::create(&log).unwrap().set_len(log_file::LIMIT - 5).unwrap();
+
+        container.keep(&engine, place.path()).unwrap();
+        assert_eq!(fs::metadata(&log).unwrap().len(), log_file::LIMIT);
+
+        container.keep(&engine, place.path()).unwrap();
+        assert!(log_file::was_shortened(&File::open(&log).unwrap()));
+        assert_eq!(log_file::tail(&log, 10).unwrap(), b"last\nlast\n");
+    }
+}
