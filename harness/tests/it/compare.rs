@@ -133,7 +133,8 @@ fn a_hint_names_the_meant_word_and_no_internal_command() {
     for (words, hint) in [
         ("report", "'serve'"),
         ("test raft --on sim --nemesis skew", "mean \"clock\""),
-        ("compare raft --scenario chain", "mean \"chained\""),
+        ("compare raft --scenarios chain", "mean \"chained\""),
+        ("compare raft --scenario chained", "Use --scenarios."),
     ] {
         assert!(run_line(words, store.path()).err.contains(hint), "{words}");
     }

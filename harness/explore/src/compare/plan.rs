@@ -188,6 +188,10 @@ impl ComparePlan {
 /// Returns the user's options for the runs, after a target and a workload if they name none.
 fn with_defaults(request: &CompareOptions, columns: &mut [Column]) -> Result<Vec<String>, HarnessError> {
     let given = &request.test_options;
+    if has_option(given, "--scenario") {
+        let error = HarnessError::new("use --scenario", "each row of a comparison has its own scenario");
+        return Err(error.advise("Use --scenarios."));
+    }
     if has_option(given, "--store") {
         let why = "the runs are stored in the directory of `tribunal compare`";
         return Err(

@@ -37,7 +37,7 @@ pub struct CompareArgs {
     /// Failure scenarios to run: names such as leader-crash, .scenario files, plans, random for a mix of
     /// faults, or all [default: all for the built-in protocols, unless options choose faults; otherwise
     /// random]
-    #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
     pub scenarios: Vec<String>,
     /// Plot the results against the values of an option or a setting, such as nodes=3,5,7 or
     /// rate=100..800 (then the default scenario is no-fault)

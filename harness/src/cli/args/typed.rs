@@ -419,7 +419,7 @@ mod tests {
         ] {
             assert_eq!(normal(line), line);
         }
-        assert_eq!(normal("compare a --scenario chained"), "compare a --scenarios chained");
+        assert_eq!(normal("compare a --scenario chained"), "compare a -- --scenario chained");
         assert_eq!(normal("sweep a --compose b.yaml --on sim"), "sweep a b.yaml -- --on sim");
     }
 
