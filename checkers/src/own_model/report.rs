@@ -4,7 +4,8 @@
 //! requests that overlapped, pairs that happened to run one after the other, single requests during which the
 //! database failed, and data that was read again without further writes (*at rest*). A pair that did not
 //! overlap cannot show a race, so its anomaly is a false alarm and makes the verdict unknown. The verdict is
-//! also unknown if too few writes or comparisons had a result.
+//! also unknown if too few writes or comparisons had a result, or if a difference was neither confirmed nor
+//! dismissed.
 
 use super::coverage::{failing, left_out, unobserved, untried_pairs, why_too_little};
 use super::rest::AtRest;
@@ -129,12 +130,19 @@ impl Checker for OwnModel {
         let mut decided = 0;
         let mut undecided = 0;
         let mut suspected = Vec::new();
+        let mut suspicion = None;
         for tally in [&concurrent, &serial, &interrupted, &at_rest] {
             decided += tally.decided;
             undecided += tally.undecided;
             for (name, count) in tally.unconfirmed() {
                 undecided += count;
                 suspected.push(format!("{name}; a fault or the end came before its confirmation"));
+                suspicion.get_or_insert_with(|| {
+                    format!(
+                        "a difference was neither confirmed nor dismissed: {}; repeat the test",
+                        name.trim_end()
+                    )
+                });
             }
         }
 
@@ -150,7 +158,7 @@ impl Checker for OwnModel {
                         .to_owned(),
                 )
             }
-            None => why_too_little(&evidence, decided, undecided),
+            None => why_too_little(&evidence, decided, undecided).or(suspicion),
         };
 
         let anomalies =

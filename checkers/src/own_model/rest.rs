@@ -117,6 +117,9 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
             (Some(_), _) if look.wait == Wait::Long => {
                 Assessment::Differs(explanation::at_rest(evidence, space, look, &differences))
             }
+            // The next fault has cut the wait short. The looks after that fault confirm or dismiss the
+            // difference.
+            (Some(_), _) if look.epoch < evidence.epoch => Assessment::Undecided,
             (Some(first), _) => Assessment::Open(Vec::new(), Some(first.path.clone())),
             (None, Some(read)) => {
                 at_rest.obstacle = Some(format!(

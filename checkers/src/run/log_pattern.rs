@@ -90,8 +90,8 @@ impl Checker for LogPattern {
             Some(format!("the log of {} is missing; restore its node.log", missing.join(", ")))
         } else if !shortened.is_empty() {
             Some(format!(
-                "the log of {} became too large and was shortened, so a forbidden line may be lost; let the \
-                 node log less",
+                "the log of {} was shortened or could not be read, so a forbidden line may be lost; let the \
+                 node log less, or repeat the run",
                 shortened.join(", ")
             ))
         } else if read == 0 {

@@ -137,6 +137,16 @@ fn data_beside_a_disk_with_other_files_is_named_but_logs_are_not() {
 }
 
 #[test]
+#[ignore = "real: needs root, FUSE and Python"]
+fn a_real_power_cut_is_not_tested_if_a_node_reads_its_data_from_beside_the_disk() {
+    let mixed = project(&["{{ dir }}/state", "identity"], "");
+    follow_plan(&mixed, "local", 2).assert_out(2, &["keeps data in {{ dir }}/state"]);
+
+    // The node only writes its log, so the log holds no data.
+    follow_plan(&project(&["{{ data }}/state", "syncs", "logs"], ""), "local", 0);
+}
+
+#[test]
 #[ignore = "real: needs root, FUSE, namespaces and Python"]
 fn a_power_cut_of_a_stateless_role_counts_if_another_role_has_files() {
     let proxy = "[roles]\nstore = 1\nproxy = 1\n[[process]]\nname = 'proxy'\nrole = 'proxy'\nstart = ['sleep', '999']";

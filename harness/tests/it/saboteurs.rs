@@ -4,6 +4,7 @@
 //! and the soak tier all of them.
 
 mod excuses;
+mod stalls;
 
 use crate::project::Project;
 use crate::test_program::{ProgramResult, run};

@@ -12,7 +12,7 @@ use history::{
 };
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -190,9 +190,9 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the warnings, at the end of a run, about files that nodes wrote outside their data
-    /// directories.
-    fn outside_file_warnings(&self, _has_disk_faults: bool) -> Vec<String> {
+    /// Lists the files that nodes wrote outside their data directories in the directory of a run that is
+    /// ending, and returns the warnings about them.
+    fn report_outside_files(&self, _has_disk_faults: bool, _run: &Path) -> Vec<String> {
         Vec::new()
     }
 

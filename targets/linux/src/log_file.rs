@@ -10,6 +10,8 @@ use std::path::Path;
 
 /// The line that replaces the middle of a log that became too large.
 pub const LOG_GAP: &str = "\n[tribunal: this log became too large, so lines are missing here]\n";
+/// The line that follows a part of a log that could not be read from its host or its container.
+pub const LOG_LOSS: &str = "\n[tribunal: this log could not be read, so lines are missing here]\n";
 
 /// The size in bytes above which a log is shortened.
 pub const LIMIT: u64 = 256 << 20;
@@ -39,6 +41,19 @@ pub fn is_too_large(log: &Path) -> bool {
 pub fn was_shortened(log: &File) -> bool {
     let mut gap = [0; LOG_GAP.len()];
     log.read_exact_at(&mut gap, HEAD).is_ok() && gap == LOG_GAP.as_bytes()
+}
+
+/// Appends [`LOG_LOSS`] to a log, so that no check takes the log for complete.
+///
+/// # Errors
+/// If it cannot be changed.
+pub fn mark_loss(log: &Path) -> io::Result<()> {
+    File::options().append(true).open(log)?.write_all(LOG_LOSS.as_bytes())
+}
+
+/// Returns whether the text of a log was shortened, or has lost lines.
+pub fn has_gap(text: &str) -> bool {
+    text.contains(LOG_GAP) || text.contains(LOG_LOSS)
 }
 
 /// Replaces the middle of a log by [`LOG_GAP`]. Lines that are written meanwhile may be lost.

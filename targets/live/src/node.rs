@@ -302,7 +302,9 @@ impl Node {
         let on_progress = || {
             self.log_progress.fetch_add(1, Ordering::Relaxed);
         };
+        let mut has_lost_lines = process.has_lost_output();
         if let Err(error) = process.fetch_log(&self.log, &on_progress) {
+            has_lost_lines = true;
             tracing::warn!(
                 "cannot copy the log of {} (process {pid}) from its host, so it is incomplete here: {error}",
                 self.id()
@@ -314,6 +316,9 @@ impl Node {
         }
         let mut ended = None;
         let last_line = cause_in_log(&self.log);
+        if has_lost_lines && let Err(error) = log_file::mark_loss(&self.log) {
+            tracing::error!("cannot mark the log of {} as incomplete: {error}", self.id());
+        }
         // Reaped under the lock. Signals are sent under the same lock, so the PID cannot have been reused.
         self.state.send_modify(|state| {
             if lost.is_none() {

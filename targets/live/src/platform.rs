@@ -428,6 +428,11 @@ pub trait ChildProcess {
         Ok(())
     }
 
+    /// Returns whether the process has run on while nothing copied its output to the log.
+    fn has_lost_output(&self) -> bool {
+        false
+    }
+
     /// Returns why the exit status is unknown, if the connection to the node's host was lost; otherwise
     /// `None`.
     fn connection_loss(&self) -> Option<String> {

@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -442,8 +442,8 @@ impl System for DefinedSystem {
         self.outside.lock().paths_of(node)
     }
 
-    fn outside_file_warnings(&self, has_disk_faults: bool) -> Vec<String> {
-        self.outside.lock().warnings(&self.definition, has_disk_faults)
+    fn report_outside_files(&self, has_disk_faults: bool, run: &Path) -> Vec<String> {
+        self.outside.lock().report(&self.definition, has_disk_faults, run)
     }
 
     fn triggers_in(&self, line: &str) -> Vec<MessageKind> {

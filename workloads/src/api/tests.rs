@@ -163,3 +163,35 @@ fn other_bugs_are_named_and_a_run_that_sees_nothing_is_unknown() {
         assert!(reports().any(|it| it.starts_with(expected)), "{bug}: {:?}", Vec::from_iter(reports()));
     }
 }
+
+#[test]
+fn a_run_that_ends_before_a_difference_is_confirmed_is_unknown() {
+    let options = json!({"writes": ["POST /{{ space }}/deposit"], "reads": ["GET /{{ space }}"]});
+    let time_limit = Duration::from_secs(1);
+    let mut bank = Bank { bug: "none", balances: BTreeMap::new(), wrong: BTreeSet::new(), rng: Rng::new(1) };
+    let mut first_race = None;
+    let (report, history) = serve(options, time_limit, 1, |requests, now| {
+        if now > Time::ZERO + time_limit / 2 {
+            bank.bug = "race";
+        }
+        let answers = bank.answer(requests);
+        if !bank.wrong.is_empty() {
+            first_race.get_or_insert(now);
+        }
+        answers
+    });
+    assert_eq!(report.verdict, Verdict::Invalid, "{report}");
+
+    // The difference is seen at once, but its confirmation waits until the space has settled.
+    let first_race = first_race.unwrap();
+    for (end, verdict) in
+        [(first_race, Verdict::Valid), (first_race + Duration::from_millis(50), Verdict::Unknown)]
+    {
+        let mut beginning = History::new();
+        for entry in history.entries().iter().filter(|entry| entry.time < end) {
+            beginning.push(entry.time, entry.event.clone()).unwrap();
+        }
+        let report = OwnModel.check(&beginning, &Budget::new(time_limit, usize::MAX));
+        assert_eq!(report.verdict, verdict, "{report}");
+    }
+}

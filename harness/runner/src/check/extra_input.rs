@@ -98,7 +98,7 @@ impl Logs {
         let text = self
             .read(file)
             .map_err(|why| HarnessError::new(format!("read the node's log {}", path.display()), why))?;
-        let was_cut = text.as_ref().is_some_and(|text| text.contains(linux::log_file::LOG_GAP));
+        let was_cut = text.as_deref().is_some_and(linux::log_file::has_gap);
         self.all.push((node, text));
         // A forbidden line may have been in the part that is missing.
         if was_cut {

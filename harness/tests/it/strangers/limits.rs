@@ -40,6 +40,16 @@ fn an_endless_device_is_refused_wherever_it_is_named() {
 }
 
 #[test]
+fn a_log_that_has_lost_lines_is_not_valid() {
+    let project = Project::broken();
+    project.write("node.log", "started\n");
+    project.run_in_ci("check node.log --model log-pattern").assert_code(0);
+
+    linux::log_file::mark_loss(&project.path("node.log")).unwrap();
+    project.run_in_ci("check node.log --model log-pattern").assert_out(2, &["could not be read"]);
+}
+
+#[test]
 fn a_shortened_log_is_not_valid_and_not_called_missing() {
     let project = Project::broken();
     project.shell("mkdir -p run/nodes/n1");

@@ -22,7 +22,7 @@ const SYSTEM_DIRECTORIES: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/var/lo
 const CACHES: [&str; 3] = ["__pycache__", "hsperfdata_", ".cache"];
 /// The endings of files with process ids, with locks, and with the counters of coverage tools.
 const ENDINGS: [&str; 4] = ["pid", "lock", "gcda", "profraw"];
-/// The file of a simulated run that lists each [`OutsideFile`].
+/// The file of a run that lists each [`OutsideFile`].
 pub const FILE: &str = "outside-files.json";
 /// How many files a message names.
 const SHOWN: usize = 5;
@@ -36,7 +36,7 @@ pub struct OutsideFile {
     pub path: PathBuf,
     /// Whether it existed before the run.
     pub is_old: bool,
-    /// Whether the node has read it again after a restart. Only the simulator sees that.
+    /// Whether the node has read it again after a restart. On real nodes, its time of access shows that.
     pub is_read_again: bool,
 }
 
@@ -127,6 +127,18 @@ pub fn holds_files(directory: &Path) -> bool {
 /// Returns the first of these paths as a list for a message.
 fn list<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
     first_few(paths.into_iter().map(|path| path.display()), SHOWN)
+}
+
+/// Lists these files in the directory of a run, unless there are none.
+///
+/// # Errors
+/// If the list cannot be written.
+pub fn store(files: &[OutsideFile], run: &Path) -> Result<(), String> {
+    if files.is_empty() {
+        return Ok(());
+    }
+    let list = serde_json::to_string(files).map_err(|why| format!("cannot write {FILE}: {why}"))?;
+    fs::write(run.join(FILE), list).map_err(|why| format!("cannot write {FILE}: {why}"))
 }
 
 /// Returns the warnings of a run in which these files were written.

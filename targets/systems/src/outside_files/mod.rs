@@ -56,9 +56,9 @@ impl Findings {
         paths.into_iter().collect()
     }
 
-    /// Returns the warnings of the run. The directories of nodes begin empty in each run, so their files
-    /// matter only if the run has faults of disks.
-    pub fn warnings(&self, definition: &Definition, has_disk_faults: bool) -> Vec<String> {
+    /// Lists the files in the directory `run`, and returns the warnings of the run. The directories of nodes
+    /// begin empty in each run, so their files matter only if the run has faults of disks.
+    pub fn report(&self, definition: &Definition, has_disk_faults: bool, run: &Path) -> Vec<String> {
         let mut files: Vec<OutsideFile> =
             self.earlier.keys().flat_map(|node| self.of_node(*node)).cloned().collect();
         if let Some(snapshot) = &self.snapshot {
@@ -74,7 +74,9 @@ impl Findings {
             let shared = outside::labelled(&shared, &[(&home, DEFINITION_LABEL)]);
             files.retain(|file| !file.path.starts_with(&shared));
         }
-        outside::warnings(&files)
+        let mut warnings = outside::warnings(&files);
+        warnings.extend(outside::store(&files, run).err());
+        warnings
     }
 }
 

@@ -259,6 +259,7 @@ impl NodeSpec {
         registered.map_err(|error| format!("cannot handle SIGTERM: {error}"))?;
         self.forget_earlier_membership()?;
 
+        let started = Instant::now();
         let mut running = RunningProcesses::default();
         for process in &self.processes {
             let may_miss_files = process.directory.is_some() && !self.start_marker(process).exists();
@@ -282,7 +283,7 @@ impl NodeSpec {
         }
         let ip = self.variables.node.ip;
         let ready = self.ready.display();
-        self.announce(clocks, lease).map_err(|error| {
+        self.announce(clocks, lease, started).map_err(|error| {
             format!("cannot listen on {ip} for Tribunal's own requests, or write {ready}: {error}")
         })?;
 
@@ -562,7 +563,7 @@ impl NodeSpec {
 
     /// Announces the addresses, and reports the status from now on. `clocks` are those of the node's
     /// processes.
-    fn announce(&self, mut clocks: Vec<ClockObserver>, lease: Lease) -> io::Result<()> {
+    fn announce(&self, mut clocks: Vec<ClockObserver>, lease: Lease, started: Instant) -> io::Result<()> {
         let ip = self.variables.node.ip;
         let listener = TcpListener::bind(SocketAddr::new(ip, self.control_port))?;
         // Not every role has a port for clients.
@@ -577,8 +578,11 @@ impl NodeSpec {
         let interval = if is_inside() { None } else { Some(PROBE_INTERVAL) };
         let mut leadership =
             self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
-        let outside =
-            if is_inside() { None } else { Some(outside_files::watch(&self.variables, &self.processes)) };
+        let outside = if is_inside() {
+            None
+        } else {
+            Some(outside_files::watch(&self.variables, &self.processes, started.elapsed()))
+        };
         thread::spawn(move || {
             for stream in listener.incoming() {
                 lease.renew();

@@ -12,7 +12,7 @@ use history::{
     Call, CallId, CallKind, Membership, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason,
 };
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use std::{io, thread};
@@ -144,8 +144,8 @@ impl System for WithOwnClient {
         self.inner.outside_files(node)
     }
 
-    fn outside_file_warnings(&self, has_disk_faults: bool) -> Vec<String> {
-        self.inner.outside_file_warnings(has_disk_faults)
+    fn report_outside_files(&self, has_disk_faults: bool, run: &Path) -> Vec<String> {
+        self.inner.report_outside_files(has_disk_faults, run)
     }
 
     fn membership_interface(&self) -> Result<MembershipInterface, String> {

@@ -345,14 +345,10 @@ impl Guest for Loaded {
 /// Warns of the files that nodes have written outside their data directories, and lists them in the run.
 fn report_outside_files(world: &World, run: &Path, notify: &mut dyn FnMut(Notice<'_>)) -> Result<(), String> {
     let files = world.outside_files();
-    if files.is_empty() {
-        return Ok(());
-    }
     for warning in outside::warnings(&files) {
         notify(Notice::Warning(&warning));
     }
-    let list = serde_json::to_string(&files).map_err(|why| format!("{}: {why}", outside::FILE))?;
-    std::fs::write(run.join(outside::FILE), list).map_err(|why| format!("{}: {why}", outside::FILE))
+    outside::store(&files, run)
 }
 
 /// Passes on the complete lines of what the controller has printed.

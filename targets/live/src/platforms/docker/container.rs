@@ -70,6 +70,8 @@ pub struct Container {
     reported_status: OnceLock<Option<ExitStatus>>,
     /// Whether its exit is no longer awaited.
     detached: Arc<AtomicBool>,
+    /// Whether the engine's command has ended while the container was running.
+    has_lost_output: AtomicBool,
 }
 
 /// The engine's command that reads the output of a running container, and ends with the container.
@@ -130,6 +132,7 @@ impl Container {
                 is_kept: false,
                 reported_status: OnceLock::new(),
                 detached: Arc::default(),
+                has_lost_output: AtomicBool::new(false),
             }),
             Err(why) => {
                 let _ended = client.kill().and_then(|()| client.wait());
@@ -199,6 +202,7 @@ impl Container {
     /// Waits until the container has exited, although the engine's command has already ended. Returns the
     /// exit status that the engine reports; `None` if it reports none, or if the exit is no longer awaited.
     fn outlast_command(&self) -> Option<ExitStatus> {
+        self.has_lost_output.store(true, Ordering::SeqCst);
         tracing::warn!(
             "{} no longer reads the output of the container {}, which is still running: the log of its node is incomplete",
             self.engine.command(),
@@ -305,6 +309,10 @@ impl ChildProcess for Container {
         Ok(())
     }
 
+    fn has_lost_output(&self) -> bool {
+        self.has_lost_output.load(Ordering::SeqCst)
+    }
+
     fn wait(&mut self) -> io::Result<ExitStatus> {
         let end = self.engine_command.wait()?;
         match self.reported_status.get() {
@@ -342,6 +350,7 @@ mod tests {
             is_kept: false,
             reported_status: OnceLock::new(),
             detached: Arc::default(),
+            has_lost_output: AtomicBool::new(false),
         };
         (container, process)
     }
@@ -360,6 +369,7 @@ mod tests {
         let (mut container, mut process) = unattached(place.path(), script);
         container.await_exit().unwrap();
         assert_eq!(container.wait().unwrap().signal(), Some(9), "the status that the engine reports");
+        assert!(container.has_lost_output());
         process.wait().unwrap();
     }
 
@@ -383,6 +393,7 @@ mod tests {
         process.kill().unwrap();
         container.await_exit().unwrap();
         assert_eq!(container.wait().unwrap().code(), Some(3));
+        assert!(!container.has_lost_output());
         process.wait().unwrap();
     }
 
