@@ -7,8 +7,6 @@
 //! * Fewer than [`MIN_SUCCESSES`] calls succeeded in the main phase. Ten is not many: this rejects a cluster
 //!   that hardly served, and does not prescribe a load, which is among the measures.
 //! * Some kind of call that the workload makes never succeeded, so it was not tested.
-//! * A planned fault was never installed with evidence, so the system was not tested under that fault.
-//!   Skipped and doubtful attempts do not count.
 //! * No operation on some key of the final phase succeeded. Whether acknowledged writes were lost for good
 //!   shows only in reads after all faults were repaired.
 //! * Most operations had no answer although no fault was active (`quiet_failures.rs`).
@@ -31,9 +29,6 @@ pub const MIN_SUCCESSES: usize = 10;
 /// unknown if not, and never invalid.
 #[derive(Debug, Clone, Default)]
 pub struct Coverage {
-    /// The kinds of fault that were planned. Each must have been injected at least once, with evidence of its
-    /// effect.
-    pub planned: Vec<FaultKind>,
     /// The kinds of call that the workload makes. Each must have succeeded at least once.
     pub calls: Vec<CallKind>,
 }
@@ -93,8 +88,6 @@ struct Summary {
     /// For each key of the final phase, whether an operation on it succeeded there.
     final_keys: BTreeMap<history::Key, bool>,
     faults: BTreeMap<FaultKind, FaultCounts>,
-    /// The last reason why a fault of the kind was skipped or doubtful.
-    reasons: BTreeMap<FaultKind, String>,
     nodes: BTreeSet<NodeId>,
     /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be
     /// repaired to start them.
@@ -180,17 +173,13 @@ impl Summary {
             self.nodes.retain(|node| !leave.contains(node));
         }
 
-        // Custom faults are counted by `OwnFaultCoverage` instead.
         let kind = fault.kind();
-        if !fault.is_repair() && !kind.is_custom() {
+        if !fault.is_repair() {
             let counts = self.faults.entry(kind).or_default();
             match result {
                 Injection::Installed(_) => counts.installed += 1,
                 Injection::Skipped(_) => counts.skipped += 1,
                 Injection::Doubtful(_) => counts.doubtful += 1,
-            }
-            if !is_installed {
-                self.reasons.insert(kind, result.to_string());
             }
         }
 
@@ -251,23 +240,8 @@ impl Coverage {
             };
             unknown_reasons.push(format!("no {kind} operation succeeded{remedy}"));
         }
-        self.check_faults(summary, &mut unknown_reasons);
         self.check_final_phase(summary, &mut unknown_reasons);
         unknown_reasons
-    }
-
-    fn check_faults(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
-        let planned = self.planned.iter().copied();
-        for kind in planned.filter(|kind| summary.faults.get(kind).is_none_or(|counts| counts.installed == 0))
-        {
-            let never = "it was never attempted; a longer --time-limit leaves time for more faults";
-            let why = summary.reasons.get(&kind).map_or(never.to_owned(), |why| {
-                format!(
-                    "{why}; aim it at other nodes or moments, or choose the faults without it with --nemesis"
-                )
-            });
-            unknown_reasons.push(format!("{kind} was planned, but never confirmed to be in force ({why})"));
-        }
     }
 
     fn check_final_phase(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
@@ -292,27 +266,24 @@ impl Coverage {
     }
 }
 
-/// The coverage of a run without operations, in which a program of the user works with the system: only its
-/// faults count.
+/// The coverage of a run whose operations are not counted, such as one of a test suite. It is unknown if the
+/// run has ended early.
 #[derive(Debug, Clone)]
-pub struct FaultCoverage(pub Coverage);
+pub struct Completion;
 
-impl Checker for FaultCoverage {
+impl Checker for Completion {
     fn name(&self) -> &'static str {
-        self.0.name()
+        "coverage"
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let summary = Summary::of(history);
-        let mut reasons = Vec::new();
-        self.0.check_faults(&summary, &mut reasons);
         if !summary.phases.contains(&Phase::Done) {
-            reasons.push(ENDED_EARLY.to_owned());
+            return Report::unknown(self.name(), ENDED_EARLY);
         }
         let made = summary.installed_faults();
-        let reasons = if reasons.is_empty() { None } else { Some(reasons.join("; ")) };
         let faults = if made == 1 { "fault" } else { "faults" };
-        Report::conclude(self.name(), Vec::new(), reasons, format!("{made} {faults}"))
+        Report::valid(self.name(), format!("{made} {faults}"))
     }
 }
 
@@ -432,14 +403,14 @@ mod tests {
             self.phase(Phase::Heal).phase(Phase::Final).reads(3).phase(Phase::Done)
         }
 
-        fn checked(&self, planned: &[FaultKind]) -> (Verdict, String) {
-            let coverage = Coverage { planned: planned.to_vec(), calls: vec![CallKind::Read] };
+        fn checked(&self) -> (Verdict, String) {
+            let coverage = Coverage { calls: vec![CallKind::Read] };
             let report = coverage.report(&self.history);
             (report.verdict, report.summary)
         }
 
-        fn assert_unknown(&self, planned: &[FaultKind], why: &str) {
-            let (verdict, summary) = self.checked(planned);
+        fn assert_unknown(&self, why: &str) {
+            let (verdict, summary) = self.checked();
             assert_eq!(verdict, Verdict::Unknown);
             assert!(summary.contains(why), "{summary}");
         }
@@ -451,38 +422,38 @@ mod tests {
 
     #[test]
     fn an_ordinary_run_is_valid() {
-        assert_eq!(main().reads(10).good_end().checked(&[]).0, Verdict::Valid);
+        assert_eq!(main().reads(10).good_end().checked().0, Verdict::Valid);
         let kill = Fault::Kill { nodes: vec![NodeId(1)] };
         let run = main().reads(10).fault(kill, installed()).good_end();
-        assert_eq!(run.checked(&[FaultKind::Kill]).0, Verdict::Valid);
+        assert_eq!(run.checked().0, Verdict::Valid);
     }
 
     #[test]
     fn a_run_that_never_began_or_was_interrupted_is_unknown() {
-        Run::new().assert_unknown(&[], "never began");
-        Run::new().reads(20).assert_unknown(&[], "never began");
-        main().reads(20).assert_unknown(&[], "ended early");
-        main().reads(20).phase(Phase::Heal).phase(Phase::Final).reads(3).assert_unknown(&[], "ended early");
-        main().reads(20).phase(Phase::Done).assert_unknown(&[], "no final phase");
+        Run::new().assert_unknown("never began");
+        Run::new().reads(20).assert_unknown("never began");
+        main().reads(20).assert_unknown("ended early");
+        main().reads(20).phase(Phase::Heal).phase(Phase::Final).reads(3).assert_unknown("ended early");
+        main().reads(20).phase(Phase::Done).assert_unknown("no final phase");
     }
 
     #[test]
     fn too_few_successes_are_unknown() {
-        main().read(0, false).good_end().assert_unknown(&[], "nothing succeeded in the main phase");
+        main().read(0, false).good_end().assert_unknown("nothing succeeded in the main phase");
         let timeout = Outcome::Unknown(UnknownReason::Timeout);
         main()
             .read(0, false)
             .read(1, false)
             .good_end()
-            .assert_unknown(&[], &format!("2 ended with \"{timeout}\""));
-        main().reads(9).good_end().assert_unknown(&[], "only 9 calls");
-        assert_eq!(main().reads(10).read(3, false).good_end().checked(&[]).0, Verdict::Valid);
+            .assert_unknown(&format!("2 ended with \"{timeout}\""));
+        main().reads(9).good_end().assert_unknown("only 9 calls");
+        assert_eq!(main().reads(10).read(3, false).good_end().checked().0, Verdict::Valid);
     }
 
     #[test]
     fn every_kind_of_call_must_succeed() {
         let run = main().reads(20).good_end();
-        let coverage = Coverage { planned: vec![], calls: vec![CallKind::Read, CallKind::Cas] };
+        let coverage = Coverage { calls: vec![CallKind::Read, CallKind::Cas] };
         let report = coverage.report(&run.history);
         assert_eq!(
             (report.verdict, report.summary.as_str()),
@@ -491,31 +462,12 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_fault_must_be_confirmed() {
-        let cut = || Fault::Cut { shape: "halves".to_owned(), links: vec![] };
-        let planned = [FaultKind::Partition];
-        main().reads(20).good_end().assert_unknown(&planned, "never attempted");
-        let skipped = Injection::Skipped("no leader".to_owned());
-        main()
-            .reads(20)
-            .fault(cut(), skipped.clone())
-            .good_end()
-            .assert_unknown(&planned, "skipped: no leader");
-        let doubtful = Injection::Doubtful("no answer".to_owned());
-        main().reads(20).fault(cut(), doubtful).good_end().assert_unknown(&planned, "doubtful: no answer");
-        let repair = Fault::Repair { kind: FaultKind::Partition };
-        main().reads(20).fault(repair, installed()).good_end().assert_unknown(&planned, "never attempted");
-        let run = main().reads(20).fault(cut(), skipped).fault(cut(), installed()).good_end();
-        assert_eq!(run.checked(&planned).0, Verdict::Valid);
-    }
-
-    #[test]
     fn every_key_of_the_final_phase_needs_a_success() {
         let end = main().reads(20).phase(Phase::Heal).phase(Phase::Final);
-        end.clone().phase(Phase::Done).assert_unknown(&[], "nothing succeeded in the final phase");
-        end.clone().read(0, true).read(7, false).phase(Phase::Done).assert_unknown(&[], "on 1 of 2 keys");
+        end.clone().phase(Phase::Done).assert_unknown("nothing succeeded in the final phase");
+        end.clone().read(0, true).read(7, false).phase(Phase::Done).assert_unknown("on 1 of 2 keys");
         let again = end.read(7, false).read(7, true).phase(Phase::Done);
-        assert_eq!(again.checked(&[]).0, Verdict::Valid);
+        assert_eq!(again.checked().0, Verdict::Valid);
     }
 
     #[test]
@@ -526,13 +478,13 @@ mod tests {
         let order = |fault: &Fault| Event::Inject(Box::new(fault.clone()));
         let run = main().reads(20).event(order(&end)).event(order(&repair(FaultKind::Kill)));
         let run = run.fault(repair(FaultKind::Kill), installed()).fault(end, installed());
-        assert_eq!(run.good_end().checked(&[FaultKind::Kill]).0, Verdict::Valid);
+        assert_eq!(run.good_end().checked().0, Verdict::Valid);
         // The first of two repairs starts all nodes, and the second finds them running.
         let crash = Fault::Crash { nodes: nodes(), unsynced: None };
         let run = main().reads(20).fault(crash, installed()).fault(repair(FaultKind::Kill), installed());
         let idle = Injection::Skipped("n1 runs already".to_owned());
         let run = run.fault(repair(FaultKind::Crash), idle);
-        assert_eq!(run.good_end().checked(&[FaultKind::Crash]).0, Verdict::Valid);
+        assert_eq!(run.good_end().checked().0, Verdict::Valid);
     }
 
     #[test]
@@ -541,12 +493,9 @@ mod tests {
         for end in [Fault::Kill { nodes: nodes() }, Fault::Terminate { nodes: nodes() }] {
             let run = main().reads(20).fault(end, installed());
             let failed = run.clone().phase(Phase::Final).read(0, false).phase(Phase::Done);
-            failed.assert_unknown(&[FaultKind::Kill], "n1, n2, n3 were all down");
+            failed.assert_unknown("n1, n2, n3 were all down");
             let repair = Fault::Repair { kind: FaultKind::Kill };
-            assert_eq!(
-                run.fault(repair, installed()).good_end().checked(&[FaultKind::Kill]).0,
-                Verdict::Valid
-            );
+            assert_eq!(run.fault(repair, installed()).good_end().checked().0, Verdict::Valid);
         }
     }
 }

@@ -8,7 +8,6 @@ pub(crate) mod errors;
 mod few_successes;
 pub(crate) mod invariants;
 pub(crate) mod log_pattern;
-pub(crate) mod own_faults;
 mod quiet_failures;
 pub(crate) mod stats;
 pub(crate) mod unexpected_exits;

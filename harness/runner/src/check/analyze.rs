@@ -1,18 +1,19 @@
 //! Checks a history with all checkers of its workload; used by `tribunal test` and `tribunal check`.
 //!
 //! A [`CheckSpec`] names the workload and the consistency model. General checkers run beside the workload's
-//! checkers: unexpected exits, availability, coverage (whether enough operations succeeded and the requested
-//! faults took effect), and protocol invariants. An [`Analysis`] combines their reports with the statistics
-//! and faults of the run, and is stored as `verdict.json`. This file also has the memory limits for checking.
+//! checkers: unexpected exits, availability, coverage (whether enough operations succeeded), and protocol
+//! invariants. An [`Analysis`] combines their reports with the promises, statistics and faults of the run,
+//! and is stored as `verdict.json`. This file also has the memory limits for checking.
 
 use crate::check::fault_results::{self, FaultAttempt, FaultCounts};
+use crate::check::promises::{self, Promises};
 use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
 use crate::check::statistics::Statistics;
 use crate::check::statuses;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
 use crate::store::run_directory::{RunDirectory, TestFile};
-use checkers::coverage::FaultCoverage;
+use checkers::coverage::Completion;
 use checkers::{
     Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
 };
@@ -35,10 +36,7 @@ pub struct CheckSpec {
     /// The consistency model to check, such as `sequential`; `None` for the strongest that the workload can
     /// check.
     pub expect: Option<String>,
-    /// The kinds of faults that were requested. With `check_coverage`, each must have taken effect.
-    pub nemesis: Vec<FaultKind>,
-    /// Whether the verdict is `unknown` if hardly any operation succeeded or a requested fault never took
-    /// effect. Only for runs of `tribunal test`.
+    /// Whether the verdict is `unknown` if hardly any operation succeeded. Only for runs of `tribunal test`.
     pub check_coverage: bool,
     /// Whether to report that protocol invariants held, such as at most one leader per term. Only the
     /// simulator checks them; violations are always reported.
@@ -48,8 +46,11 @@ pub struct CheckSpec {
 /// The result of all checkers, as in `verdict.json`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Analysis {
-    /// The combined verdict of all checkers: the worst one, where invalid is worse than unknown.
+    /// The verdict of the promises.
     pub verdict: Verdict,
+    /// How each promise has ended, and what is left out.
+    #[serde(flatten)]
+    pub promises: Promises,
     /// The report of each checker.
     pub reports: Vec<Report>,
     /// The number of events in the history.
@@ -90,21 +91,14 @@ impl CheckSpec {
     pub fn of(file: &TestFile) -> CheckSpec {
         let workload = file.workload.clone();
         let expect = file.expect.clone();
-        let nemesis = if file.nemesis_optional { Vec::new() } else { file.basic_kinds() };
         let check_invariants = file.target == "sim" && !file.black_box && !file.simulated_servers;
-        CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
+        CheckSpec { workload, expect, check_coverage: true, check_invariants }
     }
 
     /// Selects the checkers of a history without a `test.json`: those of the workload `register`.
     pub fn for_plain_history() -> CheckSpec {
         let workload = "register".to_owned();
-        CheckSpec {
-            workload,
-            expect: None,
-            nemesis: Vec::new(),
-            check_coverage: false,
-            check_invariants: false,
-        }
+        CheckSpec { workload, expect: None, check_coverage: false, check_invariants: false }
     }
 
     /// Creates the workload, with its checkers set to the consistency model to check.
@@ -192,7 +186,7 @@ pub fn analyze_history(
 
 /// Runs the checkers of a workload, and the general ones that `spec` selects.
 pub fn reports(history: &History, workload: &Workload, spec: &CheckSpec, budget: &Budget) -> Vec<Report> {
-    let coverage = Coverage { planned: spec.nemesis.clone(), calls: workload.calls.clone() };
+    let coverage = Coverage { calls: workload.calls.clone() };
     let mut checkers: Vec<&dyn Checker> = workload.checkers.iter().map(AsRef::as_ref).collect();
     if spec.check_invariants
         || history.entries().iter().any(|entry| matches!(entry.event, Event::Violated(_)))
@@ -202,10 +196,9 @@ pub fn reports(history: &History, workload: &Workload, spec: &CheckSpec, budget:
     checkers.push(&UnexpectedExits);
 
     // These checkers count successes. For an API, they get a history in which error statuses are failures.
-    let of_faults = FaultCoverage(coverage.clone());
     let mut counting: Vec<&dyn Checker> = Vec::new();
     if workload.name == workloads::own::NONE {
-        counting.push(&of_faults);
+        counting.push(&Completion);
     } else if spec.check_coverage {
         counting.extend([&coverage as &dyn Checker, &Availability]);
     } else {
@@ -230,7 +223,14 @@ impl Analysis {
             .find_map(|report| report.anomalies.first())
     }
 
-    /// Combines the reports of the checkers with the statistics and the faults of the history.
+    /// Replaces the promises, and with them the verdict.
+    pub fn set_promises(&mut self, promises: Promises) {
+        self.verdict = promises.verdict();
+        self.promises = promises;
+    }
+
+    /// Combines the reports of the checkers with the statistics and the faults of the history. Each report is
+    /// one promise.
     pub fn new(history: &History, reports: Vec<Report>) -> Analysis {
         let is_of_api = reports.iter().any(|report| report.checker == checkers::own_model::NAME);
         let counted = if is_of_api { &statuses::as_outcomes(history) } else { history };
@@ -239,10 +239,12 @@ impl Analysis {
             tally.count(&entry.event);
         }
         let faults = fault_results::fault_attempts(history);
+        let promises = promises::of_reports(&reports);
         Analysis {
             fault_counts: fault_results::counts(&faults),
             faults,
-            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            verdict: promises.verdict(),
+            promises,
             anomaly_events: anomaly_events(&reports, history),
             reports,
             events: history.len(),

@@ -9,6 +9,7 @@
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::events::Events;
 use crate::check::original_names;
+use crate::check::promises;
 use crate::check::read_history::{Cores, Timed, Unread, open, scan_until, truncation_note};
 use crate::check::statistics::Statistics;
 use crate::check::tally::Tally;
@@ -143,10 +144,10 @@ impl CheckedFile {
 
     /// Makes the verdict unknown, for this reason. The anomalies are still shown.
     pub fn withhold(&mut self, why: String) {
-        self.analysis.verdict = Verdict::Unknown;
         for report in &mut self.analysis.reports {
             report.verdict = Verdict::Unknown;
         }
+        self.analysis.set_promises(promises::of_reports(&self.analysis.reports));
         self.warnings.push(why);
     }
 }
@@ -209,7 +210,6 @@ fn add_versions(checked: &mut CheckedFile, versions: Option<VersionCheck>, reque
     if let Some(doubt) = doubt {
         checked.warnings.push(doubt);
     }
-    checked.analysis.verdict = Verdict::combine([checked.analysis.verdict, verdict]);
     checked.analysis.reports.push(Report {
         checker: "versions".to_owned(),
         verdict,
@@ -217,6 +217,7 @@ fn add_versions(checked: &mut CheckedFile, versions: Option<VersionCheck>, reque
         anomalies,
         measures: Vec::new(),
     });
+    checked.analysis.set_promises(promises::of_reports(&checked.analysis.reports));
 }
 
 /// Returns a warning if the history also has operations that the chosen model does not cover.
@@ -353,8 +354,10 @@ pub fn check_logs(name: &str, model: &str, request: &CheckRequest) -> Result<Che
 impl Analysis {
     /// Combines the reports on a history without a run directory.
     fn of(reports: Vec<checkers::Report>, events: usize) -> Analysis {
+        let promises = promises::of_reports(&reports);
         Analysis {
-            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            verdict: promises.verdict(),
+            promises,
             reports,
             events,
             digest: String::new(),

@@ -4,9 +4,9 @@
 //! Such a run may be as short as its author likes. So the usual demands on the numbers of operations make way
 //! for the question whether each step has happened.
 
-use checkers::coverage::{Coverage, FaultCoverage};
+use checkers::coverage::Completion;
 use checkers::{Anomaly, Budget, Checker, Report, Verdict};
-use history::{CallKind, CallName, Event, FaultKind, History, Key, Phase, Rng, TimedEvent};
+use history::{CallKind, CallName, Event, History, Key, Phase, Rng, TimedEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -62,14 +62,8 @@ impl Remark {
     }
 }
 
-/// Adds the report on a scenario. `course` is `None` if the run has not stored it. `planned` are the kinds of
-/// its faults.
-pub fn conclude(
-    reports: &mut Vec<Report>,
-    course: Option<&Course>,
-    history: &History,
-    planned: &[FaultKind],
-) {
+/// Adds the report on a scenario. `course` is `None` if the run has not stored it.
+pub fn conclude(reports: &mut Vec<Report>, course: Option<&Course>, history: &History) {
     let Some(course) = course else {
         reports.push(Report::unknown(NAME, format!("the run has no {FILE}; let it finish")));
         return;
@@ -85,7 +79,7 @@ pub fn conclude(
         reports.retain(|report| report.verdict != Verdict::Unknown);
     } else if !course.has_load {
         reports.retain(|report| report.checker != COVERAGE && report.checker != OPERATIONS);
-        reports.push(coverage(history, planned, missing_in_scenario(history)));
+        reports.push(coverage(history, missing_in_scenario(history)));
     }
 
     let has_anomaly = reports.iter().any(|report| report.verdict == Verdict::Invalid);
@@ -161,21 +155,19 @@ pub fn split_likely_mistake(report: &Report) -> Option<(&str, &str)> {
 
 /// Replaces the usual coverage of a run whose plan and operations are given, if each of them has done its
 /// part.
-pub fn excuse_brevity(reports: &mut [Report], history: &History, planned: &[FaultKind]) {
+pub fn excuse_brevity(reports: &mut [Report], history: &History) {
     let usual =
         reports.iter_mut().find(|report| report.checker == COVERAGE && report.verdict == Verdict::Unknown);
     let Some(usual) = usual else { return };
-    let written = coverage(history, planned, missing_in_operations(history));
+    let written = coverage(history, missing_in_operations(history));
     if written.verdict == Verdict::Valid {
         *usual = written;
     }
 }
 
-/// Returns the coverage of written steps: the run is complete, each kind of fault took effect, and nothing is
-/// `missing`.
-fn coverage(history: &History, planned: &[FaultKind], missing: Option<String>) -> Report {
-    let of_faults = FaultCoverage(Coverage { planned: planned.to_vec(), calls: Vec::new() });
-    let report = of_faults.check(history, &Budget::new(Duration::MAX, usize::MAX));
+/// Returns the coverage of written steps: the run is complete, and nothing is `missing`.
+fn coverage(history: &History, missing: Option<String>) -> Report {
+    let report = Completion.check(history, &Budget::new(Duration::MAX, usize::MAX));
     if report.verdict != Verdict::Valid {
         return report;
     }

@@ -5,7 +5,6 @@ mod cause_in_words;
 pub mod count;
 pub mod course;
 mod failed_suite;
-pub mod fault_coverage;
 pub mod fault_words;
 pub mod junit;
 pub mod markup;

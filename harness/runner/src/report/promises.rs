@@ -1,7 +1,10 @@
 //! Shows a list of promises as lines of text, as JUnit test cases, and as an HTML table.
 
 use super::junit::{Case, Outcome};
-use crate::check::promises::{LEFT_OUT, LeftOut, Promise, Promises, Standing};
+use super::text::checker_name;
+use crate::check::analyze::Analysis;
+use crate::check::promises::{LEFT_OUT, LeftOut, OF_FAULT, OF_STEP, Promise, Promises, Standing};
+use checkers::Verdict;
 use checkers::markup::escaped;
 use std::fmt::Write;
 
@@ -12,6 +15,66 @@ pub fn text(promises: &Promises) -> String {
         let _ = writeln!(text, "{:12}{line}", format!("{label}:"));
     }
     text
+}
+
+/// Returns the promises of a run in few lines. The promises of checkers are only named, because each checker
+/// has its own line, and that of `scenario` stands for its steps. A violation is all that is shown.
+pub(super) fn of_run(analysis: &Analysis) -> String {
+    let mut held = Vec::new();
+    let mut violated = Vec::new();
+    let mut undecided = Vec::new();
+    let mut untested: Vec<(Vec<&str>, &str)> = Vec::new();
+    for Promise { statement, standing } in analysis.promises.iter() {
+        let checker = analysis.reports.iter().find(|report| report.checker == *statement).map(checker_name);
+        match (checker, standing) {
+            (Some(name), Standing::Held(_)) => held.push(name),
+            (Some(name), Standing::Violated(_)) => violated.push(name),
+            (Some(name), Standing::NotTested(_)) => undecided.push(name),
+            (None, Standing::NotTested(why)) if !statement.starts_with(OF_STEP) => {
+                match untested.iter_mut().find(|(_, other)| other == why) {
+                    Some((statements, _)) => {
+                        statements.push(statement.strip_prefix(OF_FAULT).unwrap_or(statement))
+                    }
+                    None => untested.push((vec![statement], why)),
+                }
+            }
+            (None, _) => {}
+        }
+    }
+    if analysis.verdict == Verdict::Invalid {
+        return format!("violated:   {}\n", violated.join(", "));
+    }
+
+    let tolerated = tolerated_faults(analysis);
+    if !tolerated.is_empty() {
+        held.push(format!("{OF_FAULT}{}", tolerated.join(", ")));
+    }
+    let mut text = String::new();
+    if !held.is_empty() {
+        let _ = writeln!(text, "held:       {}", held.join(", "));
+    }
+    if !undecided.is_empty() {
+        let _ = writeln!(text, "not tested: {}: see above", undecided.join(", "));
+    }
+    for (statements, why) in untested {
+        let _ = writeln!(text, "not tested: {}: {why}", statements.join(", "));
+    }
+    for LeftOut { what, why } in analysis.promises.left_out() {
+        let _ = writeln!(text, "left out:   {what}: {why}");
+    }
+    text
+}
+
+/// Returns the kinds of faults whose promises have held in a run.
+pub(super) fn tolerated_faults(analysis: &Analysis) -> Vec<&str> {
+    let mut kinds = Vec::new();
+    for Promise { statement, standing } in analysis.promises.iter() {
+        let is_of_checker = analysis.reports.iter().any(|report| report.checker == *statement);
+        if !is_of_checker && matches!(standing, Standing::Held(_)) {
+            kinds.extend(statement.strip_prefix(OF_FAULT));
+        }
+    }
+    kinds
 }
 
 /// Returns a test case for each promise, and a skipped one for all that is left out.

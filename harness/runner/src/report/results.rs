@@ -1,8 +1,8 @@
 //! Writes the results of a run into its directory: `verdict.json`, `junit.xml` and `report.html`.
 //!
 //! * `verdict.json` is the serialised [`Analysis`], for scripts.
-//! * `junit.xml` is for CI systems. The run is a test suite, and each checker is a test case. An invalid
-//!   verdict is a failure; an unknown verdict or a harness error is an error.
+//! * `junit.xml` is for CI systems. The run is a test suite, and each promise is a test case. A violated
+//!   one is a failure; one that is not tested, or a harness error, is an error.
 //! * `report.html` is the page that explains the history in a browser.
 //!
 //! The functions get the configuration of the run as a [`TestFile`], which is the content of `test.json`.
@@ -11,12 +11,12 @@
 use crate::check::analyze::Analysis;
 use crate::report::junit::{self, Case, Outcome, Suite};
 use crate::report::page::ReportPage;
-use crate::report::text;
+use crate::report::{promises, text};
 use crate::spec::command;
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use crate::store::{clocks, files, needed_faults};
-use checkers::{Anomaly, Report, Verdict};
+use checkers::{Anomaly, Verdict};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
@@ -36,7 +36,7 @@ pub fn write(
     history: &History,
 ) -> Result<(), HarnessError> {
     let verdict = run.write_json("verdict.json", analysis);
-    let suites = junit::document(&[suite_of_checkers(&suite_name(test), analysis)]);
+    let suites = junit::document(&[suite_of_promises(&suite_name(test), analysis)]);
     let junit = run.write("junit.xml", suites.as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
@@ -55,7 +55,7 @@ pub fn revise(
         .map_err(|error| HarnessError::new(format!("write the results into {}", run.path.display()), error))?
 }
 
-/// Writes a `junit.xml` that has a harness error, and the results of the checkers if there are any. Without
+/// Writes a `junit.xml` that has a harness error, and the promises if the run was checked. Without
 /// this file, a CI system would show no test at all, or only passed tests. Does nothing if the run never
 /// began.
 pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
@@ -63,7 +63,7 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     let name = suite_name(&test);
     let mut suites = Vec::new();
     if let Some(analysis) = analysis {
-        suites.push(suite_of_checkers(&name, analysis));
+        suites.push(suite_of_promises(&name, analysis));
     }
     suites.push(suite_of_error(&name, error));
 
@@ -71,21 +71,24 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     let _ignored = run.write("junit.xml", junit::document(&suites).as_bytes());
 }
 
-/// Returns the suite with a test case for each checker.
-fn suite_of_checkers(name: &str, analysis: &Analysis) -> Suite {
-    let cases = analysis.reports.iter().map(|report| Case::new(name, &report.checker, outcome_of(report)));
-    Suite { name: name.to_owned(), seconds: Some(analysis.numbers.seconds), cases: cases.collect() }
-}
-
-/// Converts the verdict of a checker into the outcome of a test case. The verdict unknown becomes an error,
-/// so that a CI system never counts it as passed.
-fn outcome_of(report: &Report) -> Outcome {
-    let message = report.summary.clone();
-    match report.verdict {
-        Verdict::Valid => Outcome::Passed,
-        Verdict::Unknown => Outcome::Error { message, details: None },
-        Verdict::Invalid => Outcome::Failure { message, details: Some(explanations(&report.anomalies)) },
+/// Returns the suite with a test case for each promise.
+fn suite_of_promises(name: &str, analysis: &Analysis) -> Suite {
+    let mut cases = promises::cases(name, &analysis.promises);
+    for case in &mut cases {
+        let report = analysis.reports.iter().find(|report| report.checker == case.name);
+        match (&mut case.outcome, report) {
+            (Outcome::Failure { details, .. }, Some(report)) => {
+                *details = Some(explanations(&report.anomalies));
+            }
+            // A violation leaves the faults and the later steps open. As errors, they would hide it in the
+            // list of a CI system.
+            (Outcome::Error { message, .. }, None) if analysis.verdict == Verdict::Invalid => {
+                case.outcome = Outcome::Skipped { message: message.clone() };
+            }
+            _ => {}
+        }
     }
+    Suite { name: name.to_owned(), seconds: Some(analysis.numbers.seconds), cases }
 }
 
 /// Returns the names and the explanations of anomalies, as the text of a failed test case.

@@ -11,7 +11,7 @@ use crate::report::count::counted;
 use crate::report::course::Sources;
 use crate::report::failed_suite::{self, Failure};
 use crate::report::panics::Panics;
-use crate::report::{fault_coverage, fault_words, results};
+use crate::report::{fault_words, results};
 use crate::spec::command;
 use crate::spec::rules::OF_COMMAND;
 use crate::store::observations::Observations;
@@ -151,14 +151,24 @@ fn cause(sources: Sources<'_>) -> Option<String> {
 /// Returns the result of a run up to its verdict. `panics` is the text about the panics in its logs.
 fn result_of_run(analysis: &Analysis, file: &TestFile, panics: &str) -> String {
     let has_fixed_operations = file.spec().is_some_and(|spec| spec.operations.is_some());
-    let suffix = fault_coverage::verdict_suffix(analysis, file);
+    let suffix = faults_of_verdict(analysis);
     let mut page = summary_text(analysis, panics, &suffix, has_fixed_operations);
-    page += &fault_coverage::reasons(analysis, file);
     page.extend(extension(analysis, file));
-    for (kind, why) in &file.missing {
-        let _ = writeln!(page, "missing:    {kind}: {why}");
-    }
     page
+}
+
+/// Returns what follows the verdict of a run, such as ` under kill, pause`. An anomaly needs no such limits.
+fn faults_of_verdict(analysis: &Analysis) -> String {
+    let tolerated = super::promises::tolerated_faults(analysis);
+    if analysis.verdict == Verdict::Invalid {
+        String::new()
+    } else if !tolerated.is_empty() {
+        format!(" under {}", tolerated.join(", "))
+    } else if analysis.faults.iter().any(|attempt| attempt.result == FaultResult::Installed) {
+        " without a tested fault".to_owned()
+    } else {
+        " without faults".to_owned()
+    }
 }
 
 /// Returns a line that explains why a run took longer than its time limit, if it did.
@@ -233,12 +243,12 @@ pub fn explanation(analysis: &Analysis, drawn: &[Plot]) -> String {
 }
 
 /// Returns the name of the checker of a report, as a summary shows it.
-fn checker_name(report: &Report) -> String {
+pub(super) fn checker_name(report: &Report) -> String {
     report.checker.replace(OF_COMMAND, "the command")
 }
 
-/// Returns the counts, a line for each checker, the first anomalies, the text about `panics`, and the verdict
-/// with `after_verdict`.
+/// Returns the counts, a line for each checker, the first anomalies, the text about `panics`, the promises,
+/// and the verdict with `after_verdict`.
 fn summary_text(
     analysis: &Analysis,
     panics: &str,
@@ -265,9 +275,9 @@ fn summary_text(
     if let Some(torn) = &analysis.torn {
         let _ = writeln!(page, "            {torn}");
     }
-    // The report of `claims` lists what the run has and has not shown. It gets no line as a checker.
-    let (of_promises, mut of_checkers): (Vec<&Report>, Vec<&Report>) =
-        analysis.reports.iter().partition(|report| report.checker == promises::NAME);
+    // The promises show what the report on the faults has found.
+    let mut of_checkers: Vec<&Report> =
+        analysis.reports.iter().filter(|report| report.checker != promises::NAME).collect();
     // A shrunk run is short on purpose.
     if has_fixed_operations && analysis.verdict == Verdict::Invalid {
         of_checkers.retain(|report| !asks_for_longer_run(report));
@@ -282,15 +292,6 @@ fn summary_text(
     // The remarks of the checker `own_model` limit what the verdict means.
     for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
         push_measures(&mut page, report, &own_model::REMARKS);
-    }
-    // An anomaly needs no other evidence, and only a pass makes claims.
-    let labels: &[&str] = match analysis.verdict {
-        Verdict::Valid => &[promises::SHOWN, promises::NOT_SHOWN],
-        Verdict::Unknown => &[promises::NOT_SHOWN],
-        Verdict::Invalid => &[],
-    };
-    for report in of_promises {
-        push_measures(&mut page, report, labels);
     }
     if analysis.verdict == Verdict::Valid {
         page.push_str(panics);
@@ -309,7 +310,8 @@ fn summary_text(
     if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
         let _ = writeln!(page, "Likely mistake: {mistake}.\n");
     }
-    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict));
+    page += &super::promises::of_run(analysis);
+    let _ = writeln!(page, "\n{}{after_verdict}\n", colored(analysis.verdict));
     page
 }
 

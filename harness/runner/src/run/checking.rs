@@ -44,7 +44,7 @@ pub(super) fn check(
     set_aside_leftovers(context, &mut custom, &history, reporter, stop);
     set_aside_usual_retries(context, &mut custom, reporter, stop);
     mask_reports(&mut custom);
-    let built_in = with_nodes(&file.application.nodes, || context.resolved.check(&history, &context.faults));
+    let built_in = with_nodes(&file.application.nodes, || context.resolved.check(&history));
     let torn = context.files.store_checks(&custom, &file, &mut history, reporter).or(torn);
     if context.files.mask_secrets(reporter) && context.files.overflow().is_none() {
         history = context.files.read_history()?.0;
@@ -53,8 +53,8 @@ pub(super) fn check(
     let analysis = with_nodes(&file.application.nodes, || {
         let mut reports = [custom, built_in?].concat();
         mask_reports(&mut reports);
-        let reports = rules::with_coverage(reports, &context.files.directory, &file, &history);
-        Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
+        let analysis = rules::analysis(reports, &context.files.directory, &file, &history);
+        Ok::<_, HarnessError>(Analysis { torn, ..analysis })
     })?;
     let is_invalid = analysis.verdict == Verdict::Invalid;
     if !is_invalid && let Some(early_violation) = &observed.early_violation {

@@ -32,6 +32,8 @@ pub(super) fn test_file(context: &Context) -> TestFile {
 
     let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
     let has_simulated_servers = on.disks == Disks::Traced;
+    let custom_kinds = faults.kinds.iter().filter(|kind| kind.is_custom());
+    let custom_faults = custom_kinds.map(FaultKind::to_string).collect();
 
     TestFile {
         seal: Some(seal::seal_of_run(
@@ -44,10 +46,8 @@ pub(super) fn test_file(context: &Context) -> TestFile {
         reproduce,
         spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
         given: Some(context.resolved.given.clone()),
-        application: ApplicationFacts {
-            faults: faults.required(|kind| kind.is_custom()),
-            ..context.resolved.application.clone()
-        },
+        application: ApplicationFacts { faults: custom_faults, ..context.resolved.application.clone() },
+        promised: context.resolved.promised(faults),
         started: context.files.started.clone(),
         system: system.name().to_owned(),
         place: context.place.clone(),

@@ -269,7 +269,7 @@ fn online_check(context: &Context, reporter: &mut dyn Reporter) -> Option<Online
     if !context.spec().fail_fast.unwrap_or_else(in_ci) || context.spec().on.properties().is_simulated {
         return None;
     }
-    let workload = context.resolved.checked_workload(&context.faults).ok()?;
+    let workload = context.resolved.checked_workload().ok()?;
     match OnlineCheck::start(&context.files.directory.history_path(), workload.checkers) {
         Ok(check) => Some(check),
         Err(error) => {

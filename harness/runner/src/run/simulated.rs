@@ -3,9 +3,10 @@
 use super::engine::EndReason;
 use super::parts::places::Explored;
 use super::resolved::{Executed, Recording, Resolved};
-use crate::check::promises::{self, Demands};
+use crate::check::promises::{self, Choice, Demands};
 use crate::check::reach::Reach;
-use crate::check::{rules, scenario};
+use crate::check::scenario;
+use crate::spec::faults::PlannedFaults;
 use crate::store::observations::Observer;
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
@@ -16,7 +17,7 @@ use std::sync::atomic::AtomicBool;
 /// The result of a simulated run that left no files.
 #[derive(Debug)]
 pub struct Simulated {
-    /// The worst verdict of the checkers.
+    /// The verdict of the run's promises.
     pub verdict: Verdict,
     /// The report of each checker.
     pub reports: Vec<Report>,
@@ -81,25 +82,15 @@ impl Resolved {
 
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let mut reports = Vec::from_iter(self.check_limits(&history, messages_sent));
-        reports.extend(self.check(&history, &faults)?);
-        let named_kinds = faults.required(|kind| FaultKind::OF_SERVICES.contains(kind));
-        reports.extend(rules::of_service_faults(&named_kinds, &history));
-
+        reports.extend(self.check(&history)?);
         if self.scenario.is_some() {
-            scenario::conclude(&mut reports, Some(&course), &history, &faults.basic_kinds());
+            scenario::conclude(&mut reports, Some(&course), &history);
         } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {
-            scenario::excuse_brevity(&mut reports, &history, &faults.basic_kinds());
+            scenario::excuse_brevity(&mut reports, &history);
         }
-        // Add the report on what the run has shown of the required faults and of recovery.
-        let demands = Demands {
-            faults: faults.required(|_| self.scenario.is_none()),
-            recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
-            has_custom_operations: self.application.operations.is_some(),
-            unreachable_file: None,
-        };
-        reports.extend(promises::of_run(&history, &reports, &demands));
+        let promises = promises::of_run(&history, &mut reports, &self.demands(&faults), Some(&course));
         Ok(Simulated {
-            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            verdict: promises.verdict(),
             reports,
             reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
             explored: self.test.spec.survey.map(|_| explored.with_history(&history)),
@@ -109,5 +100,23 @@ impl Resolved {
             nemesis: faults.nemesis,
             workload: self.workload.name,
         })
+    }
+
+    /// Returns what [`Demands::of`] would read from the files of this run.
+    fn demands(&self, faults: &PlannedFaults) -> Demands {
+        let choice = match (&self.scenario, faults.optional) {
+            (Some(_), _) => Choice::Scenario,
+            (None, false) => Choice::User,
+            (None, true) => Choice::Seed,
+        };
+        Demands {
+            faults: faults.kinds.iter().map(FaultKind::to_string).collect(),
+            choice,
+            left_out: faults.left_out.clone().into_iter().chain(faults.missing.clone()).collect(),
+            promised: self.promised(faults),
+            recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
+            has_custom_operations: self.application.operations.is_some(),
+            unreachable_file: None,
+        }
     }
 }

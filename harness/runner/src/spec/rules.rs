@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The default of `timeout` for test suites, and for commands that read the whole history.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// The names of the built-in reports, which a custom check must not have.
-const RESERVED_NAMES: [&str; 5] = ["own-faults", "coverage", "availability", "deaths", "operations"];
+const RESERVED_NAMES: [&str; 4] = ["coverage", "availability", "deaths", "operations"];
 
 /// The name of the check that the command of a test becomes.
 pub const OF_COMMAND: &str = "the command succeeds";

@@ -45,7 +45,7 @@ pub struct ApplicationFacts {
     pub nodes: Vec<String>,
     /// The names of the checks.
     pub checks: Vec<String>,
-    /// The names of its faults that must take effect.
+    /// The names of its faults that are planned.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
     /// The names of the operations, unless the workload is one of Tribunal.
@@ -72,6 +72,27 @@ impl ApplicationFacts {
     }
 }
 
+/// What a test promises besides its checks and its planned faults.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Promised {
+    /// The steps of its scenario, by the numbers of their lines.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub steps: BTreeMap<usize, String>,
+    /// The faults that the user's definition lists and that the test cannot inject, each with the remedy.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unplanned_faults: BTreeMap<String, String>,
+    /// The other workloads for which the definition has a guarantee. They are promises of a sweep.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_guarantees: Vec<String>,
+}
+
+impl Promised {
+    fn is_empty(&self) -> bool {
+        *self == Promised::default()
+    }
+}
+
 /// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat
 /// it. Use [`RunDirectory::read_test_file`] and [`RunDirectory::write_test_file`], because the file has some
 /// of the faults in another place.
@@ -95,6 +116,9 @@ pub struct TestFile {
     pub given: Option<String>,
     #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
     pub application: ApplicationFacts,
+    /// What the test promises besides its checks and its planned faults.
+    #[serde(default, skip_serializing_if = "Promised::is_empty")]
+    pub promised: Promised,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.
@@ -190,11 +214,6 @@ pub struct TestFile {
 }
 
 impl TestFile {
-    /// Returns the basic ones among the kinds to inject.
-    pub fn basic_kinds(&self) -> Vec<FaultKind> {
-        self.nemesis.iter().copied().filter(|kind| kind.is_basic()).collect()
-    }
-
     /// Returns the test that repeats the run, with only the paths of its files. Returns `None` if the
     /// file has only its arguments, and for runs that used parts of a Rust program. Also returns `None` if
     /// [`TestFile::reproduce`] was edited, because the edited arguments take precedence.

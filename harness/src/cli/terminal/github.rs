@@ -9,6 +9,7 @@ use crate::cli::terminal::escape;
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
 use runner::check::analyze::Analysis;
+use runner::check::promises::{LEFT_OUT, LeftOut, Promise};
 use std::env;
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -108,9 +109,13 @@ fn summary(name: &str, analysis: &Analysis, reproduce: Option<&str>) -> String {
         Verdict::Unknown => "❔",
     };
     let mut page = format!("### {mark} {}: {}\n\n", analysis.verdict, plain(name));
-    page.push_str("| Checker | Verdict | Result |\n|---|---|---|\n");
-    for Report { checker, verdict, summary, .. } in &analysis.reports {
-        let _ = writeln!(page, "| {} | {verdict} | {} |", plain(checker), plain(summary));
+    page.push_str("| Promise | Result | Reason |\n|---|---|---|\n");
+    for Promise { statement, standing } in analysis.promises.iter() {
+        let _ =
+            writeln!(page, "| {} | {} | {} |", plain(statement), standing.label(), plain(standing.reason()));
+    }
+    for LeftOut { what, why } in analysis.promises.left_out() {
+        let _ = writeln!(page, "| {} | {LEFT_OUT} | {} |", plain(what), plain(why));
     }
     for report in worst(analysis).filter(|report| !report.anomalies.is_empty()) {
         let _ = write!(page, "\n{}", code_block(&text_of(report)));
@@ -179,7 +184,7 @@ mod tests {
         let page =
             summary("a|b", &analysis("A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]"), Some("tribunal test raft"));
         for part in
-            ["### ❌ invalid: a\\|b\n", "| linearizable | invalid |", "```text\n", "`tribunal test raft`"]
+            ["### ❌ invalid: a\\|b\n", "| linearizable | violated |", "```text\n", "`tribunal test raft`"]
         {
             assert!(page.contains(part), "{part}: {page}");
         }

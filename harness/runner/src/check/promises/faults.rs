@@ -1,18 +1,121 @@
-//! Finds the operations of a history that have tested a kind of fault.
+//! Finds the evidence that a run has tested a kind of fault.
+//!
+//! The fault must have taken effect. For a kill or a crash, the evidence is then data which was written before
+//! the fault and read after it. For other faults, operations that were in progress during the fault suffice.
 
-use checkers::FaultSpan;
-use history::{CallName, History, NodeId, Phase};
-use std::collections::BTreeSet;
+use super::demands::{Choice, Demands};
+use super::{DataAcross, measures};
+use checkers::coverage::ended_early;
+use checkers::{FaultSpan, Report, own_model};
+use history::{CallName, FaultKind, History, NodeId, Phase};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns, for each kind of fault that took effect, the evidence that it was tested or what is missing.
+/// `reports` are those of the run's checkers.
+pub fn evidence(
+    history: &History,
+    spans: &[FaultSpan<'_>],
+    reports: &[Report],
+    demands: &Demands,
+) -> BTreeMap<&'static str, Result<String, String>> {
+    let mut kinds: BTreeMap<&'static str, Installed<'_, '_>> = BTreeMap::new();
+    for span in spans.iter().filter(|span| span.is_installed()) {
+        let installed =
+            kinds.entry(span.fault.kind().name()).or_insert(Installed { history, spans: Vec::new() });
+        installed.spans.push(span);
+    }
+
+    let of_api = reports.iter().find(|report| report.checker == own_model::NAME);
+    let mut evidence = BTreeMap::new();
+    for (kind, mut installed) in kinds {
+        installed.spans.sort_by_key(|span| span.requested_at);
+        let found = match (&demands.unreachable_file, of_api) {
+            (Some(file), _) if misses_data(kind, demands) => Err(format!(
+                "a node keeps data in {}, where {kind} does not act; keep it in {{{{ data }}}}",
+                file.display()
+            )),
+            (_, Some(report)) => of_api_across(kind, &installed, report),
+            (_, None) => of_operations(kind, &installed, demands),
+        };
+        evidence.insert(kind, found);
+    }
+    evidence
+}
+
+/// Returns whether a kind of fault acts on disks, and a node keeps data where it cannot act.
+pub fn misses_data(kind: &str, demands: &Demands) -> bool {
+    let of_disks = [FaultKind::Crash, FaultKind::Disk, FaultKind::Damage];
+    demands.unreachable_file.is_some() && of_disks.iter().any(|of_disk| of_disk.name() == kind)
+}
+
+/// Returns why a planned kind of fault never took effect, with the remedy.
+pub fn why_without_effect(history: &History, spans: &[FaultSpan<'_>], kind: &str, choice: Choice) -> String {
+    let mut attempts = spans.iter().filter(|span| span.fault.kind().name() == kind);
+    let last_result = attempts.clone().rev().find_map(|span| span.result);
+    match (last_result, choice) {
+        (Some((_, result)), Choice::User) => format!(
+            "{kind} never took effect ({result}); aim it at other nodes or moments, or choose the faults without it with --nemesis"
+        ),
+        (Some((_, result)), _) => format!("{kind} never took effect ({result})"),
+        (None, _) if ended_early(history) => "the run ended early; let it finish".to_owned(),
+        (None, Choice::Scenario) => "the scenario ended before this fault".to_owned(),
+        (None, _) if attempts.next().is_some() => format!("{kind} did not end; raise --time-limit"),
+        (None, _) => format!("{kind} was never attempted; a longer --time-limit leaves time for more faults"),
+    }
+}
+
+/// Returns how the operations of the history have tested a kind of fault.
+fn of_operations(kind: &str, installed: &Installed<'_, '_>, demands: &Demands) -> Result<String, String> {
+    // The report of a test suite says whether it has tested anything.
+    if demands.has_custom_operations && installed.history.ops().len() == 0 {
+        return Ok(installed.count());
+    }
+
+    let stops_nodes = [FaultKind::Kill, FaultKind::Crash].iter().any(|stopping| stopping.name() == kind);
+    if !stops_nodes || !has_writes(installed.history) {
+        let count = installed.operations_during();
+        if count > 0 {
+            return Ok(format!("operations in progress during it: {count}"));
+        }
+    }
+    DataAcross::find(installed.history, kind).ok_or_else(|| format!(
+        "no data that was written before a {kind} was read after it; let the fault come later, or raise --time-limit or --keys"
+    ))
+}
+
+/// Returns how a kind of fault was tested, according to the measures in the `report` of the checker
+/// `own_model`.
+fn of_api_across(kind: &str, installed: &Installed<'_, '_>, report: &Report) -> Result<String, String> {
+    let mut counts = measures(report, own_model::COMPARED_ACROSS);
+    let Some(count) = counts.find_map(|count| count.strip_prefix(kind)?.strip_prefix(": ")) else {
+        // The fault belongs to the experiments, and the report says whether these have tested anything.
+        return Ok(installed.count());
+    };
+    match (measures(report, own_model::NOT_COMPARED).next(), count) {
+        (Some(why), _) => Err(why.to_owned()),
+        (None, "0") => Err(format!(
+            "no data that was written before a {kind} was read after it; leave several times `settle` between faults, as with \
+             --nemesis-interval 20s"
+        )),
+        (None, "1") => Ok("1 space was at rest before it, and compared after it".to_owned()),
+        (None, count) => Ok(format!("{count} spaces were at rest before it, and compared after it")),
+    }
+}
 
 /// The faults of one kind that took effect, in the order of their requests.
-pub struct Installed<'s, 'h> {
-    pub history: &'h History,
-    pub spans: Vec<&'s FaultSpan<'h>>,
+struct Installed<'s, 'h> {
+    history: &'h History,
+    spans: Vec<&'s FaultSpan<'h>>,
 }
 
 impl Installed<'_, '_> {
+    /// Says how often the fault took effect.
+    fn count(&self) -> String {
+        format!("faults that took effect: {}", self.spans.len())
+    }
+
     /// Returns the number of operations that were in progress during one of these faults.
-    pub fn operations_during(&self) -> usize {
+    fn operations_during(&self) -> usize {
         let mut count = 0;
         // Operations and faults are both in order, so one sweep suffices. `next` is the index of the first
         // fault that begins after the current invocation, and `end` is the event by which all earlier faults
@@ -37,7 +140,7 @@ impl Installed<'_, '_> {
 }
 
 /// Returns whether a history has any call that could store data. An election has none.
-pub fn has_writes(history: &History) -> bool {
+fn has_writes(history: &History) -> bool {
     history.ops().any(|op| !op.call.is_read())
 }
 

@@ -98,6 +98,15 @@ impl Promises {
         self.left_out.extend(other.left_out);
     }
 
+    /// Marks each promise that has held as not tested, for this reason.
+    pub fn withdraw_held(&mut self, why: &str) {
+        for promise in &mut self.promises {
+            if matches!(promise.standing, Standing::Held(_)) {
+                promise.standing = Standing::NotTested(why.to_owned());
+            }
+        }
+    }
+
     /// Returns the promises, without what is left out.
     pub fn iter(&self) -> impl Iterator<Item = &Promise> {
         self.promises.iter()

@@ -1,209 +1,173 @@
-//! The claims of one run: that it has tested each of its faults, and that the system has recovered from them.
+//! The promises of one run: one for each checker and custom check, for each step of its scenario, and for each
+//! of its faults.
 //!
-//! Each kind of fault that took effect needs evidence that it was tested. For a kill or a crash, that is data
-//! which was written before the fault and read after it. For other faults, operations that were in progress
-//! during the fault suffice. Missing evidence makes the verdict unknown only if the user has asked for that
-//! fault, as [`Demands`] records.
+//! The [`Demands`] give the list, and the run only answers it. So a fault that was never injected, or a step
+//! that was never reached, is not tested.
 
-use super::faults::{self, CustomSuccesses, Installed};
-use super::{DataAcross, NAME, NOT_SHOWN, Promises, SHOWN, Standing, measures};
-use crate::store::files;
-use crate::store::run_directory::{RunDirectory, TestFile};
+use super::demands::{Choice, Demands};
+use super::faults::{self, CustomSuccesses};
+use super::{NAME, Promises, Standing, measures};
+use crate::check::scenario::Course;
 use checkers::coverage::ended_early;
 use checkers::own_model::{NOT_RECOVERED, RECOVERED};
-use checkers::{FaultSpan, Report, fault_spans, own_model};
-use history::{FaultKind, History};
-use linux::disk::outside::{self, OutsideFile};
+use checkers::{FaultSpan, Report, Verdict, fault_spans, own_model};
+use history::History;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 /// The names of the measures with a kind of fault that took effect, and that has its evidence or lacks it.
 pub(super) const WITH_EVIDENCE: &str = "with evidence";
 pub(super) const WITHOUT_EVIDENCE: &str = "without evidence";
 
-/// What the user has asked a run to show.
-#[derive(Debug, Clone, Default)]
-pub struct Demands {
-    /// The kinds of faults. Those that only the seed has chosen are not among them.
-    pub faults: Vec<String>,
-    /// Whether the faults were repaired, and the workload could then choose its own calls.
-    pub recovery: bool,
-    /// Whether the operations are those of the user.
-    pub has_custom_operations: bool,
-    /// A file outside the data directories that a node has read again after a restart. No fault of a disk has
-    /// reached it.
-    pub unreachable_file: Option<PathBuf>,
-}
+/// How the statement of a fault begins, as in "tolerates kill".
+pub const OF_FAULT: &str = "tolerates ";
+/// How the statement of a step begins, as in "step in line 3, `kill:n1`".
+pub const OF_STEP: &str = "step in line ";
 
-impl Demands {
-    pub fn of(run: &RunDirectory, test: &TestFile) -> Demands {
-        let mut faults = test.application.faults.clone();
-        if !test.nemesis_optional {
-            faults.extend(test.nemesis.iter().map(FaultKind::to_string));
-        }
-        // A scenario passes if its steps have happened. It need not read what it has written.
-        if test.spec().is_some_and(|spec| spec.scenario.is_some()) {
-            faults.clear();
-        }
-        let outside: Vec<OutsideFile> = files::optional_json(&run.path, outside::FILE).unwrap_or_default();
-        Demands {
-            faults,
-            unreachable_file: outside.into_iter().find(|file| file.is_read_again).map(|file| file.path),
-            recovery: test.spec().is_some_and(|spec| !spec.no_heal && spec.operations.is_none()),
-            has_custom_operations: test.application.operations.is_some(),
-        }
-    }
-}
-
-/// Returns the report with the claims of a run; `None` if no fault took effect. `reports` are those of its
-/// checkers.
-pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Option<Report> {
-    let spans = fault_spans(history);
-    let mut kinds: BTreeMap<&str, Installed<'_, '_>> = BTreeMap::new();
-    for span in spans.iter().filter(|span| span.is_installed()) {
-        let installed =
-            kinds.entry(span.fault.kind().name()).or_insert(Installed { history, spans: Vec::new() });
-        installed.spans.push(span);
-    }
-    if kinds.is_empty() {
-        return None;
-    }
-
+/// Returns a promise for each of these reports, under the name of its checker.
+pub fn of_reports(reports: &[Report]) -> Promises {
     let mut promises = Promises::default();
-    let mut evidence = Vec::new();
-    let mut met = Vec::new();
-    let of_api = reports.iter().find(|report| report.checker == own_model::NAME);
-    for (kind, installed) in &mut kinds {
-        installed.spans.sort_by_key(|span| span.requested_at);
-        let is_of_disk = [FaultKind::Crash, FaultKind::Disk, FaultKind::Damage]
-            .iter()
-            .any(|of_disk| of_disk.name() == *kind);
-        let tested = match (&demands.unreachable_file, of_api) {
-            (Some(file), _) if is_of_disk => Tested::Not(format!(
-                "a node keeps data in {}, where this fault does not act; keep it in {{{{ data }}}}",
-                file.display()
-            )),
-            (_, Some(report)) => of_api_across(kind, report),
-            (_, None) => of_operations(kind, installed, demands),
+    for report in reports {
+        let summary = report.summary.clone();
+        let standing = match report.verdict {
+            Verdict::Valid => Standing::Held(summary),
+            Verdict::Invalid => Standing::Violated(summary),
+            Verdict::Unknown => Standing::NotTested(summary),
         };
-        let is_required = demands.faults.iter().any(|demanded| demanded == kind) && !ended_early(history);
-        let measure = if matches!(tested, Tested::Not(_)) { WITHOUT_EVIDENCE } else { WITH_EVIDENCE };
-        evidence.push((measure, *kind));
-
-        match tested {
-            Tested::Across(shown) => promises.add(statement(kind, demands, of_api), Standing::Held(shown)),
-            Tested::Not(why) if is_required => {
-                promises.add(statement(kind, demands, of_api), Standing::NotTested(why))
-            }
-            Tested::Not(why) => promises.leave_out(statement(kind, demands, of_api), why),
-            Tested::During(count) => met.push(format!("{count} during {kind}")),
-            Tested::ByItsChecker => {}
-        }
+        promises.add(&report.checker, standing);
     }
-    if !met.is_empty() {
-        promises.add("operations have met the faults", Standing::Held(met.join(", ")));
-    }
+    promises
+}
 
+/// Returns the promises of a run. `reports` are those of its checkers, and `course` is how far it has followed
+/// its scenario.
+///
+/// Appends the report [`NAME`] with the evidence for the faults, which sweeps and regression tests read. With
+/// it, the worst verdict of the reports is that of the promises.
+pub fn of_run(
+    history: &History,
+    reports: &mut Vec<Report>,
+    demands: &Demands,
+    course: Option<&Course>,
+) -> Promises {
+    let mut promises = of_reports(reports);
+    promises.extend(of_steps(&demands.promised.steps, course));
+
+    let spans = fault_spans(history);
+    let evidence = faults::evidence(history, &spans, reports, demands);
+    let mut of_faults = of_faults(history, &spans, &evidence, demands);
     let mut obstacles = Vec::new();
-    for (statement, evidence) in recovery(history, &spans, reports, demands) {
-        if let Err(why) = &evidence {
-            obstacles.push(why.clone());
-        }
-        match evidence {
-            Err(why) if !demands.recovery || ended_early(history) => promises.leave_out(statement, why),
-            evidence => promises.add(statement, evidence.into()),
+    if !evidence.is_empty() {
+        for (statement, evidence) in recovery(history, &spans, reports, demands) {
+            if let Err(why) = &evidence {
+                obstacles.push(why.clone());
+            }
+            if demands.recovery && !ended_early(history) {
+                of_faults.add(statement, evidence.into());
+            }
         }
     }
 
-    let mut report = match promises.missing() {
+    let mut report = match of_faults.missing() {
         Some(why) => Report::unknown(NAME, why),
-        None => Report::valid(NAME, "each claim has its evidence"),
+        None => Report::valid(NAME, "each promised fault was tested"),
     };
-    for (label, text) in promises.lines() {
-        report = report.measure(if label == "held" { SHOWN } else { NOT_SHOWN }, text);
-    }
     for why in obstacles {
         report = report.measure(NOT_RECOVERED, why);
     }
-    for (name, kind) in evidence {
-        report = report.measure(name, kind);
+    for (kind, found) in &evidence {
+        report = report.measure(if found.is_ok() { WITH_EVIDENCE } else { WITHOUT_EVIDENCE }, kind);
     }
-    Some(report)
-}
-
-/// Returns the kinds of faults that took effect in a run with these reports, but were not tested.
-pub fn faults_without_evidence(reports: &[Report]) -> Vec<&str> {
-    let promises = reports.iter().filter(|report| report.checker == NAME);
-    promises.flat_map(|report| measures(report, WITHOUT_EVIDENCE)).collect()
-}
-
-/// How a kind of fault was tested.
-enum Tested {
-    /// Data was written before the fault, and compared after it. The string describes that data.
-    Across(String),
-    /// The number of operations that were in progress during the fault. That suffices for a fault that does
-    /// not stop nodes.
-    During(usize),
-    /// The report of a suite, or of the experiments that this fault belongs to, says whether it has tested
-    /// anything.
-    ByItsChecker,
-    /// The fault was not tested. The string says what is missing.
-    Not(String),
-}
-
-/// Returns the sentence that a pass claims for a kind of fault. `of_api` is the report of the checker
-/// `own_model`, if the run has one.
-fn statement(kind: &str, demands: &Demands, of_api: Option<&Report>) -> String {
-    // Only the checks of the user know what the results of custom operations must be.
-    if of_api.is_some() {
-        // The data of an experiment (its *space*) is compared only after the time `settle`, so a write that
-        // is lost at once goes unnoticed.
-        format!("data older than `settle` survives {kind}")
-    } else if demands.has_custom_operations {
-        format!("the checks hold across {kind}")
-    } else {
-        format!("data survives {kind}")
-    }
-}
-
-/// Returns how the operations of the history have tested a kind of fault.
-fn of_operations(kind: &str, installed: &Installed<'_, '_>, demands: &Demands) -> Tested {
-    if demands.has_custom_operations && installed.history.ops().len() == 0 {
-        return Tested::ByItsChecker;
+    if !evidence.is_empty() || !of_faults.is_empty() {
+        reports.push(report);
     }
 
-    let stops_nodes = [FaultKind::Kill, FaultKind::Crash].iter().any(|stopping| stopping.name() == kind);
-    if !stops_nodes || !faults::has_writes(installed.history) {
-        let count = installed.operations_during();
-        if count > 0 {
-            return Tested::During(count);
+    // A run does not show which of its faults have caused a violation, so none of them has held.
+    if promises.verdict() == Verdict::Invalid {
+        of_faults.withdraw_held("the run has a violation; `tribunal shrink` finds the faults that it needs");
+    }
+    promises.extend(of_faults);
+    leave_out(&mut promises, demands);
+    promises
+}
+
+/// Returns a promise for each step of a scenario. `steps` has their texts by the numbers of their lines.
+fn of_steps(steps: &BTreeMap<usize, String>, course: Option<&Course>) -> Promises {
+    let unrecorded = Course::default();
+    let course = course.unwrap_or(&unrecorded);
+    let mut promises = Promises::default();
+    for (index, (line, text)) in steps.iter().enumerate() {
+        let standing = if let Some(remark) = course.violated.iter().find(|remark| remark.line == *line) {
+            Standing::Violated(remark.what.clone())
+        } else if let Some(remark) = course.stuck.as_ref().filter(|remark| remark.line == *line) {
+            Standing::NotTested(remark.what.clone())
+        } else if index < course.taken {
+            Standing::Held("it happened".to_owned())
+        } else {
+            Standing::NotTested("the run ended before this step".to_owned())
+        };
+        promises.add(format!("{OF_STEP}{line}, `{text}`"), standing);
+    }
+    promises
+}
+
+/// Returns the promises about faults. `evidence` has an entry for each kind that took effect.
+fn of_faults(
+    history: &History,
+    spans: &[FaultSpan<'_>],
+    evidence: &BTreeMap<&str, Result<String, String>>,
+    demands: &Demands,
+) -> Promises {
+    // A strike, or a fault that was injected by hand, is in no plan.
+    let mut kinds: Vec<&str> = demands.faults.iter().map(String::as_str).collect();
+    for kind in evidence.keys() {
+        if !kinds.contains(kind) {
+            kinds.push(kind);
         }
     }
-    match DataAcross::find(installed.history, kind) {
-        Some(evidence) => Tested::Across(evidence),
-        None => Tested::Not(format!(
-            "no data that was written before a {kind} was read after it; let the fault come later, or raise --time-limit or --keys"
-        )),
+
+    let mut promises = Promises::default();
+    for kind in kinds {
+        let is_planned = demands.faults.iter().any(|planned| planned == kind);
+        let is_promised = is_planned && matches!(demands.choice, Choice::User | Choice::Scenario);
+        let found = match evidence.get(kind) {
+            None => Err(faults::why_without_effect(history, spans, kind, demands.choice)),
+            Some(Err(_)) if demands.choice == Choice::Scenario && !faults::misses_data(kind, demands) => {
+                Ok("it took effect as a step of the scenario".to_owned())
+            }
+            Some(found) => found.clone(),
+        };
+        match found {
+            Err(why) if !is_promised => promises.leave_out(kind, why),
+            found => promises.add(format!("{OF_FAULT}{kind}"), found.into()),
+        }
     }
+
+    for (kind, why) in &demands.promised.unplanned_faults {
+        promises.add(format!("{OF_FAULT}{kind}"), Standing::NotTested(why.clone()));
+    }
+    if demands.choice == Choice::Suite && !demands.faults.is_empty() && evidence.is_empty() {
+        let why = "no fault has taken effect; raise --time-limit, or choose others with --nemesis";
+        promises.add(format!("{OF_FAULT}faults"), Standing::NotTested(why.to_owned()));
+    }
+    promises
 }
 
-/// Returns how a kind of fault was tested, according to the measures in the `report` of the checker
-/// `own_model`.
-fn of_api_across(kind: &str, report: &Report) -> Tested {
-    let mut counts = measures(report, own_model::COMPARED_ACROSS);
-    let Some(count) = counts.find_map(|count| count.strip_prefix(kind)?.strip_prefix(": ")) else {
-        return Tested::ByItsChecker;
-    };
-    match (measures(report, own_model::NOT_COMPARED).next(), count) {
-        (Some(why), _) => Tested::Not(why.to_owned()),
-        (None, "0") => Tested::Not(format!(
-            "no data that was written before a {kind} was read after it; leave several times `settle` between faults, as with \
-             --nemesis-interval 20s"
-        )),
-        (None, "1") => Tested::Across("1 space was at rest before it, and compared after it".to_owned()),
-        (None, count) => {
-            Tested::Across(format!("{count} spaces were at rest before it, and compared after it"))
+/// Names the faults and the guarantees that are no promises of this run.
+fn leave_out(promises: &mut Promises, demands: &Demands) {
+    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (kind, why) in &demands.left_out {
+        if !demands.promised.unplanned_faults.contains_key(kind.name()) {
+            by_reason.entry(why).or_default().push(kind.name());
         }
+    }
+    for (why, kinds) in by_reason {
+        promises.leave_out(kinds.join(", "), why);
+    }
+
+    let others = &demands.promised.other_guarantees;
+    if !others.is_empty() {
+        promises
+            .leave_out(others.join(", "), "a test has one workload; `tribunal sweep` tests all guarantees");
     }
 }
 

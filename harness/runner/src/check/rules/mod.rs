@@ -10,7 +10,7 @@
 //! [`stored`]: the system is gone by then, and running a command again needs the user's consent.
 //!
 //! This file also joins these reports with the reports of the workload's checkers ([`analyze_with`]), and
-//! adds reports on whether the run has tested enough ([`with_coverage`]).
+//! answers the promises of the test with them ([`analysis`]).
 
 mod answers;
 mod assertions;
@@ -39,13 +39,13 @@ pub use suite::log::{
 };
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
-use crate::check::promises::{self, Demands};
+use crate::check::promises::{self, Choice, Demands};
 use crate::check::{extra_input, scenario};
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::coverage::ended_early;
-use checkers::{Anomaly, Budget, Checker, LogPattern, OwnFaultCoverage, Report, Verdict};
+use checkers::{Anomaly, Budget, Checker, LogPattern, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
 use history::naming::with_nodes;
@@ -255,85 +255,41 @@ fn may_need_end(check: &Check, definition: &Definition, history: &History) -> bo
     has_final_reads || !reads_only_operations
 }
 
-/// Completes the `reports` of a run with reports on whether the run has tested enough: whether its faults
-/// took effect, whether the steps of its scenario happened, and whether each claim of a pass has evidence.
-pub fn with_coverage(
+/// Completes the `reports` of a run, and answers the promises of its test with them.
+pub fn analysis(
     mut reports: Vec<Report>,
     run: &RunDirectory,
     test: &TestFile,
     history: &History,
-) -> Vec<Report> {
+) -> Analysis {
     for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
         checkers::blame_old_data(&mut anomaly.story);
     }
     super::panic_places::add(&mut reports, &run.path, history);
-    reports.extend(fault_reports(test, history));
-    match test.spec() {
-        Some(spec) if spec.scenario.is_some() => {
-            let course = files::optional_json(&run.path, scenario::FILE);
-            scenario::conclude(&mut reports, course.as_ref(), history, &test.basic_kinds());
-        }
-        Some(spec) if spec.has_written_steps() && spec.operations.is_some() => {
-            scenario::excuse_brevity(&mut reports, history, &test.basic_kinds())
-        }
-        _ => {}
+    reports.extend(few_successes(test, history));
+
+    let demands = Demands::of(run, test);
+    let course: Option<scenario::Course> = files::optional_json(&run.path, scenario::FILE);
+    if demands.choice == Choice::Scenario {
+        scenario::conclude(&mut reports, course.as_ref(), history);
+    } else if test.spec().is_some_and(|spec| spec.has_written_steps() && spec.operations.is_some()) {
+        scenario::excuse_brevity(&mut reports, history);
     }
-    if let Some(report) = promises::of_run(history, &reports, &Demands::of(run, test)) {
-        reports.push(report);
-    }
-    reports
+    let promises = promises::of_run(history, &mut reports, &demands, course.as_ref());
+    let mut analysis = Analysis::new(history, reports);
+    analysis.set_promises(promises);
+    analysis
 }
 
-/// Returns the reports that only some runs have: whether the faults took effect, and whether almost all
-/// operations of a real system have failed under the faults.
-fn fault_reports(test: &TestFile, history: &History) -> Vec<Report> {
-    let mut reports = Vec::new();
-    // Each custom fault must take effect.
-    if !test.application.faults.is_empty() {
-        reports.push(fault_coverage(&test.application.faults, history));
-    }
-
-    // A single default fault may find nothing to hit, but at least one fault must take effect.
-    let has_default_faults = test.nemesis_optional
-        && test.spec().is_some_and(|spec| spec.allow_missing && spec.operations.is_none())
-        && !test.swarm;
-    let spans = checkers::fault_spans(history);
-    if has_default_faults && !spans.is_empty() && !spans.iter().any(checkers::FaultSpan::is_installed) {
-        let why = "no fault has taken effect; raise --time-limit, or choose others with --nemesis";
-        reports.push(Report::unknown("faults", why));
-    }
-
-    if !test.nemesis_optional {
-        let of_services = test.nemesis.iter().filter(|kind| !kind.is_basic());
-        let names: Vec<String> = of_services.map(ToString::to_string).collect();
-        reports.extend(of_service_faults(&names, history));
-    }
-
-    // A run in which almost no operation has succeeded is undecided. Simulated runs are exempt, because they
-    // are harsh on purpose and there are thousands of them. Custom operations have a separate checker.
+/// Returns a report if almost all operations of a real system have failed. Simulated runs are exempt, because
+/// they are harsh on purpose and there are thousands of them. Custom operations have a separate checker.
+fn few_successes(test: &TestFile, history: &History) -> Option<Report> {
     let is_simulated = test.target == "sim" && !test.simulated_servers
         || test.workload.starts_with(workloads::maelstrom::PREFIX);
-    if !is_simulated
-        && test.application.operations.is_none()
-        && let Some(why) = checkers::coverage::hardly_succeeded(history)
-    {
-        reports.push(Report::unknown("operations", why));
-    }
-    reports
-}
-
-/// Reports whether each kind of fault in `names` took effect; `None` if there are no names. This complements
-/// the checker `coverage`, which handles only the basic kinds of faults.
-pub fn of_service_faults(names: &[String], history: &History) -> Option<Report> {
-    if names.is_empty() {
+    if is_simulated || test.application.operations.is_some() {
         return None;
     }
-    Some(Report { checker: "faults".into(), ..fault_coverage(names, history) })
-}
-
-fn fault_coverage(names: &[String], history: &History) -> Report {
-    let unlimited = Budget::new(std::time::Duration::MAX, usize::MAX);
-    OwnFaultCoverage(names.to_vec()).check(history, &unlimited)
+    Some(Report::unknown("operations", checkers::coverage::hardly_succeeded(history)?))
 }
 
 /// Returns the report, with the verdict unknown, of a check that could not be evaluated.
@@ -368,7 +324,7 @@ pub fn analyze_with(
     };
     Ok(with_nodes(&test.application.nodes, || {
         let reports = [check_reports, analyze::reports(history, &workload, spec, budget)].concat();
-        Analysis::new(history, with_coverage(reports, run, test, history))
+        analysis(reports, run, test, history)
     }))
 }
 

@@ -129,11 +129,8 @@ impl ReportPage {
             Event::Died { node, how } => Some((seconds(entry.time), node.0, how)),
             _ => None,
         });
-        let reports = analysis.reports.iter().map(|report| {
-            let checker = &report.checker;
-            let verdict = report.verdict;
-            json!({"checker": checker, "verdict": verdict, "summary": report.summary, "measures": report.measures})
-        });
+        let measured = analysis.reports.iter().filter(|report| !report.measures.is_empty());
+        let measures = measured.map(|report| (&report.checker, &report.measures));
         let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([seconds(*time), nodes]));
         let terms = self.observations.terms.iter().map(|(time, node, term)| (seconds(*time), node.0, *term));
         let clocks = self.clocks.iter().map(|row| (seconds(row.time), row.node.0, row.ahead_ns as f64 / 1e9));
@@ -165,7 +162,8 @@ impl ReportPage {
             "exact_logs": self.run.as_deref().is_some_and(node_logs::are_exact),
             "panics": Panics::of(self.sources(analysis, history)),
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
-            "reports": reports.collect::<Vec<_>>(),
+            "promises": super::promises::table(&analysis.promises),
+            "measures": measures.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
             "cause": self.run.as_deref().and_then(Cause::read).as_ref().and_then(cause::shown),
             "traffic": self.run.as_deref().map(traffic::read).unwrap_or_default(),

@@ -819,16 +819,18 @@ function pointer() {
 }
 
 function tables() {
-  const reports = make("table", {}, make("tr", {}, ["checker", "verdict", "result"].map((name) => make("th", {}, name))),
-    meta.reports.map(({ checker, verdict, summary, measures }) => make("tr", {}, make("td", {}, checker), make("td", {}, verdict),
-      make("td", {}, summary, measures.length ? make("div", { class: "soft" }, measures.map(([name, value]) => `${name}: ${value}`).join(" · ")) : null))));
+  const promises = make("div", { id: "promises" });
+  // Tribunal has escaped all texts of this table.
+  promises.innerHTML = meta.promises;
+  const measures = meta.measures.length && make("details", {}, make("summary", {}, "What the checkers have measured"), make("table", {},
+    meta.measures.map(([checker, values]) => make("tr", {}, make("td", {}, checker), make("td", {}, values.map(([name, value]) => `${name}: ${value}`).join(" · "))))));
   const faults = meta.faults.length && make("details", {}, make("summary", {}, `${meta.faults.length} faults with their evidence`), make("div", { class: "scroll" },
     make("table", {}, make("tr", {}, ["time", "fault", "result", "evidence"].map((name) => make("th", {}, name))), meta.faults.map((fault) =>
       make("tr", { tabindex: 0, onclick: () => show(fault.from - 0.5, (fault.to ?? fault.from) + 0.5) }, make("td", { class: "number" }, `${fault.from.toFixed(3)} s`),
         make("td", {}, fault.fault), make("td", {}, fault.result), make("td", {}, fault.evidence))))));
   const logs = meta.logs.length && make("div", {}, make("h2", {}, "Logs of the nodes"), make("p", { class: "soft", id: "lines" }),
     make("div", { class: "scroll" }, make("table", { class: "events", id: "logs" })), make("p", { class: "soft" }, meta.exact_logs ? "Each line has the time of its write." : "Times are those of the nodes' own clocks."));
-  return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "", hits(), traffic());
+  return make("section", {}, logs || "", make("h2", {}, "Promises"), promises, measures || "", faults ? make("h2", {}, "Faults") : "", faults || "", hits(), traffic());
 }
 
 /** Returns the table of the requests that faults have hit, if there are any. */

@@ -22,19 +22,18 @@ impl Resolved {
     ///
     /// # Errors
     /// If it does not support the consistency model.
-    pub fn checked_workload(&self, faults: &PlannedFaults) -> Result<Workload, HarnessError> {
+    pub fn checked_workload(&self) -> Result<Workload, HarnessError> {
         match (&self.test.workload, self.application.checked_workload(self.workload.name)) {
             (Some(make), _) => Ok(make(&Settings::default(), Rng::new(0))),
             (None, Some(custom)) => Ok(custom),
-            (None, None) => self.check_spec(faults).workload(),
+            (None, None) => self.check_spec().workload(),
         }
     }
 
-    fn check_spec(&self, faults: &PlannedFaults) -> CheckSpec {
+    fn check_spec(&self) -> CheckSpec {
         CheckSpec {
             workload: self.workload.name.to_owned(),
             expect: self.level.clone(),
-            nemesis: if faults.optional { Vec::new() } else { faults.basic_kinds() },
             check_coverage: true,
             check_invariants: self.test.spec.on.properties().checks_invariants,
         }
@@ -44,9 +43,9 @@ impl Resolved {
     ///
     /// # Errors
     /// Those of [`Resolved::checked_workload`].
-    pub fn check(&self, history: &History, faults: &PlannedFaults) -> Result<Vec<Report>, HarnessError> {
+    pub fn check(&self, history: &History) -> Result<Vec<Report>, HarnessError> {
         let budget = Budget::new(self.test.spec.time_budget, analyze::memory_limit_of_run());
-        Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
+        Ok(analyze::reports(history, &self.checked_workload()?, &self.check_spec(), &budget))
     }
 
     /// Counts what a run of this test has reached.

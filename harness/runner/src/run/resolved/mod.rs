@@ -7,6 +7,7 @@
 mod bursts;
 mod checking;
 mod execution;
+mod promised;
 mod request;
 mod steps;
 mod zones;

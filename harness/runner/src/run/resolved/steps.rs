@@ -263,7 +263,8 @@ fn with_drawn_settings(system: SystemSpec, test: &Test) -> Result<SystemSpec, Ha
 
 /// Fills in what differs if a suite or a service is the workload.
 fn add_defaults_of_suites(spec: &mut TestSpec, system: &SystemSpec) {
-    if spec.faults == Faults::Default && faults::has_outside_load(spec, system) {
+    let has_chosen_faults = spec.faults != Faults::Default || faults::owes_listed_faults(spec, system);
+    if !has_chosen_faults && faults::has_outside_load(spec, system) {
         spec.allow_missing = true;
     }
 

@@ -6,6 +6,7 @@
 //! [`recorded_steps`] goes the other way, from a history to a plan. It leaves out strikes: single faults at a
 //! point in a program, which a test lists apart from its plan.
 
+mod listed;
 mod planned;
 pub mod promise;
 mod requested;
@@ -13,6 +14,7 @@ pub mod steps;
 pub mod strikes;
 mod tolerated;
 
+pub use listed::owes_listed_faults;
 pub use planned::{DEFAULT_INTERVAL, FaultPlanner, PlannedFaults, has_outside_load};
 pub use requested::{RequestedFaults, with_hint};
 pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};

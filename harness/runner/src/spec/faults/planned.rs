@@ -50,6 +50,8 @@ pub struct PlannedFaults {
     /// The faults that would have been chosen for the user, but not with this system, target or number of
     /// nodes; with the reason.
     pub left_out: BTreeMap<FaultKind, String>,
+    /// The kinds that the user's definition lists and that the run cannot have, each with the remedy.
+    pub unplanned: BTreeMap<String, String>,
     /// Whether only the seed chose the kinds, so that none of them has to take effect.
     pub optional: bool,
     /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
@@ -118,20 +120,6 @@ impl PlannedFaults {
     pub fn needs(&self, need: Need) -> bool {
         self.kinds.iter().any(|kind| describe(*kind).needs.contains(&need))
     }
-
-    /// Returns the basic ones among the kinds.
-    pub fn basic_kinds(&self) -> Vec<FaultKind> {
-        self.kinds.iter().copied().filter(|kind| kind.is_basic()).collect()
-    }
-
-    /// Returns the names of those kinds that `is_selected` accepts and that must take effect.
-    pub fn required(&self, is_selected: impl Fn(&FaultKind) -> bool) -> Vec<String> {
-        self.kinds
-            .iter()
-            .filter(|kind| !self.optional && is_selected(kind))
-            .map(FaultKind::to_string)
-            .collect()
-    }
 }
 
 impl FaultPlanner<'_> {
@@ -176,6 +164,7 @@ impl FaultPlanner<'_> {
 
         Ok(PlannedFaults {
             nemesis: registry(self.system).print_list(&schedule),
+            unplanned: self.unplanned(requested, &kinds),
             kinds: kinds.into_iter().collect(),
             plan,
             interval: schedule.interval,

@@ -62,6 +62,31 @@ fn no_fault_is_planned_for_the_leader_of_a_system_that_reports_none() {
 }
 
 #[test]
+fn a_test_owes_the_faults_that_a_user_has_listed_unless_an_option_narrows_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("idle.toml");
+    let text = r#"name = "idle"
+        guarantees.faults = ["kill", "crash"]
+        process = [{ name = "idle", start = ["sleep", "600"] }]"#;
+    std::fs::write(&file, text).unwrap();
+    let system = file.to_str().unwrap();
+
+    for (spec, expected) in [
+        (TestSpec::new(system), &["crash"][..]),
+        (with_faults(system, "all"), &["crash"]),
+        (with_faults(system, "kill"), &[]),
+        (TestSpec { allow_missing: true, ..TestSpec::new(system) }, &[]),
+        (swarm(TestSpec::new(system)), &[]),
+        (TestSpec::new("raft"), &[]),
+        (TestSpec::new("etcd"), &[]),
+    ] {
+        let unplanned = planned_for(&spec, 1).unwrap().unplanned;
+        assert_eq!(unplanned.keys().collect::<Vec<_>>(), expected, "{spec:?}");
+        assert!(unplanned.values().all(|why| why.contains("no power switch") && why.contains("--on")));
+    }
+}
+
+#[test]
 fn unsupported_faults_are_refused_without_allow_missing() {
     let refused = planned_with("kill,crash").unwrap_err().to_string();
     assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
@@ -162,14 +187,14 @@ fn a_swarm_equals_the_faults_that_it_chose() {
     let drawn = planned_for(&swarm(TestSpec::new("raft")), 1).unwrap();
     let typed = TestSpec { nemesis_interval: Some(drawn.interval), ..with_faults("raft", &drawn.nemesis) };
     assert_eq!(planned_for(&typed, 1).unwrap().plan, drawn.plan);
-    assert!(!drawn.basic_kinds().contains(&FaultKind::Crash), "the target does not support crashes");
+    assert!(!drawn.kinds.contains(&FaultKind::Crash), "the target does not support crashes");
 
     let nemesis_interval = Some(Duration::from_secs(3));
     let fixed = TestSpec { nemesis_interval, ..with_faults("raft", "kill,pause") };
     let fixed = planned_for(&swarm(fixed), 1).unwrap();
     assert_eq!(fixed.interval, Duration::from_secs(3));
     let among = [FaultKind::Kill, FaultKind::Pause];
-    assert!(fixed.basic_kinds().iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
+    assert!(fixed.kinds.iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
 }
 
 #[test]
