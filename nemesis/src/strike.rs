@@ -9,6 +9,7 @@ use crate::notation::Registry;
 use crate::request::Request;
 use crate::{DurationRange, Selector};
 use history::{ANY_PLACE, FaultKind, MessageKind, NodeId, PlaceTrigger, Rng, Trigger};
+use std::ops::Range;
 use std::time::Duration;
 
 /// The times for which a thread is held, in milliseconds: from one preemption to several periods of a timer.
@@ -80,6 +81,35 @@ impl Strike {
         self.fault.lasting =
             if self.is_hold() { None } else { Some(DurationRange { low: time, high: time }) };
         self
+    }
+
+    /// Returns the times after its hit during which its thread is held, and during which its fault is in
+    /// force.
+    pub fn spans(&self) -> Vec<Range<Duration>> {
+        let mut spans: Vec<_> = self.at.held.map(|held| Duration::ZERO..held).into_iter().collect();
+        if !self.is_hold() {
+            let after = self.at.after.unwrap_or_default();
+            spans.push(after..after + self.longest_duration());
+        }
+        spans
+    }
+
+    /// Inserts a pause of `gap` just before the time `moment` after its hit. What is in progress then takes
+    /// that much longer.
+    #[must_use]
+    pub fn with_pause(mut self, moment: Duration, gap: Duration) -> Strike {
+        let after = self.at.after.unwrap_or_default();
+        let lasting = self.longest_duration();
+        for time in [&mut self.at.held, &mut self.at.after].into_iter().flatten() {
+            if moment <= *time {
+                *time += gap;
+            }
+        }
+        if after < moment && moment <= after + lasting { self.lasting(lasting + gap) } else { self }
+    }
+
+    fn longest_duration(&self) -> Duration {
+        self.fault.lasting.map_or(USUAL_DURATION, |range| range.high)
     }
 
     pub(crate) fn draw_duration(&self, rng: &mut Rng) -> Duration {
@@ -166,6 +196,16 @@ mod tests {
             Registry::new([("hold".to_owned(), String::new())].into(), Vec::new(), Default::default());
         let is_hold = |text| Strike::parse(text, &registry).unwrap().is_hold();
         assert!(is_hold("1s:hold:nth=2:for=20ms@sync:save") && !is_hold("1s:hold:held=20ms@sync:save"));
+    }
+
+    #[test]
+    fn a_pause_lengthens_what_is_in_progress() {
+        let strike = Strike::parse("1s:kill:held=3s:after=2s@sync:save", &Registry::default()).unwrap();
+        let seconds = Duration::from_secs;
+        for (moment, [held, begin, end]) in [(1, [13, 12, 13]), (3, [13, 2, 13]), (4, [3, 2, 3])] {
+            let spans = strike.clone().with_pause(seconds(moment), seconds(10)).spans();
+            assert_eq!(spans, [seconds(0)..seconds(held), seconds(begin)..seconds(end)]);
+        }
     }
 
     #[test]

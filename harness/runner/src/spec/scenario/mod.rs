@@ -8,6 +8,7 @@ mod calls;
 pub mod classics;
 mod faults;
 mod fit;
+mod longer;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ pub mod variations;
 
 pub use calls::{CallTemplate, Expectation};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
+pub use longer::with_longer_delay;
 pub use parse::is_free_name;
 
 use cluster::HarnessError;
@@ -107,6 +109,47 @@ pub struct Line {
     pub limit: Option<Length>,
     /// Whether the next step follows without waiting for this one.
     pub in_background: bool,
+    /// How much longer than usual the step takes (`, 70s longer`).
+    pub longer: Duration,
+    /// Whether its expectation holds only as long as no step takes longer (`, if brief`).
+    pub if_brief: bool,
+    /// The time that longer steps add to the timeout of its call.
+    pub patience: Duration,
+    /// Whether the scenario goes on if its call does not come about, because a longer step may prevent that.
+    pub is_optional: bool,
+}
+
+impl Line {
+    /// Creates a line without options.
+    fn new(number: usize, text: String, step: Step) -> Line {
+        Line {
+            number,
+            text,
+            step,
+            limit: None,
+            in_background: false,
+            longer: Duration::ZERO,
+            if_brief: false,
+            patience: Duration::ZERO,
+            is_optional: false,
+        }
+    }
+
+    /// Returns what it expects of its call.
+    pub fn expectation(&self) -> Option<&Expectation> {
+        match &self.step {
+            Step::Call { expectation, .. } => expectation.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns whether its call must have a result in time, as in `read x must be 1, within 5s`.
+    pub fn demands_result(&self) -> bool {
+        self.limit.is_some()
+            && self
+                .expectation()
+                .is_some_and(|expectation| expectation.is_required && !expectation.is_negated)
+    }
 }
 
 /// Words that stand for nodes: names of the scenario, nodes such as `n2`, roles, or `all`.

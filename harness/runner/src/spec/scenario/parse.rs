@@ -45,6 +45,7 @@ impl Scenario {
         if scenario.call_kinds().contains(&CallKind::Add) {
             scenario.expect_sets();
         }
+        scenario.apply_longer_steps();
         Ok(scenario)
     }
 
@@ -133,6 +134,8 @@ fn split_outside_quotes<'t>(text: &'t str, separator: &str) -> Option<(&'t str, 
 struct Options {
     limit: Option<Length>,
     times: Option<u32>,
+    longer: Duration,
+    if_brief: bool,
 }
 
 fn parse_line(number: usize, text: &str) -> Result<Line, String> {
@@ -152,10 +155,15 @@ fn parse_line(number: usize, text: &str) -> Result<Line, String> {
     if options.limit.is_some() && matches!(step, Step::Wait(Wait::Time { .. })) {
         return Err("a wait for a time cannot have `within`".to_owned());
     }
-    Ok(Line { number, text: text.to_owned(), step, limit: options.limit, in_background })
+    let Options { limit, longer, if_brief, .. } = options;
+    let line = Line { limit, in_background, longer, if_brief, ..Line::new(number, text.to_owned(), step) };
+    if if_brief && line.expectation().is_none() {
+        return Err("only a call with an expectation can have `if brief`".to_owned());
+    }
+    Ok(line)
 }
 
-/// Removes `, within 5s` and `, 3 times` from the end of a line.
+/// Removes options such as `, within 5s` and `, 3 times` from the end of a line.
 fn take_options(mut text: &str) -> Result<(&str, Options), String> {
     let mut options = Options::default();
     while let Some((before, option)) = text.rsplit_once(',') {
@@ -172,6 +180,13 @@ fn take_options(mut text: &str) -> Result<(&str, Options), String> {
             let count = count.trim().parse().ok().filter(|count| (1..=MAX_TIMES).contains(count));
             options.times =
                 Some(count.ok_or_else(|| format!("a call can be made from 1 to {MAX_TIMES} times"))?);
+        } else if let Some(time) = option.strip_suffix(" longer") {
+            let Length::Fixed(time) = parse_length(time)? else {
+                return Err("`longer` needs a fixed time, as in `, 10s longer`".to_owned());
+            };
+            options.longer += time;
+        } else if option == "if brief" {
+            options.if_brief = true;
         } else {
             break;
         }

@@ -18,6 +18,9 @@ pub struct Calls<'r> {
     open: BTreeMap<ProcessId, OpenCall<'r>>,
     /// The last value that was filled in. All are larger than those that the scenario names.
     last_value: i64,
+    /// Whether an optional call that changes data has not come about. Later expectations may rest on it, so
+    /// they no longer count.
+    has_lost_premise: bool,
 }
 
 struct OpenCall<'r> {
@@ -37,7 +40,7 @@ pub struct CallProgress {
     /// When the first attempt of the present call was due.
     pub began: Option<Time>,
     /// How its last attempt has missed the expectation.
-    pub obstacle: Option<String>,
+    pub last_attempt: Option<Remark>,
     /// When the next attempt is due; `None` until the pause before it has begun.
     retry_at: Option<Time>,
 }
@@ -54,7 +57,7 @@ impl<'r> Calls<'r> {
             Step::Call { call, .. } => call.largest_value(),
             _ => None,
         });
-        Calls { open: BTreeMap::new(), last_value: values.fold(0, i64::max) }
+        Calls { open: BTreeMap::new(), last_value: values.fold(0, i64::max), has_lost_premise: false }
     }
 
     pub fn are_answered(&self, state: &State<'_>) -> bool {
@@ -62,7 +65,7 @@ impl<'r> Calls<'r> {
     }
 
     pub fn has_open_expectations(&self) -> bool {
-        self.open.values().any(|call| expectation_of(call.line).is_some())
+        self.open.values().any(|call| call.line.expectation().is_some())
     }
 
     /// Sends the next calls of a step. `timeout` is the limit that its line gives.
@@ -87,7 +90,7 @@ impl<'r> Calls<'r> {
                 return Poll::Waiting(Time::NEVER, "the call had no outcome");
             }
             let began = *progress.began.get_or_insert(now);
-            if progress.obstacle.is_some() {
+            if progress.last_attempt.is_some() {
                 // The pauses grow, so that a call that never succeeds does not fill the history.
                 let pause = RETRY_PAUSE.max(now.since(began) / 10);
                 let retry_at = *progress.retry_at.get_or_insert(now + pause);
@@ -111,8 +114,9 @@ impl<'r> Calls<'r> {
             };
 
             let usual = if line.in_background { BACKGROUND_TIMEOUT } else { state.config.timeout };
-            let timeout =
-                timeout.map_or(usual, |limit| limit.saturating_sub(now.since(began)).max(RETRY_PAUSE));
+            let timeout = timeout.map_or(usual + line.patience, |limit| {
+                (limit + line.patience).saturating_sub(now.since(began)).max(RETRY_PAUSE)
+            });
             let call = call.fill(&mut self.last_value);
             state.requests.calls.push(CallRequest { process, node, call, timeout });
             self.open.insert(process, OpenCall { line, node, invoked: 0 });
@@ -135,48 +139,66 @@ impl<'r> Calls<'r> {
             }
             Event::Complete { process, outcome } => {
                 if let Some(call) = self.open.remove(process) {
-                    call.complete(outcome, index, progress, course);
+                    self.complete(&call, outcome, index, progress, course);
                 }
             }
             _ => {}
         }
     }
-}
 
-fn expectation_of(line: &Line) -> Option<&Expectation> {
-    match &line.step {
-        Step::Call { expectation, .. } => expectation.as_ref(),
-        _ => None,
-    }
-}
-
-impl OpenCall<'_> {
-    fn complete(&self, outcome: &Outcome, index: usize, progress: &mut CallProgress, course: &mut Course) {
+    fn complete(
+        &mut self,
+        call: &OpenCall<'_>,
+        outcome: &Outcome,
+        index: usize,
+        progress: &mut CallProgress,
+        course: &mut Course,
+    ) {
+        let line = call.line;
         let remark = Remark {
-            line: self.line.number,
-            step: self.line.text.clone(),
-            what: format!("the outcome at {} was `{outcome}`", self.node),
-            events: vec![self.invoked, index],
+            line: line.number,
+            step: line.text.clone(),
+            what: format!("the outcome at {} was `{outcome}`", call.node),
+            events: vec![call.invoked, index],
         };
-        match expectation_of(self.line).map(|expectation| (expectation, expectation.is_met_by(outcome))) {
+        match line.expectation().map(|expectation| (expectation, expectation.is_met_by(outcome))) {
             None | Some((_, Some(true))) => {}
-            Some((expectation, Some(false))) if expectation.is_required => course.violated.push(remark),
-            Some((expectation, _)) if self.may_retry(expectation, outcome) => {
+            Some((expectation, Some(false))) if expectation.is_required && !self.has_lost_premise => {
+                course.violated.push(remark);
+            }
+            Some((expectation, _)) if call.may_retry(expectation, outcome) => {
                 progress.is_open = false;
                 progress.retry_at = None;
-                progress.obstacle = Some(format!("{}, and no attempt did better", remark.what));
+                progress.last_attempt = Some(remark);
                 return;
             }
             Some(_) => {
-                course.stuck.get_or_insert(remark);
-                return;
+                if !self.give_up(line, remark, course) {
+                    return;
+                }
             }
         }
-        if !self.line.in_background {
+        if !line.in_background {
             progress.next_call();
         }
     }
 
+    /// Notes that the last `attempt` of a call has missed its expectation. Returns whether the scenario goes
+    /// on.
+    pub fn give_up(&mut self, line: &Line, attempt: Remark, course: &mut Course) -> bool {
+        if line.is_optional || self.has_lost_premise {
+            self.has_lost_premise |= matches!(&line.step, Step::Call { call, .. } if !call.shape().is_read());
+        } else if line.demands_result() {
+            course.violated.push(attempt);
+        } else {
+            course.stuck.get_or_insert(attempt);
+            return false;
+        }
+        true
+    }
+}
+
+impl OpenCall<'_> {
     /// Returns whether the call may be made again, because a later attempt can meet the expectation and does
     /// no harm.
     fn may_retry(&self, expectation: &Expectation, outcome: &Outcome) -> bool {

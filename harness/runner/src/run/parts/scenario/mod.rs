@@ -60,6 +60,8 @@ pub struct ScenarioSteps<'r> {
     failover: Option<Duration>,
     /// The limit of steps that start nodes.
     start_limit: Duration,
+    /// The time that the longer steps of the scenario add to each limit.
+    added_time: Duration,
     rng: Rng,
 }
 
@@ -107,6 +109,7 @@ impl<'r> ScenarioSteps<'r> {
             logs: Logs::new(scenario, run),
             failover: None,
             start_limit: Duration::from_secs(start_seconds).max(FIRST_LIMIT),
+            added_time: scenario.added_time(),
             rng,
         }
     }
@@ -127,7 +130,9 @@ impl<'r> ScenarioSteps<'r> {
     fn limit_of(&self, line: &Line) -> Duration {
         let failover = self.failover.unwrap_or_default();
         match (line.limit, self.failover) {
-            (Some(limit), _) => limit.duration(failover),
+            (Some(limit), _) => limit.duration(failover) + self.added_time,
+            // The measured failover may include a longer step.
+            (None, _) if !self.added_time.is_zero() => self.start_limit + self.added_time,
             (None, Some(_)) if !line.step.is_fault() => (FAILOVERS_OF_LIMIT * failover).max(SHORTEST_LIMIT),
             (None, _) => self.start_limit,
         }
@@ -153,9 +158,17 @@ impl<'r> ScenarioSteps<'r> {
                 Poll::Waiting(until, _) if now < self.current.call.began.unwrap_or(began) + limit => {
                     return until.min(now + POLL_INTERVAL);
                 }
-                Poll::Waiting(_, lacking) => {
-                    format!("{} within {limit:.1?}", self.current.call.obstacle.as_deref().unwrap_or(lacking))
-                }
+                Poll::Waiting(_, lacking) => match self.current.call.last_attempt.take() {
+                    Some(mut attempt) => {
+                        attempt.what += &format!(", and no attempt did better within {limit:.1?}");
+                        if self.calls.give_up(line, attempt, self.course) {
+                            self.course.taken += 1;
+                            self.current = Current::default();
+                        }
+                        continue;
+                    }
+                    None => format!("{lacking} within {limit:.1?}"),
+                },
                 Poll::Stuck(why) => why,
             };
             self.course.stuck =
