@@ -73,6 +73,7 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         container.ports = vec![clients.port()];
     }
 
+    let started = Instant::now();
     let (ready, is_ready) = mpsc::channel();
     let exited = Path::new(RUN).join(&container.directory).join(EXITED);
     let inside = thread::spawn(move || {
@@ -86,7 +87,7 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         && let Some(node) = node
     {
         let lease = Lease::begin(None).map_err(|error| error.to_string())?;
-        node.announce(vec![ClockObserver::new(pid)], lease)
+        node.announce(vec![ClockObserver::new(pid)], lease, started)
             .map_err(|error| format!("cannot listen for Tribunal's own requests: {error}"))?;
     }
 
