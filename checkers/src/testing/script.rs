@@ -128,7 +128,10 @@ fn outcome(call: &Call, result: &str) -> Outcome {
         (Call::Leader, "nil") => Reply::Leader(None),
         (Call::Leader, process) => {
             let (node, term) = process.split_once('@').unwrap();
-            Reply::Leader(Some((node.parse().unwrap(), term.parse().unwrap())))
+            match node {
+                "nil" => Reply::Term(number(term)),
+                _ => Reply::Leader(Some((number(node), number(term)))),
+            }
         }
         (_, list) if list.starts_with('[') => Reply::List(numbers(list).into_iter().map(Value).collect()),
         (_, "nil") => Reply::Read(None),

@@ -88,6 +88,7 @@ fn outcome_name(outcome: &Outcome) -> &'static str {
         Outcome::Ok(Reply::Held(_)) => "ok held",
         Outcome::Ok(Reply::Balances(_)) => "ok balances",
         Outcome::Ok(Reply::Leader(_)) => "ok leader",
+        Outcome::Ok(Reply::Term(_)) => "ok term",
         Outcome::Ok(Reply::Changes(_)) => "ok changes",
         Outcome::Ok(Reply::Txn(_)) => "ok txn",
         Outcome::Ok(Reply::Ledger(_)) => "ok ledger",
@@ -152,7 +153,7 @@ fn every_line_of_a_history_is_as_documented() {
         shown.extend(names(&entry.event));
     }
     // Counted from the matches above: a variant that the page does not show is missing here.
-    let everything = 4 + (4 + 5 + 21) + 26 + 3 + 2 + 15 + 3 + 2;
+    let everything = 4 + (4 + 5 + 21) + 27 + 3 + 2 + 15 + 3 + 2;
     assert_eq!(shown.len(), everything, "{shown:?}");
 }
 

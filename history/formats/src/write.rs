@@ -167,6 +167,7 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         }
         Reply::Leader(None) => return "nil".to_owned(),
         Reply::Leader(Some((node, term))) => return format!("[{} {term}]", quoted(node)),
+        Reply::Term(term) => return format!("[nil {term}]"),
         // EDN has no form for the records of a log, so the page is a string that contains JSON.
         Reply::Ledger(page) => {
             let json = serde_json::to_string(page).expect("a page is always writable as JSON");

@@ -43,7 +43,7 @@ pub enum Reply {
     Held(Option<u64>),
     /// The balance of each account; `None` for an account that was returned without one.
     Balances(Vec<(Key, Option<i64>)>),
-    /// The leader and its term; `None` if the node reports no leader.
+    /// The leader and its term; `None` if the node reports neither.
     Leader(Option<(NodeId, u64)>),
     /// The changes of a watched register: the revision and the new value of each.
     Changes(Vec<(u64, Value)>),
@@ -59,6 +59,8 @@ pub enum Reply {
     },
     /// The logs were assigned, and the consumer continues at this position.
     Resumed(Resume),
+    /// The term of a node that reports no leader.
+    Term(u64),
 }
 
 /// The result of one micro-operation of a transaction.
@@ -217,6 +219,7 @@ impl fmt::Display for Reply {
             }
             Reply::Leader(None) => "no leader".to_owned(),
             Reply::Leader(Some((node, term))) => format!("{node} in term {term}"),
+            Reply::Term(term) => format!("no leader in term {term}"),
             Reply::Changes(changes) => listed(changes, |(revision, value)| format!("{revision}:{value}")),
             Reply::Txn(results) => listed(results, MopResult::to_string),
             Reply::Ledger(page) => format!("{} records of {}", page.records.len(), page.node),

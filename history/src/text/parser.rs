@@ -226,7 +226,14 @@ impl Parser<'_> {
             "leader" => {
                 self.take(" ");
                 let none = self.take("nil") || self.take("?");
-                (Call::Leader, Reply::Leader(if none { None } else { Some(self.leader()?) }))
+                let reply = if !none {
+                    Reply::Leader(Some(self.leader()?))
+                } else if self.take("@") {
+                    Reply::Term(self.natural()?)
+                } else {
+                    Reply::Leader(None)
+                };
+                (Call::Leader, reply)
             }
             "watch" => {
                 let key = self.key()?;

@@ -94,6 +94,7 @@ fn answer(reply: &Reply) -> String {
         }
         Reply::Leader(None) => "nil".to_owned(),
         Reply::Leader(Some((node, term))) => format!("{node}@{term}"),
+        Reply::Term(term) => format!("nil@{term}"),
         other => other.to_string(),
     }
 }

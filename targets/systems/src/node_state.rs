@@ -28,24 +28,28 @@ impl Reporter<'_> {
     pub fn reply(self, call: &Call, result: &Json) -> Result<Reply, String> {
         match call {
             Call::Ledger { after } => self.ledger(result, *after).map(Reply::Ledger),
-            _ => self.leader(result).map(Reply::Leader),
+            _ => self.leader(result),
         }
     }
 
-    fn leader(self, result: &Json) -> Result<Option<(NodeId, u64)>, String> {
+    fn leader(self, result: &Json) -> Result<Reply, String> {
         let expected = r#"expected JSON such as {"leader": "n2", "term": 7}"#;
         let Some(leader) = result.get("leader") else {
             return Err(format!("{} has no `leader`; {expected}", quoted(result)));
         };
         let leader = match leader {
-            Json::Null | Json::Bool(false) => return Ok(None),
-            Json::String(name) if name.is_empty() => return Ok(None),
-            Json::Bool(true) => self.node,
-            name => self.named(name).map_err(|why| format!("{why}, or true if this node leads"))?,
+            Json::Null | Json::Bool(false) => None,
+            Json::String(name) if name.is_empty() => None,
+            Json::Bool(true) => Some(self.node),
+            name => Some(self.named(name).map_err(|why| format!("{why}, or true if this node leads"))?),
         };
-        match integer(&result["term"]) {
-            Some(term) => Ok(Some((leader, term))),
-            None => Err(format!("{} has no `term` that is an integer from 0; {expected}", quoted(result))),
+        match (leader, integer(&result["term"])) {
+            (Some(leader), Some(term)) => Ok(Reply::Leader(Some((leader, term)))),
+            (None, Some(term)) => Ok(Reply::Term(term)),
+            (None, None) => Ok(Reply::Leader(None)),
+            (Some(_), None) => {
+                Err(format!("{} has no `term` that is an integer from 0; {expected}", quoted(result)))
+            }
         }
     }
 
@@ -216,13 +220,15 @@ mod tests {
 
     #[test]
     fn a_leader_needs_its_term() {
-        for (text, leader) in [
-            (r#"{"leader": "n2", "term": 7}"#, Some((NodeId(2), 7))),
-            (r#"{"leader": true, "term": "7"}"#, Some((NodeId(1), 7))),
-            (r#"{"leader": false, "term": 7}"#, None),
-            (r#"{"leader": null}"#, None),
+        for (text, expected) in [
+            (r#"{"leader": "n2", "term": 7}"#, Reply::Leader(Some((NodeId(2), 7)))),
+            (r#"{"leader": true, "term": "7"}"#, Reply::Leader(Some((NodeId(1), 7)))),
+            (r#"{"leader": false, "term": 7}"#, Reply::Term(7)),
+            (r#"{"leader": "", "term": 0}"#, Reply::Term(0)),
+            (r#"{"leader": null, "term": -1}"#, Reply::Leader(None)),
+            (r#"{"leader": null}"#, Reply::Leader(None)),
         ] {
-            assert_eq!(reply(&Call::Leader, text), Ok(Reply::Leader(leader)));
+            assert_eq!(reply(&Call::Leader, text), Ok(expected));
         }
         for text in ["null", "{}", r#"{"leader": "n2"}"#, r#"{"leader": 2, "term": 7}"#] {
             assert!(reply(&Call::Leader, text).is_err(), "{text}");

@@ -1,51 +1,100 @@
-//! Torn commits: after a run, each transaction is visible as a whole or not at all.
+//! Torn commits: each transaction becomes visible as a whole or not at all.
 //!
-//! This checker uses only the results that clients received. After all faults were repaired, the writes of a
-//! transaction must be present on every key or on none. Torn commits violate atomicity at any isolation
-//! level; a single fractured read during the run is left to the isolation checkers.
+//! This checker uses only the results that clients received, and assumes no isolation. A participant may
+//! learn a decision late, and return the old value until then. So of all reads that contain a write or lack
+//! it (`reads.rs`), the last one decides. If that read lacks the write, and began after the transaction had
+//! certainly taken effect, it is an anomaly in three cases:
 //!
-//! * For a list, the check is exact: an element is present or not.
-//! * A register may have been overwritten. So a write counts as missing only if the key has a value that is
-//!   certainly older: nil, or the value of a transaction that had completed before this one began. This
-//!   assumes that a write replaces the writes of its key that had completed before it began.
-//! * A transaction of unknown outcome may still take effect between two final reads. So it is torn only if
-//!   the read that lacks one of its writes came after a read that contains another.
+//! * It is a *final read*: a read of the final phase or, in a history without that phase, a read after the
+//!   last write has ended.
+//! * The participant has had [`TornCommit::PATIENCE`] to apply the write, with no fault in its way.
+//! * The same read-only transaction returned another write of the transaction, no fault was in the way, and
+//!   no client has ever read the missing write. All that clients saw is then a part of the transaction.
 //!
-//! The *final reads* are the reads of the final phase or, in a history without that phase, the reads after
-//! the last write has ended. The check takes O(n log n) time, plus time quadratic in the writes of each
-//! transaction.
+//! A transaction of unknown outcome has certainly taken effect once a read has returned one of its writes.
+//! The check takes O(n log n) time, plus time quadratic in the writes of each transaction.
+
+mod reads;
+#[cfg(test)]
+mod tests;
 
 use crate::explanation::hints;
 use crate::transactions::atomicity::txn_id;
-use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Value};
+use crate::{Anomaly, Budget, Checker, FaultSpan, Report, fault_spans};
+use history::{Call, Event, Fault, History, Key, Mop, NodeId, Op, Phase, Time, Value};
+use reads::{Read, Reads, Sighting, Visibility, Writers, has_read};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-/// Checks that, in the reads at the end of a run, the writes of each transaction are all present or all
-/// missing. No value may be written to a key twice.
+/// Checks that the writes of each transaction become visible on all keys or on none. No value may be written
+/// to a key twice.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TornCommit;
 
-/// The value that the last read of a key returned.
-enum FinalValue {
-    Value(Option<Value>, FinalRead),
-    List(BTreeSet<Value>, FinalRead),
+impl TornCommit {
+    /// The time for which a read may lack a write of a committed transaction, although no fault is in force.
+    pub const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// Returns the keys of the transactions that the latest reads of a run show in part, if the rest may still
+    /// arrive now. Each comes with the node that has served its last read. A client must read them again before
+    /// it overwrites them, because only that tells a late write from a lost one.
+    pub fn keys_to_read_again(history: &History) -> BTreeMap<Key, NodeId> {
+        let mut keys = BTreeMap::new();
+        let Ok(evidence) = Evidence::of(history) else { return keys };
+        if evidence.undisturbed_since(usize::MAX) == Time::NEVER {
+            return keys;
+        }
+        for txn in evidence.transactions() {
+            if txn.missing.iter().any(|write| evidence.may_arrive(&txn, write)) {
+                for (key, _) in written(&txn.op) {
+                    keys.extend(evidence.reads.last.get(&key).map(|read| (key, read.op.node)));
+                }
+            }
+        }
+        keys
+    }
 }
 
-/// When a key was read.
-#[derive(Debug, Clone, Copy)]
-struct FinalRead {
-    /// The events with which the transaction began and ended.
-    invoked: usize,
-    completed: usize,
-    /// The index of the read among the micro-operations of the transaction.
-    mop_index: usize,
-}
+impl Checker for TornCommit {
+    fn name(&self) -> &'static str {
+        "torn commit"
+    }
 
-impl FinalRead {
-    /// Returns whether this read certainly came after the other one.
-    fn is_after(self, other: FinalRead) -> bool {
-        other.completed < self.invoked || (other.invoked == self.invoked && other.mop_index < self.mop_index)
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let evidence = match Evidence::of(history) {
+            Ok(evidence) => evidence,
+            Err(why) => return Report::unknown(self.name(), why),
+        };
+        let finally_read: BTreeSet<Key> = evidence
+            .reads
+            .last
+            .iter()
+            .filter(|(_, read)| evidence.is_final(read))
+            .map(|(key, _)| *key)
+            .collect();
+
+        let mut anomalies = Vec::new();
+        let mut complete = 0;
+        let mut partly_read = 0;
+        for txn in evidence.transactions() {
+            anomalies.extend(evidence.anomaly(&txn));
+            if txn.present.iter().any(|write| evidence.is_final(&write.sighting.last))
+                && !txn.missing.iter().any(|write| evidence.is_final(&write.read))
+            {
+                complete += 1;
+                if written(&txn.op).iter().any(|(key, _)| !finally_read.contains(key)) {
+                    partly_read += 1;
+                }
+            }
+        }
+        anomalies.extend(evidence.unwritten_values());
+
+        let unknown_reason =
+            (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
+        Report::conclude(self.name(), anomalies, unknown_reason, summary(complete, partly_read))
+            .measure("keys with a final read", finally_read.len())
+            .measure("transactions visible at the end", complete)
+            .with_results(history)
     }
 }
 
@@ -59,99 +108,223 @@ fn summary(visible: usize, partly_read: usize) -> String {
     }
 }
 
-impl Checker for TornCommit {
-    fn name(&self) -> &'static str {
-        "torn commit"
+/// A history, with the indexes that the check needs.
+struct Evidence<'h> {
+    history: &'h History,
+    reads: Reads<'h>,
+    /// The faults that may keep a participant from learning a decision.
+    obstacles: Vec<FaultSpan<'h>>,
+    /// The event from which on reads are final.
+    final_start: usize,
+}
+
+/// A transaction that writes, with what the reads show of it.
+struct Transaction<'h> {
+    op: Op<'h>,
+    id: Value,
+    present: Vec<PresentWrite<'h>>,
+    missing: Vec<MissingWrite<'h>>,
+}
+
+struct PresentWrite<'h> {
+    key: Key,
+    value: Value,
+    sighting: Sighting<'h>,
+}
+
+struct MissingWrite<'h> {
+    key: Key,
+    value: Value,
+    /// The last read that lacks it.
+    read: Read<'h>,
+}
+
+impl<'h> Transaction<'h> {
+    fn acknowledged_at(&self) -> Option<usize> {
+        if self.op.outcome.is_ok() { self.op.completed } else { None }
     }
 
-    fn check(&self, history: &History, _: &Budget) -> Report {
-        let began = final_reads_start(history);
-        let final_values = last_reads(history, began);
-        // Index the transaction that wrote each value to each key.
-        let mut writers = BTreeMap::new();
-        let mut txns = Vec::new();
-        for op in history.ops() {
-            let written = written(&op);
-            for (key, value) in &written {
-                if writers.insert((*key, *value), op).is_some() {
-                    let why = format!("{value} was written to {key} twice: this checker needs unique values");
-                    return Report::unknown(self.name(), why);
-                }
-            }
-            txns.push((op, written));
-        }
+    /// Returns the first event that shows that it had taken effect before this read, if there is one.
+    fn effect_before(&self, read: &Read<'_>) -> Option<usize> {
+        let acknowledged = self.acknowledged_at().filter(|event| *event < read.op.invoked);
+        let sightings = self.present.iter().map(|write| write.sighting.first);
+        let earlier = sightings.filter(|first| read.is_after(first)).map(|first| first.op.invoked);
+        earlier.chain(acknowledged).min()
+    }
 
-        let mut anomalies = Vec::new();
-        let mut complete = 0;
-        let mut partly_read = 0;
-        // Compare the writes of each transaction with the final reads.
-        for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
-            let Some(txn) = txn_id(op.call) else { continue };
-            let present = written
-                .iter()
-                .filter(|(key, value)| final_values.get(key).is_some_and(|found| found.has_value(*value)));
-            let present: Vec<&(Key, Value)> = present.collect();
-            let lacking = written.iter().filter(|(key, value)| {
-                final_values.get(key).is_some_and(|found| found.lacks(*key, *value, op, &writers))
-            });
-            let mut lacking: Vec<&(Key, Value)> = lacking.collect();
-            if !present.is_empty() && lacking.is_empty() {
-                complete += 1;
-                if written.iter().any(|(key, _)| !final_values.contains_key(key)) {
-                    partly_read += 1;
-                }
-            }
-
-            // A missing write counts only if its key was read after the transaction had taken effect.
-            lacking.retain(|(key, _)| came_after_commit(op, key, &present, &final_values));
-            let (name, explanation) = match (present.first(), lacking.first()) {
-                (Some((x, _)), _) if op.outcome.is_fail() => (
-                    "aborted read",
-                    format!(
-                        "Transaction {txn} certainly failed, but the final read of {x} contains its write."
-                    ),
-                ),
-                (Some((x, value)), Some((y, missing))) => (
-                    "torn commit",
-                    format!(
-                        "Transaction {txn} took effect only in part: the final read of {x} contains its {value}, \
-                         but that of {y} lacks its {missing}."
-                    ),
-                ),
-                (None, Some((y, missing))) if op.outcome.is_ok() => (
-                    "lost commit",
-                    format!(
-                        "Transaction {txn} was acknowledged, but the final read of {y} lacks its {missing}."
-                    ),
-                ),
-                _ => continue,
-            };
-            let found = present.iter().chain(&lacking).filter_map(|(key, _)| final_values.get(key));
-            let events = found.map(|found| found.read().invoked).chain([op.invoked]);
-            anomalies.push(Anomaly::new(name, None, explanation, events));
-        }
-        let unknown_reason =
-            (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
-        Report::conclude(self.name(), anomalies, unknown_reason, summary(complete, partly_read))
-            .measure("keys with a final read", final_values.len())
-            .measure("transactions visible at the end", complete)
-            .with_results(history)
+    /// Returns a write of it that the transaction of this read has returned.
+    fn present_beside(&self, read: &Read<'_>) -> Option<&PresentWrite<'h>> {
+        self.present.iter().find(|write| has_read(&read.op, write.key, write.value))
     }
 }
 
-/// Returns whether the transaction `op` had certainly taken effect when `key` was read last: it was
-/// acknowledged, or an earlier read contains one of its writes, which are in `present`.
-fn came_after_commit(
-    op: &Op<'_>,
-    key: &Key,
-    present: &[&(Key, Value)],
-    final_values: &BTreeMap<Key, FinalValue>,
-) -> bool {
-    let Some(last) = final_values.get(key).map(FinalValue::read) else { return false };
-    if op.outcome.is_ok() && op.completed.is_some_and(|acked| acked < last.invoked) {
-        return true;
+impl<'h> Evidence<'h> {
+    /// # Errors
+    /// If a value was written to a key twice.
+    fn of(history: &'h History) -> Result<Evidence<'h>, String> {
+        let mut writers = Writers::new();
+        for op in history.ops() {
+            for (key, value) in written(&op) {
+                if writers.insert((key, value), op).is_some() {
+                    return Err(format!(
+                        "{value} was written to {key} twice: this checker needs unique values"
+                    ));
+                }
+            }
+        }
+        let mut obstacles = fault_spans(history);
+        obstacles.retain(|span| !span.is_skipped() && !only_delays(span.fault));
+        let reads = Reads::of(history, &writers);
+        Ok(Evidence { history, reads, obstacles, final_start: final_reads_start(history) })
     }
-    present.iter().filter_map(|(key, _)| final_values.get(key)).any(|found| last.is_after(found.read()))
+
+    fn transactions(&self) -> impl Iterator<Item = Transaction<'h>> {
+        self.history.ops().filter_map(|op| {
+            let mut txn = Transaction { op, id: txn_id(op.call)?, present: Vec::new(), missing: Vec::new() };
+            for (key, value) in written(&op) {
+                match self.reads.visibility(key, value, &op) {
+                    Visibility::Present(sighting) => txn.present.push(PresentWrite { key, value, sighting }),
+                    Visibility::Missing(read) => txn.missing.push(MissingWrite { key, value, read }),
+                    Visibility::Unread => {}
+                }
+            }
+            Some(txn)
+        })
+    }
+
+    fn is_final(&self, read: &Read<'_>) -> bool {
+        read.op.invoked >= self.final_start
+    }
+
+    fn time_of(&self, event: usize) -> Time {
+        self.history.entries()[event].time
+    }
+
+    /// Returns when the last of the obstacles that began before this event ended; [`Time::NEVER`] if one has
+    /// not.
+    fn undisturbed_since(&self, event: usize) -> Time {
+        let begun = self.obstacles.iter().filter(|span| span.requested_at < event);
+        begun.map(|span| span.effects_end(self.history)).fold(Time::ZERO, Time::max)
+    }
+
+    /// Returns whether a read began when the patience with a commit was over. The event `effect` has shown
+    /// that commit.
+    fn is_overdue(&self, read: &Read<'_>, effect: usize) -> bool {
+        let since = self.undisturbed_since(read.completed).max(self.time_of(effect));
+        self.time_of(read.op.invoked) >= since + TornCommit::PATIENCE
+    }
+
+    /// Returns whether another read can tell if this write is late or lost.
+    fn may_arrive(&self, txn: &Transaction<'_>, write: &MissingWrite<'_>) -> bool {
+        let read = &write.read;
+        let is_latest =
+            self.reads.last.get(&write.key).is_some_and(|last| last.position() == read.position());
+        let is_due = match txn.effect_before(read) {
+            Some(effect) => !self.is_overdue(read, effect),
+            None => txn.present_beside(read).is_some(),
+        };
+        is_latest && is_due && !txn.op.outcome.is_fail()
+    }
+
+    /// Returns whether the lack of this write is an anomaly, by the rules at the top of this file.
+    fn is_lost(&self, txn: &Transaction<'_>, write: &MissingWrite<'_>) -> bool {
+        let read = &write.read;
+        let Some(effect) = txn.effect_before(read) else { return false };
+        if (self.is_final(read) && txn.op.invoked < self.final_start) || self.is_overdue(read, effect) {
+            return true;
+        }
+        let overlaps_commit = txn.acknowledged_at().is_some_and(|event| read.op.invoked < event);
+        !overlaps_commit
+            && read.op.call.is_read()
+            && txn.present_beside(read).is_some()
+            && self.undisturbed_since(read.completed) <= self.time_of(read.op.invoked)
+            && !self.reads.sightings.contains_key(&(write.key, write.value))
+    }
+
+    fn name_of(&self, read: &Read<'_>) -> &'static str {
+        if self.is_final(read) { "the final read" } else { "a read" }
+    }
+
+    fn anomaly(&self, txn: &Transaction<'h>) -> Option<Anomaly> {
+        if txn.op.outcome.is_fail() {
+            return self.aborted_read(txn);
+        }
+        let id = txn.id;
+        let lost: Vec<&MissingWrite<'_>> =
+            txn.missing.iter().filter(|write| self.is_lost(txn, write)).collect();
+        let MissingWrite { key: y, value: missing, read } = lost.first()?;
+        let mut events: Vec<usize> = lost.iter().map(|write| write.read.op.invoked).collect();
+        events.push(txn.op.invoked);
+
+        let lacking = self.name_of(read);
+        let Some(present) = txn.present_beside(read).or(txn.present.first()) else {
+            let explanation =
+                format!("Transaction {id} was acknowledged, but {lacking} of {y} lacks its {missing}.");
+            return Some(Anomaly::new("lost commit", None, explanation, events));
+        };
+        events.extend(txn.present.iter().map(|write| write.sighting.last.op.invoked));
+        let PresentWrite { key: x, value, sighting } = present;
+        let containing = self.name_of(&sighting.last);
+        let start =
+            format!("Transaction {id} took effect only in part: {containing} of {x} contains its {value}");
+        let explanation = if self.is_final(read) && self.is_final(&sighting.last) {
+            format!("{start}, but that of {y} lacks its {missing}.")
+        } else {
+            format!("{start}, but {lacking} of {y} lacks its {missing}, and no later read has it.")
+        };
+        Some(Anomaly::new("torn commit", None, explanation, events))
+    }
+
+    /// Finds a read of a write of this failed transaction. One that overlaps the transaction has only read
+    /// uncommitted data.
+    fn aborted_read(&self, txn: &Transaction<'_>) -> Option<Anomaly> {
+        written(&txn.op).into_iter().find_map(|(key, value)| {
+            let read = self.reads.sightings.get(&(key, value))?.last;
+            if Some(read.op.invoked) < txn.op.completed && !self.is_final(&read) {
+                return None;
+            }
+            let name = self.name_of(&read);
+            let explanation =
+                format!("Transaction {} certainly failed, but {name} of {key} contains its write.", txn.id);
+            Some(Anomaly::new("aborted read", None, explanation, [read.op.invoked, txn.op.invoked]))
+        })
+    }
+
+    /// Finds the reads of values that no transaction has written to their key.
+    fn unwritten_values(&self) -> Vec<Anomaly> {
+        let mut unwritten = self.reads.sightings.clone();
+        for op in self.history.ops() {
+            let Call::Txn { mops } = op.call else { continue };
+            for mop in mops {
+                if let Mop::Write { key, value } | Mop::Append { key, value } = mop {
+                    unwritten.remove(&(*key, *value));
+                }
+            }
+        }
+        let mut anomalies = Vec::new();
+        for ((key, value), sighting) in unwritten {
+            let explanation =
+                format!("A read of {key} returned {value}, which no transaction has written to it.");
+            anomalies.push(Anomaly::new(
+                "unexpected value",
+                Some(key),
+                explanation,
+                [sighting.first.op.invoked],
+            ));
+        }
+        anomalies
+    }
+}
+
+/// Returns whether a fault lets each message and each sync complete.
+fn only_delays(fault: &Fault) -> bool {
+    match fault {
+        Fault::Impair { trouble, .. } => {
+            trouble.loss == 0 && trouble.corrupt == 0 && trouble.bytes_per_second == 0 && !trouble.hold
+        }
+        Fault::Sicken { illness, .. } => !illness.is_failure(),
+        _ => false,
+    }
 }
 
 /// Returns where the final reads begin: at the final phase, or without phases after the last write.
@@ -181,108 +354,4 @@ fn written(op: &Op<'_>) -> Vec<(Key, Value)> {
     }
     all.extend(last);
     all
-}
-
-/// Returns the last complete read of each key from the final phase.
-fn last_reads(history: &History, began: usize) -> BTreeMap<Key, FinalValue> {
-    let mut final_values = BTreeMap::new();
-    for op in history.ops().filter(|op| op.invoked >= began) {
-        let (Call::Txn { mops }, Outcome::Ok(Reply::Txn(results))) = (op.call, op.outcome) else { continue };
-        for (mop_index, (mop, result)) in mops.iter().zip(results).enumerate() {
-            let Mop::Read { key } = mop else { continue };
-            let completed = op.completed.unwrap_or(usize::MAX);
-            let read = FinalRead { invoked: op.invoked, completed, mop_index };
-            let value = match result {
-                MopResult::Value(value) => FinalValue::Value(*value, read),
-                MopResult::List(list) => FinalValue::List(list.iter().copied().collect(), read),
-                _ => continue,
-            };
-            final_values.insert(*key, value);
-        }
-    }
-    final_values
-}
-
-impl FinalValue {
-    fn read(&self) -> FinalRead {
-        match self {
-            FinalValue::Value(_, read) | FinalValue::List(_, read) => *read,
-        }
-    }
-
-    fn has_value(&self, value: Value) -> bool {
-        match self {
-            FinalValue::Value(found, _) => *found == Some(value),
-            FinalValue::List(list, _) => list.contains(&value),
-        }
-    }
-
-    /// Returns whether this final value certainly lacks the write of `value` to `key` by `op`. A register
-    /// lacks the write only if it is nil or has the value of a transaction that was acknowledged before `op`
-    /// began.
-    fn lacks(&self, key: Key, value: Value, op: &Op<'_>, writers: &BTreeMap<(Key, Value), Op<'_>>) -> bool {
-        match self {
-            FinalValue::List(list, _) => !list.contains(&value),
-            FinalValue::Value(None, _) => true,
-            FinalValue::Value(Some(found), _) if *found == value => false,
-            FinalValue::Value(Some(found), _) => writers.get(&(key, *found)).is_some_and(|writer| {
-                writer.outcome.is_ok() && writer.completed.is_some_and(|completed| completed < op.invoked)
-            }),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Verdict;
-    use crate::testing::{anomaly_names, script::script};
-
-    #[test]
-    fn the_summary_calls_no_transaction_whole_that_was_only_partly_read() {
-        for (read, ending) in [("r1=7 r2=7", "each as a whole"), ("r1=7", "keys without a final read")] {
-            let report = TornCommit.report(&script(&format!("A txn w1=7 w2=7; B txn {read}")));
-            assert!(report.summary.ends_with(ending), "{report}");
-        }
-    }
-
-    #[test]
-    fn a_transaction_is_visible_as_a_whole() {
-        for (text, verdict, name) in [
-            ("A txn w1=7 w2=7; B txn r1=7 r2=7", Verdict::Valid, ""),
-            // D8
-            ("A txn w1=7 w2=7 ?; B txn r1=7 r2=nil", Verdict::Invalid, "torn commit"),
-            ("A txn w1=5 w2=5; A txn w1=7 w2=7 ?; B txn r1=7 r2=5", Verdict::Invalid, "torn commit"),
-            ("A txn w1=7 w2=7; A txn w2=8; B txn r1=7 r2=8", Verdict::Valid, ""),
-            ("C txn w2=8 (; A txn w1=7 w2=7; C ); B txn r1=7 r2=8", Verdict::Valid, ""),
-            ("A txn w1=7 w2=7; B txn r1=nil r2=nil", Verdict::Invalid, "lost commit"),
-            // The transaction of unknown outcome may take effect after the first read, but not before it and
-            // after it.
-            ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=nil r3=1; C txn r2=7", Verdict::Valid, ""),
-            ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=nil r2=7 r3=1", Verdict::Valid, ""),
-            ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=7 r3=1; C txn r2=nil", Verdict::Invalid, "torn commit"),
-            ("D txn w3=1; A txn w1=7 w2=7; B txn r1=nil r3=1; C txn r2=7", Verdict::Invalid, "torn commit"),
-            ("A txn w1=7 w2=7 ?; C txn w3=1; B txn r1=nil r2=nil r3=1", Verdict::Valid, ""),
-            ("A txn w1=7 w2=7 !; B txn r1=7 r2=7", Verdict::Invalid, "aborted read"),
-            ("A txn w1=7 w1=8; B txn r1=8", Verdict::Valid, ""),
-            ("A txn w1=7; A txn w1=7; B txn r1=7", Verdict::Unknown, ""),
-            ("A txn w1=7", Verdict::Unknown, ""),
-        ] {
-            let text = text.replace("; B", "; F final; B");
-            let (before, after) = text.split_once("F final;").unwrap_or((&text, ""));
-            let mut history = script(before.trim().trim_end_matches(';'));
-            let mut time = history.len() as u64 * 1_000_000;
-            history.push(history::Time(time), Event::Phase(Phase::Final)).unwrap();
-            for entry in script(after).entries() {
-                time += 1;
-                history.push(history::Time(time), entry.event.clone()).unwrap();
-            }
-            let report = TornCommit.report(&history);
-            assert_eq!(
-                (report.verdict, anomaly_names(&report).as_str()),
-                (verdict, name),
-                "{text}: {report}"
-            );
-        }
-    }
 }

@@ -81,7 +81,7 @@ impl CallParser {
             // The value does not matter: an acknowledged release has no result.
             Call::Release { .. } => Reply::Done,
             Call::Watch { .. } => Reply::Changes(self.changes(tape, inner)?),
-            Call::Leader => Reply::Leader(inner.map(|inner| leader(tape, inner)).transpose()?),
+            Call::Leader => leader(tape, inner)?,
             Call::Balances => Reply::Balances(self.balances(tape, inner)?),
             Call::Ledger { .. } => {
                 let json = tape.text(inner.ok_or("the result of a read of a ledger is missing")?)?;
@@ -294,12 +294,17 @@ impl CallParser {
     }
 }
 
-/// Parses `["n3" 7]`: a node, and the term in which it is leader.
-fn leader(tape: &Tape, place: usize) -> ParseResult<(NodeId, u64)> {
-    let wrong = "a leader must be [node term], and nodes are n1, n2, …";
+/// Parses `["n3" 7]`: a node, and the term in which it is leader. `[nil 7]` is a term without a leader.
+fn leader(tape: &Tape, place: Option<usize>) -> ParseResult<Reply> {
+    let Some(place) = place else { return Ok(Reply::Leader(None)) };
+    let wrong = "a leader must be [node term] or [nil term], and nodes are n1, n2, …";
     let (node, term) = tape.pair(place).ok_or(wrong)?;
-    let node = tape.text(node)?.parse().map_err(|_| wrong)?;
-    Ok((node, natural(tape, Some(term)).ok_or(wrong)?))
+    let term = natural(tape, Some(term)).ok_or(wrong)?;
+    if tape.node(node) == Node::Nil {
+        return Ok(Reply::Term(term));
+    }
+    let node: NodeId = tape.text(node)?.parse().map_err(|_| wrong)?;
+    Ok(Reply::Leader(Some((node, term))))
 }
 
 /// Returns the fencing token of an acquired lock: a number, or a field of a map. A number that was sent with

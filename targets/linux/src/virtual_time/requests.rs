@@ -125,7 +125,7 @@ pub enum Request {
     /// Switches a machine on (`true`) or off. Without power, its program stands still until it is killed, and
     /// its network is silent.
     SetPower(Host, bool),
-    /// Changes the time of day of a machine: [`Answer::Clocks`].
+    /// Sets the time of day of a machine, and the rate of all its clocks: [`Answer::Clocks`].
     ChangeClock(Host, ClockChange),
     /// Replaces the faults of links.
     SetFaults(Vec<((Host, Host), LinkFaults)>),

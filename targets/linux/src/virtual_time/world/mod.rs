@@ -8,6 +8,7 @@
 //! until all its threads wait. Only one machine runs at a time. `now` is the *true* time, in nanoseconds
 //! since the world began; the clocks of each machine are derived from it.
 
+mod clocks;
 mod first_start;
 mod log_times;
 mod rehearsal;
@@ -27,12 +28,12 @@ use super::trace::node_view::Installation;
 use super::trace::tracee::Tracee;
 use super::trace::tracer::allow_all_descriptors;
 use super::{NEVER, Sandbox, Supervisor};
-use crate::clock::{ClockChange, ClockOffset, ClockShifts};
 use crate::disk::outside::OutsideFile;
 use crate::virtual_time::layout::{Layout, PROGRAM, RUN};
 use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
-use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
+use crate::virtual_time::{Output, Program, RESOLUTION, State};
 use crate::world_mark::VARIABLE;
+use clocks::MachineClocks;
 use history::Rng;
 use log_times::LogTimes;
 use rehearsal::PendingSetup;
@@ -47,11 +48,6 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Machine number `n` begins with an uptime of `n + 1` times this many nanoseconds, so that the monotonic
-/// clocks of different machines cannot be compared.
-const UPTIME: u64 = 1_000_000_000_000;
-/// How long a machine has run when its program begins after a power cut.
-const BOOT: u64 = 20_000_000_000;
 /// The longest time before a program begins. Otherwise the timers of all nodes would expire together.
 const LONGEST_START: u64 = 5_000_000;
 /// How long a machine stands still at a crash point. The controller injects its fault in this time.
@@ -95,12 +91,9 @@ struct HostState {
     earliest: u64,
     is_paused: bool,
     is_off: bool,
-    /// How far its time of day is ahead, and whether that was set since its program began.
-    clock: ClockOffset,
-    was_clock_set: bool,
-    /// How often it has lost its power, and when the first program after that has begun.
+    clocks: MachineClocks,
+    /// How often it has lost its power.
     boots: u64,
-    booted: Option<u64>,
     /// Whether the current program is the first one on this machine.
     is_first_program: bool,
     /// The setup for which that first program waits.
@@ -120,11 +113,6 @@ impl HostState {
             self.due.max(self.earliest)
         }
     }
-}
-
-/// Describes a machine's clocks at the true time `now`. Faults shift only the time of day.
-fn shifts(clock: ClockOffset, now: i64) -> ClockShifts {
-    ClockShifts { wall: clock.shift(now), monotonic: ClockOffset::default().shift(now) }
 }
 
 impl World {
@@ -334,17 +322,12 @@ impl World {
         debug_assert!(!state.is_off && !state.is_paused, "a machine runs that is paused or has no power");
         debug_assert!(now >= state.earliest, "a machine runs before its start, or while it is held");
 
-        let monotonic =
-            state.booted.map_or(UPTIME * (u64::from(host) + 1) + now, |booted| BOOT + now - booted);
-        // No two real machines show the same nanosecond, and programs seed their random numbers with it.
-        let wall_offset = (self.layout.epoch + now - monotonic + 97 * u64::from(host))
-            .saturating_add_signed(state.clock.ahead(now as i64));
+        let clocks = state.clocks.read(host, self.layout.epoch, now);
         let delays = if now < self.harsh_until { Delays::HARSH } else { Delays::USUAL };
         sandbox.scheduler.order.delays = if host == CONTROLLER { None } else { Some(delays) };
 
         let mut of_node = Output::default();
-        let result = sandbox
-            .run(Clocks { monotonic, wall_offset }, if host == self.main { of_main } else { &mut of_node })?;
+        let result = sandbox.run(clocks, if host == self.main { of_main } else { &mut of_node })?;
         if let Some(log) = &mut state.log {
             let appended = self.log_times.append(host, log, &of_node.data, now);
             appended.map_err(|error| format!("cannot write its log: {error}"))?;
@@ -369,10 +352,9 @@ impl World {
         match result {
             State::Waiting(NEVER) => state.due = NEVER,
             State::Waiting(deadline) => {
-                state.due = now
-                    .saturating_add(deadline.saturating_sub(monotonic).max(1))
-                    .checked_next_multiple_of(RESOLUTION)
-                    .unwrap_or(NEVER)
+                let wait = state.clocks.true_duration(deadline.saturating_sub(clocks.monotonic), now);
+                state.due =
+                    now.saturating_add(wait.max(1)).checked_next_multiple_of(RESOLUTION).unwrap_or(NEVER);
             }
             // A rehearsal still needs the files of the machine.
             State::Exited(status) if machine.profile.is_rehearsal => state.exit = Some(status.into_raw()),
@@ -460,7 +442,7 @@ impl World {
             },
             &self.shared,
         );
-        let HostState { clock, boots, booted, .. } = *self.hosts.entry(host).or_default();
+        let HostState { mut clocks, boots, .. } = *self.hosts.entry(host).or_default();
         machine.boots = boots;
         machine.is_bystander = container.is_some_and(|container| container.is_bystander);
         machine.has_places &= !machine.is_bystander;
@@ -468,14 +450,13 @@ impl World {
         self.shared.borrow_mut().network.set_power(host, true);
 
         let earliest = (self.now + rng.below(LONGEST_START)).next_multiple_of(RESOLUTION);
-        let booted = if booted.is_none() && boots > 0 { Some(earliest) } else { booted };
+        clocks.begin_program(earliest);
         *self.wake(host) = HostState {
             name,
             sandbox: Some(sandbox),
             earliest,
-            clock,
+            clocks,
             boots,
-            booted,
             is_first_program,
             ..HostState::default()
         };
@@ -552,11 +533,15 @@ impl World {
                 self.installations.entry(host).or_default().get_mut().cut_power();
                 if let Some(state) = self.hosts.get_mut(&host).filter(|state| state.sandbox.is_none()) {
                     state.boots += 1;
-                    state.booted = None;
+                    state.clocks.cut_power();
                 }
                 self.shared.borrow_mut().execute(request)?
             }
-            Request::ChangeClock(host, change) => self.change_clock(host, change)?,
+            Request::ChangeClock(host, change) => {
+                let now = self.now;
+                let (before, after) = self.wake(host).clocks.change(change, now)?;
+                Answer::Clocks(before, after)
+            }
             Request::Mount(..) | Request::SetDiskModel(..) if self.layout.has_plain_disks => Answer::Done,
             Request::Mount(host, directory) => {
                 self.shared.borrow_mut().mount(host, &self.outside(&directory)?)?;
@@ -652,19 +637,6 @@ impl World {
         let relative =
             inside.strip_prefix(RUN).map_err(|_| format!("{} is no file of the run", inside.display()))?;
         Ok(self.layout.run.join(relative))
-    }
-
-    fn change_clock(&mut self, host: Host, change: ClockChange) -> Result<Answer, String> {
-        let now = self.now as i64;
-        let state = self.wake(host);
-
-        // The offset of a machine outlasts a restart. But the controller sets it again for the new program,
-        // and expects true clocks before that. So the first change for each program reports no earlier
-        // offset.
-        let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
-        state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
-        state.was_clock_set = true;
-        Ok(Answer::Clocks(shifts(before, now), shifts(state.clock, now)))
     }
 
     fn reseed(&mut self, rng: Rng) {

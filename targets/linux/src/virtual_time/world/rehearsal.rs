@@ -71,7 +71,7 @@ impl World {
     ) -> Option<Answer> {
         // A rehearsal begins on a new machine with the true time.
         let state = &self.hosts[&host];
-        if !state.is_first_program || state.clock.ahead(self.now as i64) != 0 {
+        if !state.is_first_program || !state.clocks.show_true_time(self.now) {
             return Some(Answer::NotSetUp);
         }
 
