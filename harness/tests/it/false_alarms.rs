@@ -58,7 +58,7 @@ fn a_fault_that_others_prevented_is_made_up_for() {
 fn a_requested_fault_that_cannot_take_effect_ends_unknown_with_a_remedy() {
     let store = TempDir::new().unwrap();
     let ended = simulate("raft", "--nodes 2 --seed 1 --nemesis pause,kill:minority", store.path());
-    assert_eq!((ended.code, verdict_line(&ended)), (Some(2), "UNKNOWN under pause; without effect: kill"));
+    assert_eq!((ended.code, verdict_line(&ended)), (Some(2), "UNKNOWN under pause"));
     assert!(
         ended.out.contains("too small for a minority") && ended.out.contains("--nemesis"),
         "{}",
@@ -75,12 +75,12 @@ fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
     let mut test = json_file(&file);
     assert_eq!(test["nemesis_optional"], true);
     test["nemesis"] = serde_json::to_value(history::FaultKind::BASIC).unwrap();
-    for (is_optional, code) in [(true, 0), (false, 2)] {
+    for (is_optional, code, label) in [(true, 0, "left out:   "), (false, 2, "not tested: tolerates ")] {
         test["nemesis_optional"] = is_optional.into();
         fs::write(&file, test.to_string()).unwrap();
         let checked = run(&["check", latest.to_str().unwrap()], store.path());
         checked.assert_code(code);
-        assert!(verdict_line(&checked).contains("without effect: "));
+        assert!(checked.out.contains(&format!("{label}damage: ")), "{}", checked.out);
     }
 }
 
@@ -88,9 +88,9 @@ fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
 fn default_faults_that_the_cluster_cannot_take_are_left_out_and_named() {
     let store = TempDir::new().unwrap();
     for (system, nodes, line, reason) in [
-        ("viewstamped", 2, "VALID under partition, pause, packets; left out: kill", "no majority of 2 nodes"),
-        ("raft", 1, "VALID under kill, pause; left out: partition, packets", "a single node has no links"),
-        ("three-phase", 3, "VALID under kill; left out: partition, pause, packets", "documents to tolerate"),
+        ("viewstamped", 2, "VALID under partition, pause, packets", "no majority of 2 nodes"),
+        ("raft", 1, "VALID under kill, pause", "a single node has no links"),
+        ("three-phase", 3, "VALID under kill", "documents to tolerate"),
     ] {
         let ended = simulate(system, &format!("--nodes {nodes} --seed 1"), store.path());
         assert_eq!((ended.code, verdict_line(&ended)), (Some(0), line));
@@ -148,6 +148,6 @@ fn link_faults_that_meet_no_traffic_of_the_system_are_not_installed() {
     let plan = plan.to_str().unwrap();
     let options = ["--on", "netns", "--nodes", "2", "--time-limit", "2s", "--rate", "20", "--plan", plan];
     let ended = run(&[&["test", definition.to_str().unwrap()], &options[..]].concat(), store.path());
-    assert_eq!(verdict_line(&ended), "UNKNOWN without faults; without effect: partition, packets");
+    assert_eq!(verdict_line(&ended), "UNKNOWN without faults");
     assert!(ended.out.contains("the system sent nothing over the 2 cut links"), "{}", ended.transcript());
 }

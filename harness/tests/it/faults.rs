@@ -72,7 +72,7 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
             // Such a partition must meet both a start and a message, which only some seeds bring about.
             let has_missed = list.contains("partition@started") && {
                 let open = result.reports.iter().filter(|it| it.verdict != Verdict::Valid);
-                open.map(|it| it.summary.starts_with("partition was planned")).eq([true])
+                open.map(|it| it.summary.starts_with("partition never took effect")).eq([true])
             };
             if !has_missed {
                 return require_valid(&result).map_err(|error| format!("{list}: {error}"));

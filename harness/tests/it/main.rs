@@ -57,6 +57,7 @@ mod page;
 mod presets;
 mod primary_backup;
 mod project;
+mod promises;
 mod protocols;
 mod races;
 mod readings;

@@ -153,7 +153,7 @@ fn resets_are_refused_where_nodes_have_no_network_of_their_own() {
 
     let line = "test raft --on sim --time-limit 3s --nemesis kill,connection --allow-missing";
     let output = run_line(line, store.path()).transcript();
-    assert!(output.contains("VALID under kill; left out: connection"), "{output}");
+    assert!(output.contains("VALID under kill\n") && output.contains("left out:   connection: "), "{output}");
 }
 
 #[test]

@@ -366,7 +366,9 @@ fn a_run_keeps_its_custom_operations_named_faults_links_of_clients_and_triggers(
             "partition:grudge (n1 is cut off from clients)",
             "partition:grudge (messages from n2 to clients are dropped)",
             "successes: 18 buy",
-            "UNKNOWN under kill, pause, mark; without effect: partition, connection",
+            "not tested: tolerates partition: ",
+            "not tested: tolerates connection: ",
+            "UNKNOWN under kill, pause, mark\n",
         ],
     );
 

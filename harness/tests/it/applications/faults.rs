@@ -67,8 +67,8 @@ fn a_fault_of_the_definition_is_injected_observed_and_repaired_or_the_verdict_is
     project.expect(0, "check store/latest");
 
     project.expect(2, &test("--nemesis mark,broken"));
-    let summary = project.reports()["own-faults"]["summary"].to_string();
-    assert!(summary.contains("broken was planned") && summary.contains("`inject` failed"), "{summary}");
+    let summary = project.reports()["evidence"]["summary"].to_string();
+    assert!(summary.contains("broken never took effect") && summary.contains("`inject` failed"), "{summary}");
 
     for (misspelt, known) in [("mrak", "broken, mark, restore, upgrade"), ("pause@votng", ", voting")] {
         let refusal = project.expect(254, &test(&format!("--nemesis {misspelt}"))).err;

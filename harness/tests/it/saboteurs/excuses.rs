@@ -70,7 +70,7 @@ fn frequent_kills_leave_an_api_without_evidence() {
     let said = project
         .expect(2, &simulated("--workload api --time-limit 9s --nemesis kill --nemesis-interval 1s"))
         .out;
-    assert!(said.contains("not shown:  data older than `settle` survives kill"), "{said}");
+    assert!(said.contains("not tested: tolerates kill: no data that was written before"), "{said}");
 }
 
 #[test]
