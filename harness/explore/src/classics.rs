@@ -1,18 +1,22 @@
 //! Runs all classic scenarios that apply to a system.
 
+use super::Listener;
 use super::parallel::{self, Workers};
+use super::sweep::classics::is_built_in;
 use super::sweep::one_test;
-use super::{Conclusion, Listener};
 use checkers::Verdict;
 use cluster::HarnessError;
+use runner::check::promises::{Promises, Standing};
 use runner::check::scenario::NOT_TESTED;
-use runner::report::junit::{self, Case, Suite};
+use runner::report::junit::{self, Case, Outcome, Suite};
+use runner::report::promises;
 use runner::spec::scenario::Scenario;
 use runner::spec::scenario::classics::{self, Classic};
 use runner::spec::{TestSpec, command, passwords, setup};
 use runner::store::run_directory::create_numbered;
 use runner::store::{files, in_use};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -21,7 +25,7 @@ pub const ALL: &str = "classic";
 /// The file with the results for CI systems.
 pub const JUNIT_FILE: &str = "junit.xml";
 /// The number of seeds with which a scenario is tried until it comes about.
-const ATTEMPTS: u64 = 3;
+pub(crate) const ATTEMPTS: u64 = 3;
 
 /// The classic scenarios of one test.
 pub struct Classics {
@@ -49,8 +53,11 @@ pub enum Status {
 pub struct ScenarioResult {
     pub scenario: &'static str,
     pub status: Status,
-    /// The anomaly, the step that has not come about, why the scenario is left out, or the limit of a pass.
+    /// The anomaly, the step that has not come about, or why the scenario is left out.
     pub reason: Option<String>,
+    /// What its title suggests but a pass does not show, and why.
+    #[serde(skip)]
+    pub limit: Option<(&'static str, &'static str)>,
     pub likely_mistake: Option<String>,
     /// The directory of its last run, unless that has passed.
     pub run: Option<PathBuf>,
@@ -64,6 +71,7 @@ impl ScenarioResult {
             scenario: classic.name,
             status,
             reason,
+            limit: None,
             likely_mistake: None,
             run: None,
             reproduce: None,
@@ -76,20 +84,13 @@ impl ScenarioResult {
         mistake.chain(self.run.iter().map(|run| format!("stored in: {}", run.display()))).collect()
     }
 
-    fn case(&self, system: &str) -> Case {
-        let message = self.reason.clone().unwrap_or_default();
+    /// Returns the [details](ScenarioResult::details), and the command that repeats its last run.
+    fn explanation(&self) -> String {
         let mut lines = self.details();
         lines.extend(
             self.reproduce.iter().map(|words| format!("tribunal {}", command::quote_for_shell(words))),
         );
-        let details = Some(lines.join("\n"));
-        let outcome = match self.status {
-            Status::Passed => junit::Outcome::Passed,
-            Status::Failed => junit::Outcome::Failure { message, details },
-            Status::NotTested => junit::Outcome::Error { message, details },
-            Status::LeftOut => junit::Outcome::Skipped { message },
-        };
-        Case::new(system, self.scenario, outcome)
+        lines.join("\n")
     }
 }
 
@@ -160,7 +161,9 @@ impl Classics {
                     Err(refusal) => {
                         let why = one_test::missing_fault(&refusal).ok_or(refusal)?;
                         let _ = std::fs::remove_dir_all(&spec.store);
-                        return Ok(ScenarioResult::new(classic, Status::LeftOut, Some(why)));
+                        let status =
+                            if is_built_in(&spec.system) { Status::LeftOut } else { Status::NotTested };
+                        return Ok(ScenarioResult::new(classic, status, Some(why)));
                     }
                 };
 
@@ -168,8 +171,8 @@ impl Classics {
             result.reproduce = Some(passwords::hide(&command::words(&repeated)));
             match ended.verdict {
                 Some(Verdict::Valid) => {
-                    let reason = classic.limit(&setup::system(&spec)?).map(str::to_owned);
-                    return Ok(ScenarioResult { status: Status::Passed, reason, ..result });
+                    let limit = classic.limit(&spec, &setup::system(&spec)?);
+                    return Ok(ScenarioResult { status: Status::Passed, reason: None, limit, ..result });
                 }
                 Some(Verdict::Invalid) => {
                     let likely_mistake =
@@ -195,10 +198,12 @@ impl Classics {
     /// If it cannot be written.
     pub fn write_junit(&self, results: &[ScenarioResult]) -> Result<PathBuf, HarnessError> {
         let system = &self.spec.system;
-        let mut cases: Vec<Case> = results.iter().map(|result| result.case(system)).collect();
-        if results.iter().all(|result| result.status == Status::LeftOut) {
-            let message = "no classic scenario applies".to_owned();
-            cases.push(Case::new(system, ALL, junit::Outcome::Error { message, details: None }));
+        let mut cases: Vec<Case> = promises::cases(system, &promises_of(results));
+        for case in &mut cases {
+            if let Outcome::Failure { details, .. } | Outcome::Error { details, .. } = &mut case.outcome {
+                let result = results.iter().find(|result| result.scenario == case.name);
+                *details = result.map(ScenarioResult::explanation);
+            }
         }
 
         let suite = Suite { name: "classic scenarios".to_owned(), seconds: None, cases };
@@ -214,15 +219,27 @@ fn without_verdict(reason: &str) -> String {
     reason.split_once(&format!("{NOT_TESTED}: ")).map_or(reason, |(_, step)| step).to_owned()
 }
 
-/// Returns what the scenarios show together. A pass needs one that has passed, and none that is not tested.
-pub fn conclusion(results: &[ScenarioResult]) -> Conclusion {
-    if count(results, Status::Failed) > 0 {
-        Conclusion::Invalid
-    } else if count(results, Status::NotTested) > 0 || count(results, Status::Passed) == 0 {
-        Conclusion::Unknown
-    } else {
-        Conclusion::Valid
+/// Returns a promise for each scenario that applies.
+pub fn promises_of(results: &[ScenarioResult]) -> Promises {
+    let mut promises = Promises::default();
+    for ScenarioResult { scenario, status, reason, .. } in results {
+        let reason = reason.clone().unwrap_or_default();
+        match status {
+            Status::Passed => promises.add(*scenario, Standing::Held("each step has happened".to_owned())),
+            Status::Failed => promises.add(*scenario, Standing::Violated(reason)),
+            Status::NotTested => promises.add(*scenario, Standing::NotTested(reason)),
+            Status::LeftOut => promises.leave_out(*scenario, reason),
+        }
     }
+
+    let limits: BTreeSet<_> = results.iter().filter_map(|result| result.limit).collect();
+    for (what, why) in limits {
+        promises.leave_out(what, why);
+    }
+    if promises.is_empty() {
+        promises.add(ALL, Standing::NotTested("no classic scenario applies".to_owned()));
+    }
+    promises
 }
 
 /// Returns the number of scenarios with a status.
@@ -238,13 +255,13 @@ mod tests {
     #[test]
     fn a_pass_needs_a_scenario_that_has_passed_and_none_that_is_not_tested() {
         for (statuses, expected) in [
-            ([Passed, LeftOut], Conclusion::Valid),
-            ([LeftOut, LeftOut], Conclusion::Unknown),
-            ([Passed, NotTested], Conclusion::Unknown),
-            ([NotTested, Failed], Conclusion::Invalid),
+            ([Passed, LeftOut], Verdict::Valid),
+            ([LeftOut, LeftOut], Verdict::Unknown),
+            ([Passed, NotTested], Verdict::Unknown),
+            ([NotTested, Failed], Verdict::Invalid),
         ] {
             let results = statuses.map(|status| ScenarioResult::new(&classics::ALL[0], status, None));
-            assert_eq!(conclusion(&results), expected, "{statuses:?}");
+            assert_eq!(promises_of(&results).verdict(), expected, "{statuses:?}");
         }
     }
 }

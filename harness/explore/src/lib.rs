@@ -17,6 +17,7 @@ pub mod work;
 
 use checkers::Verdict;
 use cluster::HarnessError;
+use runner::check::promises::{LEFT_OUT, Promises};
 use runner::run::Silent;
 
 /// Follows many runs, which may be in several threads. By default each method does nothing.
@@ -33,12 +34,25 @@ pub trait Listener: Sync {
 
 impl Listener for Silent {}
 
-/// What one or many runs have shown, from the best to the worst. Many runs have the conclusion of the worst.
+/// Returns the verdict of a list of promises, and how many have ended in each way.
+pub fn verdict_line(promises: &Promises) -> String {
+    let lines = promises.lines();
+    let mut counts = Vec::new();
+    for label in ["held", "violated", "not tested", LEFT_OUT] {
+        let count = lines.iter().filter(|(other, _)| *other == label).count();
+        if count > 0 {
+            counts.push(format!("{count} {label}"));
+        }
+    }
+    format!("{}: {}", promises.verdict().to_string().to_uppercase(), counts.join(", "))
+}
+
+/// How one of many runs has ended, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Conclusion {
     Valid,
-    /// The checkers could not decide, or runs are missing.
+    /// The checkers could not decide.
     Unknown,
     /// The harness failed.
     Error,

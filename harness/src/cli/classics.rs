@@ -4,9 +4,10 @@ use super::args::{TargetName, TestArgs};
 use super::exit::Exit;
 use super::terminal::{self, Terminal, github, signals};
 use super::test;
+use checkers::Verdict;
 use cluster::HarnessError;
-use explore::Conclusion;
 use explore::classics::{self, Classics, ScenarioResult, Status};
+use runner::check::promises::LeftOut;
 use runner::spec::scenario::classics::ALL;
 use runner::spec::{compose, setup};
 use serde_json::json;
@@ -43,9 +44,9 @@ pub fn run(args: TestArgs) -> Result<Exit, HarnessError> {
         terminal::data(|| json!(result));
     })?;
 
-    let conclusion = classics::conclusion(&results);
+    let verdict = classics::promises_of(&results).verdict();
     let written = scenarios.write_junit(&results);
-    if !quiet || conclusion != Conclusion::Valid {
+    if !quiet || verdict != Verdict::Valid {
         terminal::print(&summary(&results));
         if let Ok(file) = &written {
             terminal::print(&format!("JUnit: {}\n", file.display()));
@@ -54,7 +55,7 @@ pub fn run(args: TestArgs) -> Result<Exit, HarnessError> {
     annotate(&results);
 
     // An anomaly decides the exit code even if the results cannot be written.
-    let exit = Exit::of(conclusion);
+    let exit = Exit::from(verdict);
     Ok(written.map_or_else(|error| exit.max(terminal::fail(&error, Exit::Harness)), |_| exit))
 }
 
@@ -88,11 +89,12 @@ fn lines(result: &ScenarioResult) -> String {
     text
 }
 
-/// Returns the scenarios that are left out, by their reasons, and the counts.
+/// Returns all that is left out, by its reasons, and the verdict with the counts.
 fn summary(results: &[ScenarioResult]) -> String {
+    let promises = classics::promises_of(results);
     let mut left_out: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for result in results.iter().filter(|result| result.status == Status::LeftOut) {
-        left_out.entry(result.reason.as_deref().unwrap_or_default()).or_default().push(result.scenario);
+    for LeftOut { what, why } in promises.left_out() {
+        left_out.entry(why).or_default().push(what);
     }
     let mut text = String::new();
     for (why, names) in left_out {
@@ -101,7 +103,7 @@ fn summary(results: &[ScenarioResult]) -> String {
 
     let counts = [Status::Passed, Status::Failed, Status::NotTested, Status::LeftOut]
         .map(|status| format!("{} {}", classics::count(results, status), label(status).to_lowercase()));
-    let verdict = classics::conclusion(results).to_string().to_uppercase();
+    let verdict = promises.verdict().to_string().to_uppercase();
     format!("{text}\n{verdict}: {}\n", counts.join(", "))
 }
 

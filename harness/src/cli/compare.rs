@@ -5,19 +5,22 @@ use super::exit::{Exit, Failure};
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, signals};
 use cluster::HarnessError;
+use explore::compare::baseline::{self, Baseline};
 use explore::compare::plan::{CompareOptions, ComparePlan, Matrix};
 use explore::compare::recorded_options::{choose_faults, default_target};
-use explore::compare::{Comparison, baseline, output};
+use explore::compare::{Comparison, output};
+use runner::check::promises::LEFT_OUT;
 use runner::spec::command::{self, has_option, quote_for_shell};
 use runner::spec::{STORE, TestSpec, passwords};
 use runner::store::result_folder::{COMPARISON, ResultFolder};
 use runner::stored;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-/// Tests each system several times, and prints and stores the measurements. The comparison fails only if a
-/// value or a verdict is worse than in the earlier comparison that `--baseline` names.
+/// Tests each system several times, and prints and stores the measurements. Returns the exit code for the
+/// promises of the comparison.
 pub fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     let (plan, baseline) = prepare(args).map_err(Failure::usage)?;
@@ -31,7 +34,7 @@ pub fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
 /// Executes a plan, and prints its result. Only a complete comparison is stored in `folder`.
 fn run(
     plan: ComparePlan,
-    baseline: Option<&Comparison>,
+    baseline: Option<&Baseline>,
     folder: &ResultFolder,
     jobs: Option<u16>,
 ) -> Result<Exit, Failure> {
@@ -44,17 +47,15 @@ fn run(
         terminal::warn("interrupted: the comparison is incomplete, so it is not stored");
         return Ok(exit.max(Exit::Unknown));
     }
-    if comparison.is_empty() {
-        return Ok(exit.max(Exit::Unknown));
-    }
     Ok(exit.max(publish(&comparison, baseline, folder)))
 }
 
 /// Returns the plan of the runs and the baseline, and warns where the plan differs from the baseline's.
-fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
+fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Baseline>), HarnessError> {
     let mut request = CompareOptions {
         systems: args.systems.clone(),
         scenarios: args.scenarios.clone(),
+        recorded: BTreeMap::new(),
         axis: args.axis.clone(),
         runs: args.runs,
         test_options: args.options.clone(),
@@ -72,7 +73,8 @@ fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Comparison>), Harn
             terminal::warn(&warning);
         }
     }
-    Ok((plan, baseline))
+    let has_chosen_rows = !args.scenarios.is_empty();
+    Ok((plan, baseline.map(|comparison| Baseline { comparison, has_chosen_rows })))
 }
 
 /// Parses the test of each column, and plans the runs.
@@ -140,29 +142,31 @@ fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<String>
     Some(passwords::hide(&command::words(&spec)[2..]))
 }
 
-/// Prints what is worse than in the baseline, and stores a complete comparison.
-fn publish(comparison: &Comparison, baseline: Option<&Comparison>, folder: &ResultFolder) -> Exit {
-    let regressions =
-        baseline.map(|baseline| baseline::regressions(baseline, comparison)).unwrap_or_default();
+/// Prints the promises that have not held, and stores a comparison that has a measurement.
+fn publish(comparison: &Comparison, baseline: Option<&Baseline>, folder: &ResultFolder) -> Exit {
+    let promises = comparison.promises(baseline);
+    let exit = Exit::from(promises.verdict());
+    let regressions = baseline.map(|baseline| baseline.regressions(comparison)).unwrap_or_default();
     for line in &regressions {
         terminal::print(&format!("worse than the baseline: {line}\n"));
     }
+    // Without a baseline, a pass says nothing about the systems, and the matrix names the cells that it lacks.
+    if baseline.is_some() || exit != Exit::Valid {
+        for (label, text) in promises.lines() {
+            if ["not tested", LEFT_OUT].contains(&label) {
+                terminal::print(&format!("{label}: {text}\n"));
+            }
+        }
+        terminal::print(&format!("\n{}\n", explore::verdict_line(&promises)));
+    }
+    if comparison.is_empty() {
+        return exit;
+    }
+
     terminal::data(
         || json!({"options": comparison.options, "systems": comparison.systems, "scenarios": comparison.scenarios, "worse": regressions}),
     );
-    let promises = baseline.map(|baseline| baseline::promises(baseline, comparison)).unwrap_or_default();
-    for (label, text) in promises.lines() {
-        terminal::print(&format!("{label}: {text}\n"));
-    }
-    let exit = if !regressions.is_empty() {
-        Exit::Invalid
-    } else if promises.missing().is_some() {
-        Exit::Unknown
-    } else {
-        Exit::Valid
-    };
-
-    match output::write(comparison, folder) {
+    match output::write(comparison, &promises, folder) {
         Ok(()) => {
             let [page, data] = ["compare.html", "compare.json"].map(|name| folder.store().join(name));
             terminal::print(&format!("\nstored in {} and {}\n", page.display(), data.display()));
@@ -190,6 +194,7 @@ mod tests {
             let request = CompareOptions {
                 systems,
                 scenarios,
+                recorded: BTreeMap::new(),
                 axis: None,
                 runs: 3,
                 test_options,

@@ -4,11 +4,13 @@
 //! per kind of fault. If the command names a system, `system_check` tries its definition instead.
 
 use crate::cli::args::{DoctorArgs, TargetName};
+use crate::cli::checklist::Checklist;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::{system_check, terminal};
 use cluster::HarnessError;
 use runner::backends::interface::Support;
 use runner::backends::{Disks, Request, SPARES};
+use runner::check::promises::{Promises, Standing};
 use runner::run::warden;
 use runner::spec::Target;
 use serde_json::json;
@@ -29,23 +31,39 @@ pub fn doctor(args: &DoctorArgs) -> Result<Exit, Failure> {
 
     refuse_without_effect(args, &targets).map_err(Failure::usage)?;
     if let Some(system) = &args.system {
-        system_check::check(system, args).map_err(|error| Failure { error, exit: Exit::Unknown })?;
-        return Ok(Exit::Valid);
+        return try_system(system, args);
     }
     options.validate().map_err(Failure::usage)?;
 
     let mut page = String::new();
-    let mut any_usable = false;
-    let mut selected_unusable = false;
+    let mut promises = Promises::default();
     for name in targets {
-        let is_usable = add_rows(options.target(name), args.nodes, &mut page);
         let is_selected = on == Some(name) || options.point_to(name);
-        any_usable |= is_usable;
-        selected_unusable |= is_selected && !is_usable;
+        if add_rows(options.target(name), args.nodes, &mut page) {
+            promises.add(name.name(), Standing::Held("it can be used".to_owned()));
+        } else if is_selected {
+            promises.add(name.name(), Standing::NotTested("it cannot be used".to_owned()));
+        } else {
+            promises.leave_out(name.name(), "no option selects it");
+        }
     }
 
     terminal::print(&page);
-    Ok(if any_usable && !selected_unusable { Exit::Valid } else { Exit::Unknown })
+    Ok(promises.verdict().into())
+}
+
+/// Tries the definition of a system, and prints the verdict on its parts.
+fn try_system(system: &str, args: &DoctorArgs) -> Result<Exit, Failure> {
+    let mut list = Checklist::default();
+    let tried = system_check::check(system, args, &mut list);
+    let promises = list.into_promises();
+    for (label, text) in promises.lines().into_iter().filter(|(label, _)| *label == "not tested") {
+        terminal::print(&format!("{label:12} {text}\n"));
+    }
+    terminal::print(&format!("\n{}\n", explore::verdict_line(&promises)));
+
+    let exit = Exit::from(promises.verdict());
+    tried.map(|()| exit).map_err(|error| Failure { error, exit: Exit::Unknown })
 }
 
 /// Refuses options that would be ignored.

@@ -4,6 +4,7 @@ mod api;
 pub mod args;
 mod bench;
 mod check;
+mod checklist;
 mod classics;
 mod clean;
 mod compare;

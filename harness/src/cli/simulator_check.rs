@@ -1,16 +1,20 @@
 //! `tribunal doctor SYSTEM --on sim`: tries whether a definition runs in the simulator, and repeats exactly
 //! there.
 
+use crate::cli::checklist::{Checklist, step};
+use crate::cli::system_check::DEFINITION;
 use crate::cli::terminal::signals;
 use checkers::Verdict;
 use cluster::HarnessError;
 use runner::report::count::counted;
 use runner::run::{Reporter, RunResult, Test};
-use runner::spec::{Faults, Target, TestSpec, api};
+use runner::spec::rules::Rules;
+use runner::spec::{Faults, Target, TestSpec, api, setup};
 use std::time::{Duration, Instant};
 use systems::SystemSpec;
 
-/// The length and the rate of the two tests.
+const REPETITION: &str = "the repetition";
+/// The length and the rate of the tests.
 const TIME: Duration = Duration::from_secs(5);
 const RATE: f64 = 20.0;
 
@@ -24,7 +28,7 @@ impl Reporter for Warnings {
     }
 }
 
-/// Runs a short test without faults twice, and passes each step with its result to `step`.
+/// Runs a short test without faults twice, and then one for each other workload. Prints the result of each step.
 ///
 /// # Errors
 /// At the first step that fails.
@@ -32,7 +36,7 @@ pub fn try_twice(
     name: &str,
     system: &SystemSpec,
     nodes: Option<u16>,
-    step: fn(&str, &str),
+    list: &mut Checklist,
 ) -> Result<(), HarnessError> {
     let store =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
@@ -55,9 +59,21 @@ pub fn try_twice(
     }
     let mut warnings = Warnings::default();
 
+    let rules = Rules::of_system(system).unwrap_or_default();
+    let default = setup::default_workload(&spec, system, &rules);
+    let documented = workloads::WORKLOADS.iter().filter(|workload| setup::supports(system, workload));
+    let mut others: Vec<&str> = documented.map(|workload| workload.name).collect();
+    others.extend(rules.workloads.keys().map(String::as_str));
+    others.retain(|name| *name != default);
+    list.require(REPETITION);
+    for name in &others {
+        list.require(*name);
+    }
+
     let begin = Instant::now();
     let first = run_successfully(&spec, &mut warnings)?;
     step("definition", "valid");
+    list.tick(DEFINITION);
     let nodes = counted(first.file.nodes, "node", "nodes");
     let tally = &first.analysis.tally;
     step("cluster", &format!("{nodes} on sim; {} of {} operations succeeded", tally.ok, tally.calls));
@@ -71,6 +87,27 @@ pub fn try_twice(
         return Err(HarnessError::new("repeat the test exactly", why).advise("Use --on vm for exact runs."));
     }
     step("repetition", "the same seed gives the same history");
+    list.tick(REPETITION);
+
+    for name in others {
+        let run =
+            run_successfully(&TestSpec { workload: Some(name.to_owned()), ..spec.clone() }, &mut warnings)
+                .map_err(|error| HarnessError {
+                    doing: format!("{} with the workload {name}", error.doing),
+                    ..error
+                })?;
+        step(
+            name,
+            &format!("{} of {} operations succeeded", run.analysis.tally.ok, run.analysis.tally.calls),
+        );
+        list.tick(name);
+    }
+    for name in rules.apis.keys().filter(|name| **name != default) {
+        list.leave_out(
+            name,
+            &format!("not tried; use `tribunal test` with --workload {name} --concurrency 1"),
+        );
+    }
     Ok(())
 }
 

@@ -212,15 +212,10 @@ fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
         terminal::data(|| json!(requests));
     }
 
-    let broken: Vec<_> = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))).collect();
-    for Row { request, way, reproduce, run, .. } in &broken {
+    let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_)));
+    for Row { request, way, reproduce, run, .. } in broken {
         let stored = run.as_ref().map(|run| format!("  stored in:  {}\n", run.display())).unwrap_or_default();
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));
-    }
-
-    if !broken.is_empty() {
-        terminal::print("\nINVALID\n");
-        return Exit::Invalid;
     }
 
     let promises = steps::promises(rows, left_out, is_simulated);

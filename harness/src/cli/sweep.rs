@@ -23,9 +23,11 @@ use explore::sweep::findings::known::{self, Known};
 use explore::sweep::kubernetes::{JobOptions, Submission};
 use explore::sweep::merge::Merged;
 use explore::sweep::plan::SweepPlan;
+use explore::sweep::promises::Evidence;
 use explore::sweep::report::Report;
 use explore::sweep::results::{self, TestLine};
 use explore::sweep::{Guidance, Limits, Outcome, Sweep, detection, directory};
+use runner::check::promises::Promises;
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
 use runner::report::{markup, results::PAGE};
@@ -108,8 +110,7 @@ fn refuse_ignored_test_options(args: &SweepArgs) -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last
-/// one, at best `Exit::Unknown`.
+/// Runs or continues a sweep. Returns the exit code for its promises.
 pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Failure> {
     terminal::start_logging();
     let args = &SweepArgs { options: sweep_plan::given_options(args), ..args.clone() };
@@ -142,13 +143,14 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Fail
     let tuning = search.and_then(|search| search.tuning.clone()).unwrap_or_default();
     sweep.guidance = records.map(|records| Guidance::new(records, tuning));
     sweep.known = known;
-    run(&sweep, submission.as_ref(), args, corpus.as_ref()).map_err(Failure::harness)
+    run(&sweep, &plan, submission.as_ref(), args, corpus.as_ref()).map_err(Failure::harness)
 }
 
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
 /// results.
 fn run(
     sweep: &Sweep,
+    plan: &SweepPlan,
     submission: Option<&Submission>,
     args: &SweepArgs,
     corpus: Option<&Corpus>,
@@ -164,7 +166,7 @@ fn run(
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
-    let Outcome { results, left, failure, best } = match submission {
+    let Outcome { results, left, failure, is_interrupted } = match submission {
         Some(submission) => submission.run(sweep, limits, &stop, &progress)?,
         None => sweep.run(limits, &stop, &progress)?,
     };
@@ -180,12 +182,14 @@ fn run(
         unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
     }
     triage.recognise(&results);
-    // `max` takes the worse conclusion. `best` is unknown if a signal ended the sweep before its last test.
-    let conclusion = results::conclusion(&results, &triage.known).max(best);
+    let interruption = format!("a signal has ended the sweep; continue with --resume {directory}");
+    let promises =
+        Evidence::new(plan, &results, &triage.known).promises(is_interrupted.then_some(interruption));
+    let exit = exit_code(&promises, &results);
 
     // Print and store the results, and warn of the work that is left for `--resume`.
     let unsaved =
-        publish(&results, conclusion, &mut triage, corpus, std::slice::from_ref(&sweep.directory)).err();
+        publish(&results, promises, &mut triage, corpus, std::slice::from_ref(&sweep.directory)).err();
     if let Err(why) = triage.write(&sweep.directory) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
@@ -204,11 +208,16 @@ fn run(
     }
 
     // An anomaly counts even if a later test could not be run.
-    let exit = Exit::of(conclusion);
     match failure {
         Some(failure) => Ok(exit.max(terminal::fail(&failure, Exit::Harness))),
         None => Ok(exit),
     }
+}
+
+/// Returns the exit code for the promises of a sweep, or that for an error of the harness in one of its runs.
+fn exit_code(promises: &Promises, results: &[TestLine]) -> Exit {
+    let exit = Exit::from(promises.verdict());
+    if results.iter().any(TestLine::is_error) { exit.max(Exit::Harness) } else { exit }
 }
 
 /// Opens a run of a sweep. `--trust` covers the plan, but not the runs that came with it.
@@ -217,8 +226,7 @@ fn open_untrusted(run: &Path) -> Result<RecordedRun, HarnessError> {
 }
 
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different
-/// machines (`--shard`). Returns the exit code of the worst test; a test without a result counts as
-/// `Exit::Unknown`.
+/// machines (`--shard`). Returns the exit code for the promises of the whole sweep.
 pub fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     terminal::start_logging();
     let known = Known::read(args.known.file.as_deref()).map_err(Failure::usage)?;
@@ -234,26 +242,22 @@ pub fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     triage.withdraw_gone();
     triage.compare_frequencies(&merged.results);
     triage.recognise(&merged.results);
-    let conclusion = merged.conclusion(&triage.known);
-    let corpus =
-        merged.is_search.then(|| Corpus::at(args.search.corpus.as_deref(), &TestSpec::new("").store));
-    if let Err(error) = publish(&merged.results, conclusion, &mut triage, corpus.as_ref(), &args.sweeps) {
-        return Err(Failure { error, exit: Exit::of(conclusion).max(Exit::Harness) });
+    let missing = merged.missing_results();
+    let promises = Evidence::new(&merged.plan, &merged.results, &triage.known).promises(missing.clone());
+    let exit = exit_code(&promises, &merged.results);
+
+    let is_search = merged.plan.search.is_some();
+    let corpus = is_search.then(|| Corpus::at(args.search.corpus.as_deref(), &TestSpec::new("").store));
+    if let Err(error) = publish(&merged.results, promises, &mut triage, corpus.as_ref(), &args.sweeps) {
+        return Err(Failure { error, exit: exit.max(Exit::Harness) });
     }
-    if !merged.is_search && args.search.corpus.is_some() {
+    if !is_search && args.search.corpus.is_some() {
         terminal::warn("--corpus has no effect: these are parts of a sweep, not of a search");
     }
-
-    if merged.missing > 0 && merged.is_search {
-        terminal::warn(&format!("{} no result", counted(merged.missing, "part has", "parts have")));
-    } else if merged.missing > 0 {
-        let missing = counted(merged.missing, "test has", "tests have");
-        terminal::warn(&format!(
-            "{missing} no result; continue their sweeps with `tribunal sweep --resume DIR`"
-        ));
+    if let Some(missing) = missing {
+        terminal::warn(&missing);
     }
-
-    Ok(Exit::of(conclusion))
+    Ok(exit)
 }
 
 /// Prints the results of a sweep, also as annotations in GitHub Actions. `parts` are the directories of its
@@ -263,7 +267,7 @@ pub fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
 /// If the corpus cannot be written.
 fn publish(
     results: &[TestLine],
-    conclusion: Conclusion,
+    promises: Promises,
     triage: &mut Triage,
     corpus: Option<&Corpus>,
     parts: &[PathBuf],
@@ -281,17 +285,23 @@ fn publish(
         searched = &reached.summary;
     }
 
-    let report = Report::new(results, triage);
+    let report = Report::new(results, triage, promises);
     let page = report.text() + &detection::table(results);
     // An empty line ends the findings and the table of planted bugs.
     let gap = if page.contains("\n\n") { "\n" } else { "" };
     terminal::print(&format!("{page}{gap}{searched}"));
-    match write_files(&report, conclusion, &triage.places, &parts[0]) {
+    match write_files(&report, &triage.places, &parts[0]) {
         Ok(lines) => terminal::print(&lines),
         Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
     }
 
-    for line in results.iter().filter(|line| line.counts()) {
+    let verdict = format!("\n{}\n", explore::verdict_line(&report.promises));
+    terminal::print(&verdict);
+
+    // An added run that passes is only evidence, which the promises count.
+    for line in
+        results.iter().filter(|line| line.counts() && !(line.is_added && line.verdict == Conclusion::Valid))
+    {
         terminal::data(|| {
             serde_json::to_value(TestLine { learned: Vec::new(), ..line.clone() })
                 .unwrap_or_else(|error| json!({"error": error.to_string()}))
@@ -310,7 +320,7 @@ fn publish(
         let (name, _) = state.words();
         (format!("known, {name}"), Exit::Valid, entry.reason.clone())
     });
-    github::publish_groups(new.chain(known), &(page + &results::reached(results)));
+    github::publish_groups(new.chain(known), &(page + &verdict + &results::reached(results)));
 
     coverage?;
     Ok(())
@@ -326,19 +336,14 @@ fn relative_link(sweep: &Path, run: &Path) -> Option<String> {
 }
 
 /// Writes the page and the files beside it, and returns the lines that name them.
-fn write_files(
-    report: &Report<'_>,
-    conclusion: Conclusion,
-    places: &str,
-    sweep: &Path,
-) -> std::io::Result<String> {
+fn write_files(report: &Report<'_>, places: &str, sweep: &Path) -> std::io::Result<String> {
     const JUNIT: &str = "findings.xml";
     const NEW: &str = "new-findings.toml";
     let page = markup::framed("Findings", &report.html(&|run| relative_link(sweep, run), places));
     let entries = report.entries();
     files::keeping_earlier(sweep, &[PAGE, JUNIT, NEW], || {
         files::replace(sweep, PAGE, page)?;
-        files::replace(sweep, JUNIT, report.junit(conclusion))?;
+        files::replace(sweep, JUNIT, report.junit())?;
         files::replace(sweep, NEW, &entries)
     })??;
 

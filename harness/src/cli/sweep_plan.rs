@@ -4,7 +4,6 @@ use super::args::of_runs::AUTO_SEEDS;
 use super::args::{SweepArgs, TestArgs, typed};
 use super::consent::User;
 use cluster::HarnessError;
-use explore::sweep::classics::SystemScenarios;
 use explore::sweep::plan::{Combination, Specs, Suite, SweepPlan};
 use explore::sweep::{Sweep, directory, shard};
 use formats::read_text;
@@ -42,8 +41,7 @@ pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<Swe
             .map_err(|why| HarnessError::new("use --shard", why))?,
         None => (0, 1),
     };
-    let mut plan =
-        SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None, scenarios: Vec::new() };
+    let mut plan = SweepPlan { shard, max_anomalies: args.max_anomalies, ..SweepPlan::new(suite) };
     if let Some((time, last_seed)) = search {
         make_search(&mut plan, time, last_seed)?;
     }
@@ -58,12 +56,18 @@ pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<Swe
     }
 
     let mut announced = BTreeSet::new();
-    for spec in specs(plan.combinations()).values().flatten() {
+    let tests = specs(plan.combinations());
+    for spec in tests.values().flatten() {
         if announced.insert(spec.system.clone()) {
             compose::announce(spec)?;
         }
     }
-    plan.scenarios = scenarios(args, is_search)?;
+
+    // A system promises the same, whichever presets the sweep has chosen for it.
+    let requested =
+        if args.suite.is_some() { tests.clone() } else { specs(as_given(args, is_search)?.tests()) };
+    plan.list_guarantees(&requested, &tests);
+    add_scenarios(&mut plan, args, is_search)?;
     Ok(plan)
 }
 
@@ -76,8 +80,7 @@ pub fn resumed_plan(sweep: &Path, trusted: bool) -> Result<SweepPlan, HarnessErr
     }
     directory::refuse_foreign_links(sweep)?;
 
-    let combinations: BTreeSet<Vec<String>> =
-        plan.combinations().chain(plan.scenario_combinations()).collect();
+    let combinations: BTreeSet<Vec<String>> = plan.combinations().chain(plan.added_combinations()).collect();
     let tests = combinations.iter().map(|words| spec(&passwords::replace(words)));
     let tests = tests.collect::<Result<Vec<_>, _>>()?;
     trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, &User { trusted })?;
@@ -86,7 +89,7 @@ pub fn resumed_plan(sweep: &Path, trusted: bool) -> Result<SweepPlan, HarnessErr
 
 /// Opens the sweep with this plan in its directory.
 pub fn open(directory: PathBuf, plan: &SweepPlan) -> Result<Sweep, HarnessError> {
-    Sweep::open(directory, plan, specs(plan.combinations()), specs(plan.scenario_combinations()))
+    Sweep::open(directory, plan, specs(plan.combinations()), specs(plan.added_combinations()))
 }
 
 /// Parses combinations, without reading their files.
@@ -224,8 +227,8 @@ fn options(args: &SweepArgs, is_search: bool) -> Result<Vec<String>, HarnessErro
     Ok(options)
 }
 
-/// Returns the classic scenarios of the systems, if the options leave open what the runs do.
-fn scenarios(args: &SweepArgs, is_search: bool) -> Result<Vec<SystemScenarios>, HarnessError> {
+/// Adds the classic scenarios of the systems to a plan, if the options leave open what the runs do.
+fn add_scenarios(plan: &mut SweepPlan, args: &SweepArgs, is_search: bool) -> Result<(), HarnessError> {
     let has_choice = args.suite.is_some()
         || args.no_swarm
         || has_option(&args.options, SWARM)
@@ -233,30 +236,34 @@ fn scenarios(args: &SweepArgs, is_search: bool) -> Result<Vec<SystemScenarios>, 
         || !args.bug.is_empty();
     // Pods run only the tests of seeds.
     if has_choice || args.kubernetes.is_some() {
-        return Ok(Vec::new());
+        return Ok(());
     }
     let mut options = options(args, is_search)?;
     options.retain(|option| option != SWARM);
     let plain =
         Combination { systems: args.systems.clone(), workloads: Vec::new(), bugs: Vec::new(), options };
-    let mut scenarios = Vec::new();
     for test in plain.tests() {
         if let Ok(spec) = spec(&test) {
-            scenarios.extend(SystemScenarios::of(test, &spec));
+            plan.add_scenarios(test, &spec);
         }
     }
-    Ok(scenarios)
+    Ok(())
+}
+
+/// Returns the systems, workloads and bugs of the command line as one combination.
+fn as_given(args: &SweepArgs, is_search: bool) -> Result<Combination, HarnessError> {
+    Ok(Combination {
+        systems: args.systems.clone(),
+        workloads: args.workload.clone(),
+        bugs: args.bug.clone(),
+        options: options(args, is_search)?,
+    })
 }
 
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first
 /// protocol that can have it.
 fn combinations(args: &SweepArgs, is_search: bool) -> Result<Vec<Combination>, HarnessError> {
-    let given = Combination {
-        systems: args.systems.clone(),
-        workloads: args.workload.clone(),
-        bugs: args.bug.clone(),
-        options: options(args, is_search)?,
-    };
+    let given = as_given(args, is_search)?;
     let has_systems = !args.systems.is_empty();
     let has_all_bugs = args.bug.iter().any(|name| name == ALL_BUGS);
     if has_systems && !has_all_bugs {

@@ -6,6 +6,7 @@
 
 use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};
+use crate::cli::checklist::{Checklist, step};
 use crate::cli::terminal;
 use crate::cli::trial_client::{Attempt, NEVER_WRITTEN, TrialClient};
 use checkers::{Budget, Verdict};
@@ -22,7 +23,6 @@ use runner::spec::rules::{Check, Method, Rules, When};
 use runner::spec::secrets::{self, Secrets};
 use runner::spec::{self, compose, faults, passwords, setup};
 use runner::store::run_directory::{CHECKS_FILE, RunDirectory};
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -32,6 +32,9 @@ use systems::{Definition, SystemSpec};
 use workloads::own::OwnWorkload;
 use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
+/// The parts that each definition has.
+pub(super) const DEFINITION: &str = "the definition";
+const CLUSTER: &str = "the cluster";
 /// The value that the sample of a compare-and-set writes.
 const SWAPPED: Value = Value(2);
 /// The largest number of operations with which a workload of the definition is tried.
@@ -42,8 +45,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
-/// prints what works. Returns the error of the first step that fails.
-pub fn check(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
+/// prints what works. Records in `list` what must work, and what has. Returns the error of the first step that
+/// fails.
+pub fn check(name: &str, args: &DoctorArgs, list: &mut Checklist) -> Result<(), HarnessError> {
+    list.require(DEFINITION);
     let mut system = compose::find(name, &args.targets.options().target(TargetName::Docker))?;
     // The password comes from the environment, as in a repeated run. Only drivers have options.
     if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
@@ -55,10 +60,15 @@ pub fn check(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     // Errors quote the logs of nodes and their responses.
     secrets::remember(&Secrets::of(&spec::TestSpec::new(name), &system));
     terminal::start_logging();
-    try_system(name, system, args)
+    try_system(name, system, args, list)
 }
 
-fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), HarnessError> {
+fn try_system(
+    name: &str,
+    system: SystemSpec,
+    args: &DoctorArgs,
+    list: &mut Checklist,
+) -> Result<(), HarnessError> {
     let SystemSpec::Defined(definition) = &system else {
         let why = "it is a protocol of the reference node, which has no definition";
         return Err(HarnessError::new(format!("try the definition of {name}"), why)
@@ -72,7 +82,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     let guarantees = guarantees::check(definition)?;
 
     if args.targets.on == Some(TargetName::Sim) {
-        return super::simulator_check::try_twice(name, &system, args.nodes, step);
+        return super::simulator_check::try_twice(name, &system, args.nodes, list);
     }
 
     let target = target(name, args)?;
@@ -89,6 +99,20 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
         Some(custom) => Some(custom.as_str()),
         None => guarantees.first().map(|(workload, _)| workload.name),
     };
+    // Workloads for any API take long, so they are tried only if the definition has no others.
+    let tries_apis = first_workload.is_none();
+    list.require(CLUSTER);
+    let documented = guarantees.iter().map(|(workload, _)| workload.name);
+    for workload in documented.chain(rules.names().filter(|name| tries_apis || rules.api(name).is_none())) {
+        list.require(workload);
+    }
+    if spares > 0 {
+        list.require(FaultKind::Members.name());
+    }
+    for fault in system.application().own.faults().into_keys() {
+        list.require(fault);
+    }
+
     let request = Request {
         run: RunFacts { workload: first_workload.map(str::to_owned), seed: Some(1) },
         clients: 1,
@@ -98,6 +122,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     let tolerated = faults::tolerated_faults(&system, &cluster.abilities())?;
     faults::check_leader(&system, &tolerated)?;
     step("definition", "valid");
+    list.tick(DEFINITION);
 
     let begin = Instant::now();
     cluster.start()?;
@@ -106,18 +131,27 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     step("cluster", &format!("{node_count} on {} after {seconds:.1} s", target.name()));
 
     let run = RunDirectory { path: directory.path().to_owned() };
-    try_workloads(cluster.as_mut(), definition, &guarantees, &run)?;
-    // Workloads for any API take long, so they are tried only if the definition has no others.
-    if first_workload.is_none() {
-        try_apis(cluster.as_mut(), definition, &rules)?;
+    try_workloads(cluster.as_mut(), definition, &guarantees, &run, list)?;
+    if tries_apis {
+        try_apis(cluster.as_mut(), definition, &rules, list)?;
     } else {
         for name in rules.apis.keys() {
-            step(name, &format!("not tried; use `tribunal test` with --workload {name} --concurrency 1"));
+            list.leave_out(
+                name,
+                &format!("not tried; use `tribunal test` with --workload {name} --concurrency 1"),
+            );
         }
     }
-    change_members(cluster.as_mut())?;
-    try_custom_faults(cluster.as_mut(), &system)?;
-    cluster.stop()
+    if spares > 0 {
+        change_members(cluster.as_mut())?;
+        list.tick(FaultKind::Members.name());
+    } else if definition.members.is_some() {
+        list.leave_out("members", "not tried, because the target has no room for another node");
+    }
+    try_custom_faults(cluster.as_mut(), &system, list)?;
+    cluster.stop()?;
+    list.tick(CLUSTER);
+    Ok(())
 }
 
 /// Returns the target on which a system is tried.
@@ -146,6 +180,7 @@ fn try_workloads(
     definition: &Definition,
     guarantees: &[Guarantee],
     run: &RunDirectory,
+    list: &mut Checklist,
 ) -> Result<(), HarnessError> {
     let rules = Rules::of(definition).unwrap_or_default();
     let unstopped = AtomicBool::new(false);
@@ -153,11 +188,14 @@ fn try_workloads(
     let first_name = first.map(|(name, _)| name.as_str());
     let (checks, untried): (Vec<Check>, Vec<Check>) =
         rules.checks.iter().cloned().partition(|check| can_be_tried(check, first_name));
+    for check in &checks {
+        list.require(&check.name);
+    }
 
     let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;
     let client = &mut TrialClient::new(cluster);
     let history = match first {
-        Some((name, workload)) => try_custom_workload(cluster, client, name, workload)?,
+        Some((name, workload)) => try_custom_workload(cluster, client, name, workload, list)?,
         None => History::new(),
     };
     run.write_json(CHECKS_FILE, &live.finish(&history, None, cluster, &unstopped))?;
@@ -172,16 +210,17 @@ fn try_workloads(
             ));
         }
         step("check", &format!("{}: holds", check.name));
+        list.tick(&check.name);
     }
     for check in &untried {
-        step("check", &format!("{}: not tried, because it needs a whole run", check.name));
+        list.leave_out("check", &format!("{}: not tried, because it needs a whole run", check.name));
     }
 
     for (name, workload) in rules.workloads.iter().skip(1) {
-        try_custom_workload(cluster, client, name, workload)?;
+        try_custom_workload(cluster, client, name, workload, list)?;
     }
     for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
-        try_workload(cluster, client, workload, key)?;
+        try_workload(cluster, client, workload, key, list)?;
     }
     Ok(())
 }
@@ -198,7 +237,12 @@ fn can_be_tried(check: &Check, workload: Option<&str>) -> bool {
 }
 
 /// Tries each workload for any API with one client.
-fn try_apis(cluster: &mut dyn Cluster, definition: &Definition, rules: &Rules) -> Result<(), HarnessError> {
+fn try_apis(
+    cluster: &mut dyn Cluster,
+    definition: &Definition,
+    rules: &Rules,
+    list: &mut Checklist,
+) -> Result<(), HarnessError> {
     for (name, workload) in &rules.apis {
         let report = api::try_serially(cluster, definition, name, workload)?;
         for (label, remark) in &report.measures {
@@ -211,6 +255,7 @@ fn try_apis(cluster: &mut dyn Cluster, definition: &Definition, rules: &Rules) -
             return Err(HarnessError::new(format!("use the workload {name}"), why));
         }
         step(name, &report.summary);
+        list.tick(name);
     }
     Ok(())
 }
@@ -221,6 +266,7 @@ fn try_workload(
     client: &mut TrialClient,
     workload: &WorkloadInfo,
     key: Key,
+    list: &mut Checklist,
 ) -> Result<(), HarnessError> {
     // The fencing token of the last lock that was acquired.
     let mut token = 0;
@@ -243,8 +289,9 @@ fn try_workload(
         untried.retain(|kind| *kind != call.kind());
     }
     for kind in untried {
-        step(workload.name, &format!("{kind}: not tried, because it needs a whole run"));
+        list.leave_out(workload.name, &format!("{kind}: not tried, because it needs a whole run"));
     }
+    list.tick(workload.name);
     Ok(())
 }
 
@@ -268,6 +315,7 @@ fn try_custom_workload(
     client: &mut TrialClient,
     name: &str,
     custom: &OwnWorkload,
+    list: &mut Checklist,
 ) -> Result<History, HarnessError> {
     let settings = Settings { ops: Some(CUSTOM_OPERATIONS), ..Settings::default() };
     let workload = custom.workload(name, &settings, &Rng::new(1)).map_err(|why| workload_error(name, why))?;
@@ -314,6 +362,7 @@ fn try_custom_workload(
     if let Some((operation, why)) = untried.pop_first() {
         return Err(client.advised(workload_error(name, format!("no {operation} succeeded: {why}"))));
     }
+    list.tick(name);
     Ok(history)
 }
 
@@ -339,7 +388,11 @@ fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
 }
 
 /// Injects and repairs each fault of the definition.
-fn try_custom_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), HarnessError> {
+fn try_custom_faults(
+    cluster: &mut dyn Cluster,
+    system: &SystemSpec,
+    list: &mut Checklist,
+) -> Result<(), HarnessError> {
     for name in system.application().own.faults().into_keys() {
         let injecting = format!("inject {name}");
         let specs =
@@ -357,6 +410,7 @@ fn try_custom_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(
             try_fault(cluster, "fault", &injecting, fault, CUSTOM_FAULT_TIMEOUT)?;
             try_fault(cluster, "fault", &format!("repair {name}"), repair, CUSTOM_FAULT_TIMEOUT)?;
         }
+        list.tick(&name);
     }
     Ok(())
 }
@@ -411,10 +465,4 @@ fn samples(key: Key) -> Vec<Call> {
         Call::Txn { mops: vec![Mop::Read { key }] },
         Call::Balances,
     ]
-}
-
-/// Prints the result of a step.
-fn step(name: &str, result: &str) {
-    terminal::data(|| json!({"step": name, "result": result}));
-    terminal::print(&format!("{name:12} {result}\n"));
 }

@@ -2,7 +2,8 @@
 //!
 //! The new comparison inherits the load and the scenarios of the baseline. A *cell* is one system in one
 //! scenario. A cell has regressed if its verdict has become invalid, or if its best new value of a metric is
-//! clearly worse than its worst old one.
+//! clearly worse than its worst old one. Each cell of the baseline is a promise of the new comparison, unless
+//! its command line leaves out that system or scenario.
 
 use super::measure::{Metric, quantile};
 use super::output::number;
@@ -14,6 +15,7 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use formats::read_text;
 use runner::check::promises::{Promises, Standing};
+use runner::report::count::counted;
 use runner::spec::command::{has_option, value_of};
 use runner::spec::environment::{Environment, ONE_ZONE, without_replaced};
 use runner::stored;
@@ -40,6 +42,16 @@ const INHERITED: [&str; 14] = [
     "--seed",
     "--lease",
 ];
+
+/// The options that give the random mix faults which a comparison does not inherit.
+const UNINHERITED_FAULTS: [&str; 3] = ["--nemesis-file", "--plan", "--swarm"];
+
+/// An earlier comparison, as the promises of a new one.
+pub struct Baseline {
+    pub comparison: Comparison,
+    /// Whether `--scenarios` has chosen the rows of the new comparison.
+    pub has_chosen_rows: bool,
+}
 
 /// Completes a request by the options and the scenarios that its baseline records.
 pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
@@ -75,12 +87,14 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
     request.test_options.splice(0..0, options);
 
     if request.scenarios.is_empty() {
-        request.scenarios = baseline
-            .scenarios
-            .iter()
-            .map(|row| row.name.clone())
-            .filter(|name| scenario::is_built_in(name))
-            .collect();
+        for row in &baseline.scenarios {
+            if let Some(steps) = &row.steps {
+                request.recorded.insert(row.name.clone(), steps.clone());
+            }
+            if row.steps.is_some() || scenario::is_built_in(&row.name) {
+                request.scenarios.push(row.name.clone());
+            }
+        }
     }
     if request.scenarios.is_empty() {
         request.scenarios.push(RANDOM.to_owned());
@@ -122,16 +136,8 @@ pub fn differences(baseline: &Comparison, plan: &ComparePlan) -> Result<Vec<Stri
     if !missing.is_empty() {
         warnings.push(format!("the baseline has no values of {}", missing.join(", ")));
     }
-    for row in baseline.scenarios.iter().filter(|row| plan.outline.row(&row.name).is_none()) {
-        warnings
-            .push(format!("the scenario {} of the baseline is not run; name it in --scenarios", row.name));
-    }
-    for row in plan.outline.scenarios.iter().filter(|row| measurements(baseline, row).is_empty()) {
-        let mut warning = format!("the baseline has no values of the scenario {}", row.name);
-        if let Some(before) = baseline.row(&row.name).filter(|before| has_changed(before, row)) {
-            warning.push_str(&format!(", which was another failure then: {:?}", before.title));
-        }
-        warnings.push(warning);
+    for row in plan.outline.scenarios.iter().filter(|row| measurements(baseline, &row.name).is_empty()) {
+        warnings.push(format!("the baseline has no values of the scenario {}", row.name));
     }
     for SystemMeasurement { system, level, .. } in plan.outline.columns() {
         let before = baseline.columns().into_iter().find(|before| before.system == *system);
@@ -148,24 +154,102 @@ pub fn differences(baseline: &Comparison, plan: &ComparePlan) -> Result<Vec<Stri
     Ok(warnings)
 }
 
-/// Returns the cells that have become unsafe, and the metrics that are worse in every run than in any run of
-/// the baseline, by more than `TOLERANCE`.
-pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
-    let mut found = Vec::new();
-    for (row, cell) in now.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell))) {
-        let system = &cell.measured.system;
-        let Some(before) = measurements(baseline, row).into_iter().find(|before| before.system == *system)
-        else {
-            continue;
-        };
-        let place = if row.name == RANDOM { system.clone() } else { format!("{system} in {}", row.name) };
+impl Baseline {
+    /// Returns all that is worse in a new comparison, each with its system and its scenario.
+    pub fn regressions(&self, now: &Comparison) -> Vec<String> {
+        let mut found = Vec::new();
+        for row in now.scenarios.iter().filter(|row| self.other_failure(row, now).is_none()) {
+            for cell in &row.cells {
+                let worse = self.regressions_of(row, cell);
+                found.extend(worse.iter().map(|what| format!("{}: {what}", cell.place(row))));
+            }
+        }
+        found
+    }
 
+    /// Adds the promise that a cell of the comparison `now` is no worse than before.
+    pub(super) fn add_promise(&self, row: &Row, cell: &Cell, now: &Comparison, promises: &mut Promises) {
+        let verdict = cell.measured.worst_verdict();
+        let statement = format!("{} is no worse than before", cell.place(row));
+        let Some(earlier) = self.earlier(row, cell).and_then(SystemMeasurement::worst_verdict) else {
+            if verdict == Some(Verdict::Invalid) {
+                let why = format!("{}, and the baseline has no verdict of it", cell.measured.verdict);
+                promises.add(statement, Standing::NotTested(why));
+            } else {
+                cell.add_measurement(row, promises);
+            }
+            return;
+        };
+
+        let worse = self.regressions_of(row, cell);
+        let standing = if let Some(why) = self.other_failure(row, now) {
+            Standing::NotTested(why)
+        } else if !worse.is_empty() {
+            Standing::Violated(worse.join("; "))
+        } else if verdict.is_none() {
+            Standing::NotTested(cell.why_untested())
+        } else if earlier == Verdict::Valid && verdict == Some(Verdict::Unknown) {
+            Standing::NotTested(cell.measured.verdict.clone())
+        } else {
+            Standing::Held(counted(cell.verdicts.len(), "run", "runs"))
+        };
+        promises.add(statement, standing);
+    }
+
+    /// Adds the rows and the columns of the baseline that a new comparison lacks.
+    pub(super) fn add_missing(&self, now: &Comparison, promises: &mut Promises) {
+        for row in self.comparison.scenarios.iter().filter(|row| now.row(&row.name).is_none()) {
+            let name = &row.name;
+            if self.has_chosen_rows {
+                promises.leave_out(format!("the scenario {name}"), "--scenarios does not name it");
+            } else {
+                let why = "the baseline lacks its steps; name all scenarios in --scenarios, or record a new baseline";
+                promises.add(format!("{name} is no worse than before"), Standing::NotTested(why.to_owned()));
+            }
+        }
+        let systems = now.column_names();
+        for system in self.comparison.column_names().into_iter().filter(|system| !systems.contains(system)) {
+            promises.leave_out(system, "the command does not name it");
+        }
+    }
+
+    /// Returns what the baseline has measured for the system and the scenario of a cell.
+    fn earlier(&self, row: &Row, cell: &Cell) -> Option<&SystemMeasurement> {
+        measurements(&self.comparison, &row.name)
+            .into_iter()
+            .find(|before| before.system == cell.measured.system)
+    }
+
+    /// Says how the failure of a row of the comparison `now` differs from that in the baseline; `None` if it is
+    /// the same.
+    fn other_failure(&self, row: &Row, now: &Comparison) -> Option<String> {
+        if row.name == RANDOM {
+            let flag = UNINHERITED_FAULTS
+                .into_iter()
+                .find(|flag| has_option(&self.comparison.options, flag) && !has_option(&now.options, flag))?;
+            return Some(format!("the baseline was measured with {flag}; repeat that option"));
+        }
+        let before = self.comparison.row(&row.name)?;
+        let has_changed = match (&before.steps, &row.steps) {
+            (Some(earlier), Some(steps)) => earlier.lines() != steps.lines(),
+            // The title of a built-in scenario changes with its failure.
+            _ => scenario::is_built_in(&row.name) && before.title != row.title,
+        };
+        has_changed
+            .then(|| format!("it was another failure in the baseline, {:?}; record a new one", before.title))
+    }
+
+    /// Returns the verdict of a cell if it has become unsafe, and the metrics that are worse in every run than
+    /// in any run of the baseline, by more than `TOLERANCE`.
+    fn regressions_of(&self, row: &Row, cell: &Cell) -> Vec<String> {
+        let mut found = Vec::new();
+        let Some(before) = self.earlier(row, cell) else { return found };
         let [earlier, current] = [before, &cell.measured].map(SystemMeasurement::worst_verdict);
         if current == Some(Verdict::Invalid) && earlier.is_some_and(|verdict| verdict != Verdict::Invalid) {
-            found.push(format!("{place}: {} instead of {}", cell.measured.verdict, before.verdict));
+            found.push(format!("{} instead of {}", cell.measured.verdict, before.verdict));
         }
 
-        let metrics = if baseline.counts_only_ok { &cell.values_of_ok } else { &cell.measured.values };
+        let metrics = if self.comparison.counts_only_ok { &cell.values_of_ok } else { &cell.measured.values };
         for (metric, values) in metrics {
             let old = before.values(*metric);
             let Some(noise) = noise(*metric, &row.name) else { continue };
@@ -180,34 +264,11 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
             if best_now - worst_before > noise.max(TOLERANCE * worst_before.abs()) {
                 let [median, old_median] = [values.as_slice(), old]
                     .map(|values| number(quantile(values.to_vec(), 0.5).unwrap_or_default()));
-                found.push(format!("{place}: {}: {median} instead of {old_median}", metric.name()));
+                found.push(format!("{}: {median} instead of {old_median}", metric.name()));
             }
         }
+        found
     }
-    found
-}
-
-/// Returns the cells of which it is not known whether they are as safe as in the baseline.
-pub fn promises(baseline: &Comparison, now: &Comparison) -> Promises {
-    let mut promises = Promises::default();
-    for row in &now.scenarios {
-        for Cell { measured, untested, .. } in &row.cells {
-            let earlier = measurements(baseline, row).into_iter().find(|cell| cell.system == measured.system);
-            let why = match (earlier.and_then(SystemMeasurement::worst_verdict), measured.worst_verdict()) {
-                (Some(Verdict::Valid), None) => untested.clone().unwrap_or("no run has a verdict".to_owned()),
-                (Some(Verdict::Valid), Some(Verdict::Unknown)) => measured.verdict.clone(),
-                (None, Some(Verdict::Invalid)) => {
-                    format!("{}, and the baseline has no verdict of it", measured.verdict)
-                }
-                _ => continue,
-            };
-            promises.add(
-                format!("{} in {} is as safe as before", measured.system, row.name),
-                Standing::NotTested(why),
-            );
-        }
-    }
-    promises
 }
 
 impl SystemMeasurement {
@@ -218,21 +279,13 @@ impl SystemMeasurement {
     }
 }
 
-/// Returns what the baseline has measured in the scenario of this row.
-fn measurements<'b>(baseline: &'b Comparison, row: &Row) -> Vec<&'b SystemMeasurement> {
-    if row.name == RANDOM {
+/// Returns what the baseline has measured in the scenario with this name.
+fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemMeasurement> {
+    if scenario == RANDOM {
         return baseline.systems.iter().collect();
     }
-    let Some(before) = baseline.row(&row.name).filter(|before| !has_changed(before, row)) else {
-        return Vec::new();
-    };
-    before.cells.iter().map(|cell| &cell.measured).collect()
-}
-
-/// Returns whether a built-in scenario had another failure in the baseline. Its title changes with its
-/// failure.
-fn has_changed(before: &Row, now: &Row) -> bool {
-    now.name != RANDOM && scenario::is_built_in(&now.name) && before.title != now.title
+    let cells = baseline.row(scenario).into_iter().flat_map(|row| &row.cells);
+    cells.map(|cell| &cell.measured).collect()
 }
 
 /// Returns the absolute amount, in the unit of the metric, by which it may always be worse; `None` if it is
@@ -274,9 +327,38 @@ mod tests {
             values,
         };
         let cells = vec![Cell { measured: system.clone(), ..Cell::default() }];
-        let scenarios =
-            vec![Row { name: RANDOM.to_owned(), title: String::new(), about: String::new(), cells }];
+        let scenarios = vec![Row {
+            name: RANDOM.to_owned(),
+            title: String::new(),
+            about: String::new(),
+            steps: None,
+            cells,
+        }];
         Comparison { systems: vec![system], scenarios, ..Comparison::default() }
+    }
+
+    fn regressions(before: &Comparison, now: &Comparison) -> Vec<String> {
+        Baseline { comparison: before.clone(), has_chosen_rows: false }.regressions(now)
+    }
+
+    #[test]
+    fn each_row_of_a_baseline_is_a_promise_unless_the_user_chooses_others() {
+        let with_steps = |text: &str| {
+            let mut comparison = comparison(&[100.0], &[500.0]);
+            let steps = Some(scenario::Steps::Scenario(text.to_owned()));
+            let own = Row { name: "own.scenario".to_owned(), steps, ..comparison.scenarios[0].clone() };
+            comparison.scenarios.push(own);
+            comparison
+        };
+        let verdict = |now: Comparison, has_chosen_rows| {
+            now.promises(Some(&Baseline { comparison: with_steps("load\nkill:n1"), has_chosen_rows }))
+                .verdict()
+        };
+        assert_eq!(verdict(with_steps("# A title\nload\nkill:n1"), false), Verdict::Valid);
+        assert_eq!(verdict(with_steps("load\npause:n1"), true), Verdict::Unknown);
+        assert_eq!(verdict(comparison(&[100.0], &[500.0]), false), Verdict::Unknown);
+        assert_eq!(verdict(comparison(&[100.0], &[500.0]), true), Verdict::Valid);
+        assert_eq!(verdict(comparison(&[10.0], &[500.0]), false), Verdict::Invalid);
     }
 
     #[test]

@@ -24,6 +24,8 @@ mod workload;
 pub use axis::Axis;
 use checkers::Verdict;
 use measure::{Metric, Spread};
+use runner::check::promises::{Promises, Standing};
+use runner::report::count::counted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use timeline::Timeline;
@@ -63,6 +65,9 @@ pub struct Row {
     pub name: String,
     pub title: String,
     pub about: String,
+    /// The text of a scenario or a plan of the user, from which a later comparison can run it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steps: Option<scenario::Steps>,
     /// One for each column.
     pub cells: Vec<Cell>,
 }
@@ -76,6 +81,9 @@ pub struct Cell {
     pub outside_guarantees: bool,
     /// Why no run shows the scenario: the target lacks a fault, or the failure did not come about.
     pub untested: Option<String>,
+    /// Whether no run was planned, because a built-in scenario does not suit the system or the target.
+    #[serde(skip)]
+    pub is_left_out: bool,
     /// The verdict of each run.
     pub verdicts: Vec<Verdict>,
     /// The run that was kept, relative to the store: the one with the worst verdict, and of
@@ -120,6 +128,25 @@ impl Comparison {
         self.cells().all(|cell| cell.verdicts.is_empty())
     }
 
+    /// Returns the promises of a comparison: that each cell is measured, and that it is no worse than in a
+    /// baseline. Without one, verdicts are only measurements, because a comparison may be meant to show an unsafe
+    /// system.
+    pub fn promises(&self, baseline: Option<&baseline::Baseline>) -> Promises {
+        let mut promises = Promises::default();
+        for row in &self.scenarios {
+            for cell in &row.cells {
+                match baseline {
+                    Some(baseline) => baseline.add_promise(row, cell, self, &mut promises),
+                    None => cell.add_measurement(row, &mut promises),
+                }
+            }
+        }
+        if let Some(baseline) = baseline {
+            baseline.add_missing(self, &mut promises);
+        }
+        promises
+    }
+
     fn cells(&self) -> impl Iterator<Item = &Cell> {
         self.scenarios.iter().flat_map(|row| &row.cells)
     }
@@ -138,6 +165,30 @@ impl Comparison {
         match self.scenarios.first() {
             Some(row) => row.cells.iter().map(|cell| &cell.measured).collect(),
             None => self.systems.iter().collect(),
+        }
+    }
+}
+
+impl Cell {
+    /// Returns its system and its scenario, which is that of `row`.
+    fn place(&self, row: &Row) -> String {
+        let system = &self.measured.system;
+        if row.name == scenario::RANDOM { system.clone() } else { format!("{system} in {}", row.name) }
+    }
+
+    fn why_untested(&self) -> String {
+        self.untested.clone().unwrap_or_else(|| "no run has a verdict".to_owned())
+    }
+
+    /// Adds the promise that its failure comes about and is measured.
+    fn add_measurement(&self, row: &Row, promises: &mut Promises) {
+        let statement = format!("{} is measured", self.place(row));
+        if self.is_left_out {
+            promises.leave_out(self.place(row), self.why_untested());
+        } else if self.verdicts.is_empty() {
+            promises.add(statement, Standing::NotTested(self.why_untested()));
+        } else {
+            promises.add(statement, Standing::Held(counted(self.verdicts.len(), "run", "runs")));
         }
     }
 }

@@ -9,7 +9,7 @@ use super::axis::Axis;
 use super::column::Column;
 use super::common_faults::CommonFaults;
 use super::recorded_options::{choose_faults, default_target};
-use super::scenario::{self, NO_FAULT, RANDOM, Scenario};
+use super::scenario::{self, NO_FAULT, RANDOM, Scenario, Steps};
 use super::{Cell, Comparison, Row, SystemMeasurement, load, notes, workload};
 use cluster::HarnessError;
 use runner::run::Test;
@@ -17,6 +17,7 @@ use runner::spec::command::{has_option, values_of};
 use runner::spec::environment::{self, Environment};
 use runner::spec::{Faults, TestSpec, passwords};
 use runner::store::run_directory::TestFile;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// What to compare.
@@ -25,6 +26,8 @@ pub struct CompareOptions {
     pub systems: Vec<String>,
     /// The names or files of the scenarios; none for the default.
     pub scenarios: Vec<String>,
+    /// The steps of the scenarios that come from a baseline, by their names.
+    pub recorded: BTreeMap<String, Steps>,
     /// The value of `--axis`.
     pub axis: Option<String>,
     /// The number of runs of each system in each scenario, with consecutive seeds.
@@ -159,13 +162,18 @@ impl ComparePlan {
                 }
                 Err(error) if scenario::is_built_in(&scenario.name) => {
                     self.tests.push(Vec::new());
-                    cells.push(Cell { measured, untested: Some(error.why), ..Cell::default() });
+                    cells.push(Cell {
+                        measured,
+                        untested: Some(error.why),
+                        is_left_out: true,
+                        ..Cell::default()
+                    });
                 }
                 Err(error) => return Err(error),
             }
         }
 
-        let Scenario { name, mut title, mut about, .. } = scenario;
+        let Scenario { name, mut title, mut about, steps } = scenario;
         if name == RANDOM
             && let Some(PreparedColumn { spec, file, .. }) = columns.first()
         {
@@ -180,7 +188,8 @@ impl ComparePlan {
                 title = "The given faults".to_owned();
             }
         }
-        self.outline.scenarios.push(Row { name, title, about, cells });
+        let steps = if scenario::is_built_in(&name) { None } else { Some(steps) };
+        self.outline.scenarios.push(Row { name, title, about, steps, cells });
         Ok(())
     }
 }
@@ -222,7 +231,7 @@ fn scenarios_of(request: &CompareOptions, columns: &[Column]) -> Result<Vec<Scen
         // Real servers would need a quarter of an hour for all scenarios.
         names.push(if columns.iter().all(Column::is_protocol) { scenario::ALL } else { RANDOM }.to_owned());
     }
-    scenario::select(&names)
+    scenario::select(&names, &request.recorded)
 }
 
 /// Validates the test of each column, so that a mistake is reported before the first run.

@@ -12,6 +12,8 @@ use runner::spec::faults::{check_leader, registry};
 use runner::spec::protocol_settings::ProtocolSettings;
 use runner::spec::scenario::{EXTENSION, Source};
 use runner::spec::{Faults, Input, TestSpec, environment};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use systems::SystemSpec;
@@ -63,11 +65,13 @@ pub struct Scenario {
     pub name: String,
     pub title: String,
     pub about: String,
-    steps: Steps,
+    pub steps: Steps,
 }
 
 /// What gives a row its faults.
-enum Steps {
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Steps {
     /// The options, as in [`RANDOM`].
     Random,
     /// The text of a scenario file.
@@ -76,16 +80,25 @@ enum Steps {
     Plan(String),
 }
 
+impl Steps {
+    /// Returns the lines of its text without those that are empty or comments.
+    pub(super) fn lines(&self) -> Vec<&str> {
+        let (Steps::Scenario(text) | Steps::Plan(text)) = self else { return Vec::new() };
+        let lines = text.lines().map(str::trim);
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#') && !line.starts_with("//")).collect()
+    }
+}
+
 /// Returns whether a name is that of a scenario which needs no file.
 pub fn is_built_in(name: &str) -> bool {
     name == RANDOM || BUILT_IN.iter().any(|(known, _)| *known == name)
 }
 
-/// Returns the scenarios with these names or paths.
+/// Returns the scenarios with these names or paths. Those in `recorded` need no file.
 ///
 /// # Errors
 /// If one is neither.
-pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
+pub fn select(words: &[String], recorded: &BTreeMap<String, Steps>) -> Result<Vec<Scenario>, HarnessError> {
     let names: Vec<_> = BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]).collect();
     let all: Vec<_> = names.iter().copied().filter(|name| *name != TWO_CRASHES).collect();
     let expanded = words
@@ -96,19 +109,22 @@ pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
     for word in expanded {
         let name = history::typed::name(word);
         let path = Path::new(word);
-        let scenario = match BUILT_IN.iter().find(|(known, _)| *known == name) {
-            Some((name, text)) => Scenario::of_text(name, text, Steps::Scenario),
-            None if name == RANDOM => Scenario {
+        let built_in = BUILT_IN.iter().find(|(known, _)| *known == name);
+        let scenario = match (built_in, recorded.get(word)) {
+            (Some((name, text)), _) => Scenario::of_text(name, text, Steps::Scenario),
+            (_, Some(Steps::Scenario(text))) => Scenario::of_text(word, text, Steps::Scenario),
+            (_, Some(Steps::Plan(text))) => Scenario::of_text(word, text, Steps::Plan),
+            _ if name == RANDOM => Scenario {
                 name,
                 title: "A random mix of faults".to_owned(),
                 about: String::new(),
                 steps: Steps::Random,
             },
-            None if path.extension().is_some_and(|extension| extension == EXTENSION) => {
+            _ if path.extension().is_some_and(|extension| extension == EXTENSION) => {
                 Scenario::of_text(word, &Source::read(path)?.text, Steps::Scenario)
             }
-            None if path.exists() => Scenario::of_text(word, &runner::spec::read_faults(path)?, Steps::Plan),
-            None => {
+            _ if path.exists() => Scenario::of_text(word, &runner::spec::read_faults(path)?, Steps::Plan),
+            _ => {
                 let why = format!(
                     "there is no such scenario or file{}",
                     suggest::hint(word, names.iter().copied())
@@ -315,7 +331,7 @@ mod tests {
     fn a_scenario_is_marked_if_its_system_does_not_promise_to_survive_it() {
         let outside = |name: &str| {
             let system = systems::find(name).unwrap();
-            let mut all = select(&[ALL.to_owned()]).unwrap();
+            let mut all = select(&[ALL.to_owned()], &BTreeMap::new()).unwrap();
             all.retain(|scenario| scenario.apply(&TestSpec::new(name), &system, 5).unwrap().1);
             all.into_iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(" ")
         };

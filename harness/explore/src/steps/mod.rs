@@ -28,7 +28,7 @@ pub use requests::{LeftOut, Step};
 pub use runs::Runner;
 
 use cluster::{HarnessError, Roles};
-use runner::check::promises::Promises;
+use runner::check::promises::{Promises, Standing};
 use runner::check::rules::live::time_for_retries;
 use runner::report::count::counted;
 use runs::Ended;
@@ -191,28 +191,35 @@ impl Finding {
     }
 }
 
-/// Returns what rows without a violation prove: that any one request may fail, or why that remains open.
+/// Returns the promise of the rows: that any one request may fail.
 pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promises {
+    let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))).count();
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
     let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
     let untried: usize =
         left_out.iter().filter(|requests| !requests.is_repetition).map(|requests| requests.count).sum();
 
-    let evidence = if unknown > 0 {
-        Err(format!("{}; each says why", counted(unknown, "row is unknown", "rows are unknown")))
+    let standing = if broken > 0 {
+        Standing::Violated(format!("{} a rule", counted(broken, "row breaks", "rows break")))
+    } else if unknown > 0 {
+        Standing::NotTested(format!(
+            "{}; each says why",
+            counted(unknown, "row is unknown", "rows are unknown")
+        ))
     } else if untried > 0 {
-        Err(format!("{} left out; choose a shorter test", counted(untried, "request was", "requests were")))
+        let requests = counted(untried, "request was", "requests were");
+        Standing::NotTested(format!("{requests} left out; choose a shorter test"))
     } else if held == 0 {
-        Err("no request could be failed; choose other ways with --nemesis".to_owned())
+        Standing::NotTested("no request could be failed; choose other ways with --nemesis".to_owned())
     } else {
         let seconds = time_for_retries(is_simulated).as_secs();
-        Ok(format!(
+        Standing::Held(format!(
             "in {}, the command has passed, and so have any checks {seconds} s later",
             counted(held, "run", "runs")
         ))
     };
     let mut promises = Promises::default();
-    promises.add("any one request may fail", evidence.into());
+    promises.add("any one request may fail", standing);
     promises
 }
 

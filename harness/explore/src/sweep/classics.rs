@@ -3,17 +3,22 @@
 //! A sweep begins with each classic scenario that applies. Each test of a seed then allows a few further
 //! runs: of the variations, and then of all scenarios again with the next seed. A fixed number, unlike a
 //! measured share of the time, gives a sweep the same runs on each machine.
+//!
+//! Each classic scenario is a promise of the sweep, so it must come about with one of its seeds. A variation
+//! counts only if it fails.
 
 use super::plan::{Specs, SweepPlan};
 use super::results::TestLine;
 use super::{NumberedTest, one_test, result_line};
+use crate::classics::ATTEMPTS;
 use crate::{Conclusion, Listener};
 use checkers::Verdict;
 use cluster::HarnessError;
+use runner::check::promises::LeftOut;
 use runner::spec::scenario::{classics, variations};
 use runner::spec::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, TestSpec, passwords, setup};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
@@ -34,23 +39,44 @@ pub struct SystemScenarios {
     pub variations: Vec<String>,
 }
 
-impl SystemScenarios {
-    /// Returns the scenarios for the test `spec`, which has these arguments; `None` if none applies, or the
-    /// test says what the runs should do.
-    pub fn of(test: Vec<String>, spec: &TestSpec) -> Option<SystemScenarios> {
-        if !leaves_runs_open(spec) {
-            return None;
-        }
-        let system = setup::system(spec).ok()?;
-        let applying: Vec<_> =
-            classics::ALL.iter().filter(|classic| classic.check_applies(spec, &system).is_ok()).collect();
-        if applying.is_empty() {
-            return None;
-        }
-        let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
-        Some(SystemScenarios { test, classics, variations: variations::names(&applying) })
-    }
+/// A classic scenario of a sweep, and not one of its variations.
+pub(super) struct Original<'p> {
+    /// Its index among the [`combinations`].
+    pub index: usize,
+    pub system: &'p str,
+    pub name: &'p str,
+    /// The arguments of its test, without the seed.
+    pub test: Vec<String>,
+}
 
+impl SweepPlan {
+    /// Adds the scenarios for the test `spec`, which has these arguments, unless the test says what the runs
+    /// should do. Names those that would apply if the system promised their faults.
+    pub fn add_scenarios(&mut self, test: Vec<String>, spec: &TestSpec) {
+        if !leaves_runs_open(spec) {
+            return;
+        }
+        let Ok(system) = setup::system(spec) else { return };
+        let mut applying = Vec::new();
+        let mut unpromised: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for classic in classics::ALL.iter().filter(|classic| classic.suits(spec, &system)) {
+            match classic.check_applies(spec, &system) {
+                Ok(()) => applying.push(classic),
+                Err(why) => unpromised.entry(why).or_default().push(classic.name),
+            }
+        }
+
+        for (why, names) in unpromised {
+            self.left_out.push(LeftOut { what: names.join(", "), why });
+        }
+        if !applying.is_empty() {
+            let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
+            self.scenarios.push(SystemScenarios { test, classics, variations: variations::names(&applying) });
+        }
+    }
+}
+
+impl SystemScenarios {
     fn combination(&self, scenario: &str) -> Vec<String> {
         [&self.test[..], &["--scenario".to_owned(), scenario.to_owned()]].concat()
     }
@@ -78,12 +104,32 @@ fn leaves_runs_open(spec: &TestSpec) -> bool {
     !(chooses_operations || chooses_faults || chooses_length || chooses_scenario)
 }
 
+/// Returns whether a system is part of Tribunal. The user has not written its promises, so a fault that the
+/// target lacks is none of them.
+pub(crate) fn is_built_in(system: &str) -> bool {
+    protocols::catalog::lookup(system).is_some() || systems::names().any(|name| name == system)
+}
+
+/// Returns the classic scenarios of these systems.
+pub(super) fn originals(systems: &[SystemScenarios]) -> Vec<Original<'_>> {
+    let mut originals = Vec::new();
+    for scenarios in systems {
+        let system = scenarios.test.get(1).map_or("", String::as_str);
+        for name in &scenarios.classics {
+            originals.push(Original {
+                index: originals.len(),
+                system,
+                name,
+                test: scenarios.combination(name),
+            });
+        }
+    }
+    originals
+}
+
 /// Returns the arguments of each scenario without the seed: the classic ones, and then the variations.
 pub fn combinations(systems: &[SystemScenarios]) -> Vec<Vec<String>> {
-    let mut combinations = Vec::new();
-    for system in systems {
-        combinations.extend(system.classics.iter().map(|name| system.combination(name)));
-    }
+    let mut combinations: Vec<_> = originals(systems).into_iter().map(|original| original.test).collect();
     for system in systems {
         combinations.extend(system.variations.iter().map(|name| system.combination(name)));
     }
@@ -103,29 +149,30 @@ pub struct Queue {
     /// The index before which runs are due.
     due: usize,
     runs_per_test: usize,
-    /// The runs that had a verdict when the sweep was opened.
+    /// The runs that have a verdict.
     done: BTreeSet<Vec<String>>,
     errors: usize,
 }
 
 impl Queue {
-    /// Creates the queue of a plan with this number of tests of seeds. `earlier` are the results so far.
+    /// Creates the queue of a plan, whose runs get the numbers from `first_number` on. `earlier` are the results
+    /// so far.
     ///
     /// # Errors
     /// If the seeds of the plan are invalid.
     pub fn new(
         plan: &SweepPlan,
         specs: &Specs,
-        tests: usize,
+        first_number: usize,
         earlier: &[TestLine],
     ) -> Result<Queue, HarnessError> {
         let are_simulated = specs.values().flatten().all(|spec| spec.on.name() == "sim");
-        let (of_scenarios, of_seeds): (Vec<_>, Vec<_>) =
+        let (of_scenarios, others): (Vec<_>, Vec<_>) =
             earlier.iter().filter(|line| !line.is_error()).partition(|line| line.classic.is_some());
         let mut queue = Queue {
             combinations: combinations(&plan.scenarios),
             first_seed: *plan.seeds()?.start(),
-            first_number: tests,
+            first_number,
             next: plan.shard.0 as usize,
             shards: plan.shard.1 as usize,
             due: plan.scenarios.iter().map(|system| system.classics.len()).sum(),
@@ -133,7 +180,7 @@ impl Queue {
             done: of_scenarios.iter().map(|line| line.test.clone()).collect(),
             errors: 0,
         };
-        queue.allow_for(of_seeds.len());
+        queue.allow_for(others.iter().filter(|line| line.is_of_seed()).count());
         Ok(queue)
     }
 
@@ -145,22 +192,44 @@ impl Queue {
     /// Takes the next run that is due.
     pub(super) fn take(&mut self) -> Option<NumberedTest> {
         while self.next < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
-            let index = self.next;
+            let run = self.run_at(self.next);
             self.next = self.next.saturating_add(self.shards);
-            let seed = self.first_seed.wrapping_add((index / self.combinations.len()) as u64);
-            let mut words = self.combinations[index % self.combinations.len()].clone();
-            words.extend(["--seed".to_owned(), seed.to_string()]);
-            if !self.done.contains(&passwords::hide(&words)) {
-                return Some(NumberedTest { number: self.first_number + index, words });
+            if !self.done.contains(&passwords::hide(&run.words)) {
+                return Some(run);
             }
         }
         None
+    }
+
+    /// Returns the runs with which the classic scenario with this index is tried until it comes about.
+    pub(super) fn attempts(&self, index: usize) -> impl Iterator<Item = NumberedTest> {
+        (0..ATTEMPTS as usize).map(move |round| self.run_at(round * self.combinations.len() + index))
+    }
+
+    /// Returns the run with this index among those of all shards.
+    fn run_at(&self, index: usize) -> NumberedTest {
+        let seed = self.first_seed.wrapping_add((index / self.combinations.len()) as u64);
+        let mut words = self.combinations[index % self.combinations.len()].clone();
+        words.extend(["--seed".to_owned(), seed.to_string()]);
+        NumberedTest { number: self.first_number + index, words }
+    }
+
+    /// Returns whether the harness has failed in one of the runs.
+    pub fn has_errors(&self) -> bool {
+        self.errors > 0
+    }
+
+    /// Returns whether these arguments without a seed are those of one of the scenarios.
+    pub fn contains(&self, combination: &[String]) -> bool {
+        self.combinations.iter().any(|scenario| scenario == combination)
     }
 
     /// Counts the result of a run.
     pub fn count(&mut self, line: &TestLine) {
         if line.is_error() {
             self.errors += 1;
+        } else {
+            self.done.insert(line.test.clone());
         }
     }
 }

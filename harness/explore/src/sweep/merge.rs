@@ -6,6 +6,7 @@ use super::plan::SweepPlan;
 use super::results::{self, TestLine};
 use crate::Conclusion;
 use cluster::HarnessError;
+use runner::report::count::counted;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -17,7 +18,8 @@ pub struct Merged {
     pub missing: usize,
     /// Whether a test has different verdicts in different directories.
     pub has_conflicts: bool,
-    pub is_search: bool,
+    /// The plan of the whole sweep.
+    pub plan: SweepPlan,
 }
 
 impl Merged {
@@ -36,7 +38,7 @@ impl Merged {
         for line in all
             .into_iter()
             .flatten()
-            .filter(|line| whole.search.is_some() || line.classic.is_some() || wanted.contains(&line.test))
+            .filter(|line| whole.search.is_some() || !line.is_of_seed() || wanted.contains(&line.test))
         {
             if let Some(other) = results.get(&line.test).filter(|other| !other.is_error()) {
                 has_conflicts |= !line.is_error() && other.verdict != line.verdict;
@@ -52,18 +54,19 @@ impl Merged {
             Some(_) => count_missing_parts(sweeps)?,
             None => count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX), known),
         };
-        Ok(Merged {
-            results: results.into_values().collect(),
-            missing,
-            has_conflicts,
-            is_search: whole.search.is_some(),
-        })
+        Ok(Merged { results: results.into_values().collect(), missing, has_conflicts, plan: whole })
     }
 
-    /// Returns the conclusion of the worst test. One without a result counts as unknown.
-    pub fn conclusion(&self, known: &Known) -> Conclusion {
-        let best = if self.missing > 0 { Conclusion::Unknown } else { Conclusion::Valid };
-        results::conclusion(&self.results, known).max(best)
+    /// Says which results are missing, and how to get them; `None` if none are.
+    pub fn missing_results(&self) -> Option<String> {
+        if self.missing == 0 {
+            None
+        } else if self.plan.search.is_some() {
+            Some(format!("{} no result", counted(self.missing, "part has", "parts have")))
+        } else {
+            let tests = counted(self.missing, "test has", "tests have");
+            Some(format!("{tests} no result; continue their sweeps with `tribunal sweep --resume DIR`"))
+        }
     }
 }
 
@@ -156,11 +159,7 @@ mod tests {
         ] {
             let sweeps: Vec<PathBuf> = verdicts.iter().map(|verdict| sweep_with(verdict)).collect();
             let Merged { results, missing, .. } = Merged::of(&sweeps, &Known::default()).unwrap();
-            assert_eq!(
-                (results.len(), missing, results::conclusion(&results, &Default::default())),
-                (1, 3, conclusion),
-                "{verdicts:?}"
-            );
+            assert_eq!((results.len(), missing, results[0].verdict), (1, 3, conclusion), "{verdicts:?}");
         }
     }
 }

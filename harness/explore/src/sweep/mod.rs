@@ -7,18 +7,24 @@
 //! seed. Threads take the tests from a shared queue until it is empty or a limit is reached. A *search* is a
 //! sweep whose tests also get faults at chosen places in the code (see `guided.rs`). Afterwards, [`findings`]
 //! groups the failed tests by their probable cause.
+//!
+//! The plan also lists the promises of the sweep (`guarantees.rs`), and [`promises`] decides them. The sweep adds
+//! runs for those that its seeds leave open (`added.rs`).
 
+mod added;
 pub(super) mod child;
 pub mod classics;
 pub mod detection;
 pub mod directory;
 pub mod findings;
+pub mod guarantees;
 mod guided;
 pub mod kept_runs;
 pub mod kubernetes;
 pub mod merge;
 pub(super) mod one_test;
 pub mod plan;
+pub mod promises;
 pub mod report;
 pub mod results;
 pub mod shard;
@@ -43,6 +49,8 @@ use std::{iter, thread};
 
 /// A search gives up if it has had only errors, and this many for each combination.
 const ERRORS_PER_COMBINATION: usize = 3;
+/// With a time budget, the seeds get this share of it before the sweep adds runs for its open promises.
+const SHARE_BEFORE_ADDED_RUNS: f64 = 0.25;
 /// How often a search checks whether its runs have outlasted its time budget.
 const WATCH_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -70,9 +78,14 @@ pub struct Sweep {
     left: VecDeque<NumberedTest>,
     /// The test of each combination.
     specs: Specs,
-    /// The runs of classic scenarios, and the test of each scenario.
+    /// The plan with the promises; `None` in a pod, which only runs the tests that it is given.
+    plan: Option<SweepPlan>,
+    /// The runs of classic scenarios.
     scenarios: classics::Queue,
-    scenario_specs: Specs,
+    /// The tests of the scenarios, and the plain tests of the guarantees.
+    added_specs: Specs,
+    /// The number of the plain test of the first guarantee.
+    first_added: usize,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a planted bug.
@@ -100,8 +113,9 @@ pub struct Outcome {
     pub left: usize,
     /// The error that ended the sweep.
     pub failure: Option<HarnessError>,
-    /// The best conclusion that it can have: unknown if a signal ended the sweep before its last test.
-    pub best: Conclusion,
+    /// Whether a signal ended the sweep before its last test. Limits such as the time budget leave out tests on
+    /// purpose, but a signal does not.
+    pub is_interrupted: bool,
 }
 
 /// What the threads of a sweep share.
@@ -109,9 +123,6 @@ pub struct Outcome {
 struct Shared {
     left: VecDeque<NumberedTest>,
     scenarios: classics::Queue,
-    /// Whether a scenario has begun, and whether the test of a seed has.
-    has_begun_scenario: bool,
-    has_begun_seed: bool,
     /// The number of tests of seeds that have ended.
     done: usize,
     /// The number of runs of scenarios that have ended.
@@ -152,7 +163,6 @@ impl Shared {
         loop {
             let test = self.left.pop_front()?;
             if self.is_wanted(&passwords::hide(&test.words), max_anomalies) {
-                self.has_begun_seed = true;
                 self.scenarios.allow_for(1);
                 return Some(test);
             }
@@ -164,7 +174,6 @@ impl Shared {
         loop {
             let test = self.scenarios.take()?;
             if self.anomalies.get(system_of(&test.words)).copied().unwrap_or(0) < max_anomalies {
-                self.has_begun_scenario = true;
                 return Some(test);
             }
         }
@@ -215,7 +224,7 @@ fn system_of(test: &[String]) -> &[String] {
 
 impl Sweep {
     /// Opens the sweep with this plan in its directory, which [`directory::create`] has made now or earlier.
-    /// `specs` has the tests of its combinations, and `scenario_specs` those of its scenarios.
+    /// `specs` has the tests of its combinations, and `added_specs` those that it may add.
     ///
     /// # Errors
     /// If the seeds are invalid, the results cannot be read, or another process runs the sweep.
@@ -223,13 +232,15 @@ impl Sweep {
         directory: PathBuf,
         plan: &SweepPlan,
         specs: Specs,
-        scenario_specs: Specs,
+        added_specs: Specs,
     ) -> Result<Sweep, HarnessError> {
         let tests = plan.tests()?;
         let file = ResultsFile::open(&directory)?;
 
         let earlier = results::read(&directory)?;
-        let scenarios = classics::Queue::new(plan, &scenario_specs, tests.len(), &earlier)?;
+        let first_added = tests.len();
+        let scenarios =
+            classics::Queue::new(plan, &added_specs, first_added + plan.guarantees.len(), &earlier)?;
 
         let verdicts = earlier.into_iter().filter(|line| !line.is_error());
         let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
@@ -246,8 +257,10 @@ impl Sweep {
             file,
             left,
             specs,
+            plan: Some(plan.clone()),
             scenarios,
-            scenario_specs,
+            added_specs,
+            first_added,
             max_anomalies,
             first_seeds: Mutex::default(),
             guidance: None,
@@ -358,13 +371,14 @@ impl Sweep {
             failure => failure,
         };
 
-        // Limits such as the time budget leave out tests on purpose, a signal does not.
-        let is_cut_short = stop.load(Ordering::Relaxed) && !left.is_empty();
-        let best = if is_cut_short { Conclusion::Unknown } else { Conclusion::Valid };
-        Ok(Outcome { best, results, left: left.len(), failure })
+        let is_interrupted = stop.load(Ordering::Relaxed) && !left.is_empty();
+        Ok(Outcome { is_interrupted, results, left: left.len(), failure })
     }
 
     /// Runs tests in this number of threads until none is left, or the sweep is over.
+    ///
+    /// The runs for open promises come after the tests of the seeds, which mostly make them needless. A time
+    /// budget could end the sweep before that, so with one they come early.
     fn run_tests(
         &self,
         threads: usize,
@@ -374,16 +388,50 @@ impl Sweep {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) {
-        let workers = Workers::Threads(threads.min(self.left.len() + self.scenario_specs.len()));
-        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), limits, begun, stop));
-
-        parallel::run_each(workers, tests, |test| {
+        let workers = Workers::Threads(threads.min(self.left.len() + self.added_specs.len()));
+        let run = |test: NumberedTest| {
             let result = self.test(test.number, &test.words, stop, listener);
 
             let mut state = shared.lock();
             self.finish(&mut state, test, result, stop.load(Ordering::Relaxed));
             listener.status(&state.progress(self, begun, limits.time_budget));
-        });
+        };
+
+        let early = Limits {
+            time_budget: limits.time_budget.map(|budget| budget.mul_f64(SHARE_BEFORE_ADDED_RUNS)),
+            ..limits
+        };
+        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), early, begun, stop));
+        parallel::run_each(workers, tests, run);
+
+        for _ in 0..crate::classics::ATTEMPTS {
+            let added = self.runs_for_open_promises(&shared.lock(), limits);
+            match added {
+                Ok(runs) if runs.is_empty() => break,
+                Ok(runs) => {
+                    let runs =
+                        runs.into_iter().take_while(|_| !self.is_over(&shared.lock(), limits, begun, stop));
+                    parallel::run_each(workers, runs, run);
+                }
+                Err(error) => shared.lock().fail(error),
+            }
+        }
+
+        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), limits, begun, stop));
+        parallel::run_each(workers, tests, run);
+    }
+
+    /// Returns whether no further run may begin.
+    fn is_over(&self, state: &Shared, limits: Limits, begun: Instant, stop: &AtomicBool) -> bool {
+        // A search would spend its whole budget on a system that never starts.
+        let is_hopeless = self.guidance.is_some()
+            && state.errors == state.done
+            && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
+        stop.load(Ordering::Relaxed)
+            || is_hopeless
+            || state.failure.is_some()
+            || (limits.fail_fast && state.invalid > 0)
+            || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
     }
 
     /// Takes the next test; `None` if none is left, or the sweep is over.
@@ -394,28 +442,13 @@ impl Sweep {
         begun: Instant,
         stop: &AtomicBool,
     ) -> Option<NumberedTest> {
-        // A search would spend its whole budget on a system that never starts.
-        let is_hopeless = self.guidance.is_some()
-            && state.errors == state.done
-            && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
-        let is_over = stop.load(Ordering::Relaxed)
-            || is_hopeless
-            || state.failure.is_some()
-            || (limits.fail_fast && state.invalid > 0);
-
+        if self.is_over(state, limits, begun, stop) {
+            return None;
+        }
         if let Some(guidance) = &self.guidance {
             guidance.balance(state, self.specs.len(), self.max_anomalies);
         }
-        let is_late = limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget);
-        // Only the tests of seeds give the evidence for a pass, so scenarios must leave time for one.
-        let owes_test = state.has_begun_scenario && !state.has_begun_seed;
-        if is_over || (is_late && !owes_test) {
-            None
-        } else if is_late {
-            state.next(self.max_anomalies)
-        } else {
-            state.next_scenario(self.max_anomalies).or_else(|| state.next(self.max_anomalies))
-        }
+        state.next_scenario(self.max_anomalies).or_else(|| state.next(self.max_anomalies))
     }
 
     /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
@@ -436,7 +469,7 @@ impl Sweep {
                     state.scenarios.count(&line);
                     state.scenarios_done += 1;
                 } else {
-                    state.done += 1;
+                    state.done += usize::from(line.is_of_seed());
                     state.errors += usize::from(line.is_error());
                 }
                 if self.known.excuses(&line) {
@@ -456,26 +489,27 @@ impl Sweep {
         }
     }
 
-    /// Counts a test as not run. A scenario without a result is due again when the sweep is continued.
+    /// Counts a test as not run. An added run without a result is due again when the sweep is continued.
     fn put_back(&self, state: &mut Shared, test: NumberedTest) {
-        if !self.is_scenario(&test.words) {
+        if !self.is_added(&test.words) {
             state.left.push_back(test);
         }
     }
 
-    /// Returns whether a test is one of the classic scenarios that the sweep has added.
-    fn is_scenario(&self, test: &[String]) -> bool {
-        self.scenario_specs.contains_key(results::combination(test))
+    /// Returns whether the sweep has added a test to those of its seeds.
+    fn is_added(&self, test: &[String]) -> bool {
+        let combination = results::combination(test);
+        self.added_specs.contains_key(combination) && !self.specs.contains_key(combination)
     }
 
     /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
     /// of its own.
     fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
         let combination = results::combination(test);
-        let spec = self.specs.get(combination).or(self.scenario_specs.get(combination)).or_else(|| {
+        let spec = self.specs.get(combination).or(self.added_specs.get(combination)).or_else(|| {
             self.specs
                 .iter()
-                .chain(&self.scenario_specs)
+                .chain(&self.added_specs)
                 .find(|(words, _)| passwords::hide(words) == combination)
                 .map(|(_, spec)| spec)
         });
@@ -502,11 +536,14 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
         let spec = self.spec(number, test)?;
-        if self.is_scenario(test) {
+        if self.scenarios.contains(results::combination(test)) {
             return classics::run(test, spec, stop, listener);
         }
         let begun = Instant::now();
-        if let Some(guidance) = &self.guidance {
+        let is_added = self.is_added(test);
+        if let Some(guidance) = &self.guidance
+            && !is_added
+        {
             return guidance.test(test, spec, stop, listener);
         }
 
@@ -518,7 +555,7 @@ impl Sweep {
             stop,
             listener,
         )?;
-        Ok(result_line(test, spec, ended, begun.elapsed()))
+        Ok(TestLine { is_added, ..result_line(test, spec, ended, begun.elapsed()) })
     }
 
     /// Notes that a test has an anomaly. Returns whether its run needs no files, because a lower seed has
@@ -554,6 +591,7 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         baseline: None,
         has_killed_first_start: false,
         classic: None,
+        is_added: false,
     }
 }
 
@@ -591,10 +629,8 @@ mod tests {
         assert_eq!(left(), [2, 3]);
         let Merged { results, missing, .. } =
             Merged::of(std::slice::from_ref(&directory), &Known::default()).unwrap();
-        assert_eq!(
-            (results.len(), missing, results::conclusion(&results, &Known::default())),
-            (2, 2, Conclusion::Unknown)
-        );
+        let verdicts: Vec<_> = results.iter().map(|line| line.verdict).collect();
+        assert_eq!((verdicts, missing), (vec![Conclusion::Valid, Conclusion::Unknown], 2));
     }
 
     #[test]

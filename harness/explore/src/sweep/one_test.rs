@@ -14,6 +14,9 @@ use runner::spec::TestSpec;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// How the refusal of a test begins whose target lacks one of its faults.
+pub const MISSING_FAULT: &str = "cannot inject ";
+
 /// Runs a test in this process and without a run directory. Returns `None` if its target does not support
 /// that. The input files that `spec` names are read here.
 pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> {
@@ -50,7 +53,7 @@ pub fn complete(
         }
         Some((_, run)) if run.has_passed() => {
             return Ok(Ended {
-                signs: Signs::of(&run.reports, &run.history),
+                signs: signs_of(&run),
                 reach: run.reach,
                 explored: run.explored,
                 work: Some(work::of_history(&run.history, run.workload)),
@@ -64,10 +67,7 @@ pub fn complete(
             return Ok(Ended {
                 verdict: Some(run.verdict),
                 reason: run.reason(),
-                signs: Signs {
-                    steps: run.steps(&test).unwrap_or_default(),
-                    ..Signs::of(&run.reports, &run.history)
-                },
+                signs: Signs { steps: run.steps(&test).unwrap_or_default(), ..signs_of(&run) },
                 reach: run.reach,
                 explored: run.explored,
                 work: Some(work::of_history(&run.history, run.workload)),
@@ -87,10 +87,14 @@ pub fn complete(
     Ok(Ended { run: None, ..ended })
 }
 
+fn signs_of(run: &Simulated) -> Signs {
+    Signs { workload: Some(run.workload.to_owned()), ..Signs::of(&run.reports, &run.history) }
+}
+
 /// Returns which fault the target lacks, if [`complete`] has refused a test for that reason.
 pub fn missing_fault(refusal: &HarnessError) -> Option<String> {
     let first_line = refusal.why.lines().next()?;
-    if first_line.starts_with("cannot inject ") { Some(first_line.to_owned()) } else { None }
+    if first_line.starts_with(MISSING_FAULT) { Some(first_line.to_owned()) } else { None }
 }
 
 /// Writes a simulated run into a run directory.
@@ -104,7 +108,7 @@ fn keep(test: &Test, simulated: &Simulated, listener: &dyn Listener) -> Result<E
         verdict: Some(result.verdict()),
         reason: result.reason(),
         run: Some(result.run_directory.path),
-        signs: Signs::of(&simulated.reports, &simulated.history),
+        signs: signs_of(simulated),
         reach: simulated.reach.clone(),
         ..Ended::default()
     })

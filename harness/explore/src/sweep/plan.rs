@@ -7,7 +7,9 @@
 //! runs the tests whose number is `i` modulo `n`.
 
 use super::classics::{self, SystemScenarios};
+use super::guarantees::Guarantee;
 use cluster::HarnessError;
+use runner::check::promises::LeftOut;
 use runner::spec::command::has_option;
 use runner::spec::{TestSpec, passwords, programs};
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,12 @@ pub struct SweepPlan {
     /// The classic scenarios that run beside the tests of the seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<SystemScenarios>,
+    /// The guarantees that the runs have to test.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guarantees: Vec<Guarantee>,
+    /// The workloads and classic scenarios of the systems that are no promises of this sweep.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<LeftOut>,
 }
 
 /// The seeds and combinations of tests of a sweep, as in the file of `--combinations`.
@@ -54,7 +62,7 @@ pub struct Suite {
 pub struct Combination {
     /// The names of the systems to test.
     pub systems: Vec<String>,
-    /// The names of the workloads; if there are none, each system is tested with its default one.
+    /// The names of the workloads; if there are none, the sweep covers all guarantees of each system.
     #[serde(default)]
     pub workloads: Vec<String>,
     /// The planted bugs to enable, one at a time; if there are none, correct systems are tested.
@@ -73,6 +81,19 @@ fn default_seeds() -> String {
 }
 
 impl SweepPlan {
+    /// Creates the plan of a whole sweep that has only the tests of its seeds.
+    pub fn new(suite: Suite) -> SweepPlan {
+        SweepPlan {
+            suite,
+            shard: (0, 1),
+            max_anomalies: None,
+            search: None,
+            scenarios: Vec::new(),
+            guarantees: Vec::new(),
+            left_out: Vec::new(),
+        }
+    }
+
     /// Returns the plan as it is stored. A sweep that is resumed takes its passwords from the environment.
     pub fn without_passwords(&self) -> SweepPlan {
         let mut plan = self.clone();
@@ -82,6 +103,9 @@ impl SweepPlan {
         for system in &mut plan.scenarios {
             system.test = passwords::hide(&system.test);
         }
+        for guarantee in &mut plan.guarantees {
+            guarantee.test = passwords::hide(&guarantee.test);
+        }
         plan
     }
 
@@ -90,9 +114,12 @@ impl SweepPlan {
         self.suite.tests.iter().flat_map(Combination::tests)
     }
 
-    /// Returns the arguments of each scenario, without a seed.
-    pub fn scenario_combinations(&self) -> Vec<Vec<String>> {
-        classics::combinations(&self.scenarios)
+    /// Returns the arguments of each test that the sweep may add to those of its seeds, without a seed: the
+    /// scenarios, and the plain tests of the guarantees.
+    pub fn added_combinations(&self) -> Vec<Vec<String>> {
+        let mut added = classics::combinations(&self.scenarios);
+        added.extend(self.guarantees.iter().map(|guarantee| guarantee.test.clone()));
+        added
     }
 
     /// Returns the seeds of the whole sweep.
@@ -177,13 +204,7 @@ mod tests {
             bugs: Vec::new(),
             options: text(&["--swarm"]),
         };
-        SweepPlan {
-            suite: Suite { seeds: seeds.to_owned(), tests: vec![first] },
-            shard,
-            max_anomalies: None,
-            search: None,
-            scenarios: Vec::new(),
-        }
+        SweepPlan { shard, ..SweepPlan::new(Suite { seeds: seeds.to_owned(), tests: vec![first] }) }
     }
 
     #[test]

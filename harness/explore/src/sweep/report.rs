@@ -9,13 +9,14 @@ use super::findings::known;
 use super::findings::{Finding, Smallest, State, Triage};
 use super::results::{self, Subject, TestLine};
 use crate::Conclusion;
+use checkers::Verdict;
 use minijinja::{Value, context};
-use runner::check::promises::Standing;
+use runner::check::promises::Promises;
 use runner::check::rules::SUITE_FOLDER;
 use runner::check::signs::{HOLD_AT, group_of};
 use runner::report::count::counted;
 use runner::report::junit::{self, Case, Outcome, Suite};
-use runner::report::markup;
+use runner::report::{markup, promises};
 use runner::store::portable;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,8 @@ const MAX_FINDINGS: usize = 200;
 const MAX_SYMPTOMS: usize = 8;
 /// How many lines the terminal gets for something that each system has.
 const LINES_FOR_SYSTEMS: usize = 2;
+/// How many lines the terminal gets for the promises that have ended alike.
+const LINES_FOR_PROMISES: usize = 6;
 
 /// Returns the address of the page of a run, if it has one.
 type Link<'l> = &'l dyn Fn(&Path) -> Option<String>;
@@ -49,29 +52,25 @@ struct Excused<'r> {
     folder: Option<String>,
 }
 
-/// What the verdict of a sweep covers, in sentences.
-#[derive(Default, Serialize)]
-struct Scope {
-    shown: Vec<String>,
-    /// The missing evidence that does not prevent a pass.
-    not_shown: Vec<String>,
-    /// The missing evidence that prevents a pass.
-    incomplete: Vec<String>,
-    /// The kinds of nodes that faults never hit.
-    not_tested: Vec<String>,
-}
-
 /// The results of a sweep, sorted into new and known findings.
 pub struct Report<'r> {
     results: &'r [TestLine],
     triage: &'r Triage,
+    /// The promises of the sweep, which give its verdict.
+    pub promises: Promises,
     pub findings: Vec<Finding<'r>>,
     pub known: Vec<(&'r known::Entry, State)>,
 }
 
 impl<'r> Report<'r> {
-    pub fn new(results: &'r [TestLine], triage: &'r Triage) -> Report<'r> {
-        Report { results, triage, findings: triage.findings(results), known: triage.states(results) }
+    pub fn new(results: &'r [TestLine], triage: &'r Triage, promises: Promises) -> Report<'r> {
+        Report {
+            results,
+            triage,
+            promises,
+            findings: triage.findings(results),
+            known: triage.states(results),
+        }
     }
 
     /// Counts the runs of the seeds by their verdicts. An invalid run with only known findings is known.
@@ -79,7 +78,7 @@ impl<'r> Report<'r> {
         let (known, others): (Vec<_>, Vec<_>) = self
             .results
             .iter()
-            .filter(|line| line.classic.is_none())
+            .filter(|line| line.is_of_seed())
             .partition(|line| self.triage.known.excuses(line));
         let [valid, invalid, unknown, errors] =
             [Conclusion::Valid, Conclusion::Invalid, Conclusion::Unknown, Conclusion::Error]
@@ -92,15 +91,21 @@ impl<'r> Report<'r> {
         )
     }
 
-    /// Counts the runs of classic scenarios, if there are any.
-    fn counts_of_scenarios(&self) -> Option<String> {
-        let runs: Vec<_> = self.results.iter().filter(|line| line.classic.is_some()).collect();
-        if runs.is_empty() {
-            return None;
+    /// Counts the runs that the sweep has added: those of classic scenarios, and the plain tests of guarantees.
+    /// Returns a label and a text for each of the two that it has.
+    fn counts_of_added(&self) -> Vec<(&'static str, String)> {
+        let (scenarios, plain): (Vec<_>, Vec<_>) =
+            self.results.iter().filter(|line| !line.is_of_seed()).partition(|line| line.classic.is_some());
+        let mut counts = Vec::new();
+        for (label, runs) in [("scenarios", scenarios), ("added runs", plain)] {
+            let [passed, failed] = [Conclusion::Valid, Conclusion::Invalid]
+                .map(|verdict| runs.iter().filter(|line| line.verdict == verdict).count());
+            let untested = runs.len() - passed - failed;
+            if !runs.is_empty() {
+                counts.push((label, format!("{passed} passed, {failed} failed, {untested} undecided")));
+            }
         }
-        let [passed, failed] = [Conclusion::Valid, Conclusion::Invalid]
-            .map(|verdict| runs.iter().filter(|line| line.verdict == verdict).count());
-        Some(format!("{passed} passed, {failed} failed, {} not tested", runs.len() - passed - failed))
+        counts
     }
 
     fn new_findings(&self) -> impl Iterator<Item = &Finding<'r>> {
@@ -167,23 +172,18 @@ impl<'r> Report<'r> {
         Some(text)
     }
 
-    /// Returns what the runs have shown and what they have not, each once. An anomaly needs no evidence.
-    fn scope(&self) -> Scope {
-        let mut scope = Scope { not_tested: results::gaps(self.results), ..Scope::default() };
-        let has_new_finding = self.new_findings().next().is_some();
-        let promises = results::promises(self.results, &self.triage.known);
-        scope.not_shown.extend(promises.left_out().iter().map(|left_out| left_out.why.clone()));
-        for promise in promises.iter() {
-            let (texts, text) = match &promise.standing {
-                Standing::Held(_) if has_new_finding => continue,
-                Standing::Held(evidence) => (&mut scope.shown, format!("{}: {evidence}", promise.statement)),
-                Standing::NotTested(why) | Standing::Violated(why) => (&mut scope.incomplete, why.clone()),
-            };
-            if !texts.contains(&text) {
-                texts.push(text);
-            }
+    /// Returns the lines of the promises. A violation needs no others, and its finding says more.
+    fn lines_of_promises(&self) -> String {
+        if self.promises.verdict() == Verdict::Invalid {
+            return String::new();
         }
-        scope
+        let mut by_label: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (label, line) in self.promises.lines() {
+            by_label.entry(label).or_default().push(line);
+        }
+        let groups =
+            by_label.iter().map(|(label, lines)| some_lines(&format!("{label}:"), lines, LINES_FOR_PROMISES));
+        groups.collect()
     }
 
     /// Returns the reasons to doubt that the known findings hide no bug.
@@ -211,9 +211,9 @@ impl<'r> Report<'r> {
     fn entry(&self, finding: &Finding<'_>) -> String {
         let name = finding.runs[0].subject.name();
         let runs =
-            self.results.iter().filter(|line| line.classic.is_none() && line.subject.name() == name).count();
-        let has_scenario = finding.runs.iter().any(|line| line.classic.is_some());
-        let fair_sample = if self.triage.is_biased || has_scenario { None } else { Some(runs) };
+            self.results.iter().filter(|line| line.is_of_seed() && line.subject.name() == name).count();
+        let has_added_run = finding.runs.iter().any(|line| !line.is_of_seed());
+        let fair_sample = if self.triage.is_biased || has_added_run { None } else { Some(runs) };
         finding.entry(fair_sample).text() + &remark(finding)
     }
 
@@ -221,23 +221,18 @@ impl<'r> Report<'r> {
     pub fn text(&self) -> String {
         let mut text = self.counts();
         // Otherwise the first line of a failed sweep could read like a pass.
-        let mut scenarios = self.results.iter().filter(|line| line.classic.is_some());
-        if scenarios.any(|line| line.verdict == Conclusion::Invalid && !self.triage.known.excuses(line)) {
-            text += "; scenarios FAILED";
+        let mut added = self.results.iter().filter(|line| !line.is_of_seed());
+        if let Some(line) =
+            added.find(|line| line.verdict == Conclusion::Invalid && !self.triage.known.excuses(line))
+        {
+            text += if line.is_added { "; added runs FAILED" } else { "; scenarios FAILED" };
         }
         text += "\n";
-        if let Some(counts) = self.counts_of_scenarios() {
-            let _ = writeln!(text, "scenarios:  {counts}");
+        for (label, counts) in self.counts_of_added() {
+            let _ = writeln!(text, "{:12}{counts}", format!("{label}:"));
         }
-        let Scope { shown, not_shown, incomplete, not_tested } = self.scope();
-        text += &lines_for_systems("shown:", &shown);
-        for why in not_shown {
-            let _ = writeln!(text, "not shown:  {why}");
-        }
-        for why in incomplete {
-            let _ = writeln!(text, "incomplete: {why}");
-        }
-        text += &lines_for_systems("not tested:", &not_tested);
+        text += &self.lines_of_promises();
+        text += &lines_for_systems("reach:", &results::gaps(self.results));
         if let Some(remark) = self.remark_on_excused() {
             let _ = writeln!(text, "excused:    {remark}");
         }
@@ -289,16 +284,10 @@ impl<'r> Report<'r> {
         markup::filled(include_str!("report.html"), context! { places, ..self.values(link) })
     }
 
-    /// Returns a document for JUnit in which new findings fail, and known ones are skipped.
-    pub fn junit(&self, conclusion: Conclusion) -> String {
-        let is_incomplete = conclusion != Conclusion::Valid && self.findings.is_empty();
-        let outcome = if is_incomplete {
-            Outcome::Error { message: "the sweep is incomplete".to_owned(), details: None }
-        } else {
-            Outcome::Passed
-        };
-        let mut cases = vec![Case { output: Some(self.counts()), ..Case::new("sweep", "runs", outcome) }];
-
+    /// Returns a document for JUnit with the promises and the findings. New findings fail, and known ones are
+    /// skipped.
+    pub fn junit(&self) -> String {
+        let mut cases = promises::cases("promises", &self.promises);
         let (new, undecided) = self.new_and_undecided();
         for finding in new.iter().take(MAX_FINDINGS) {
             let details = Some(explanation(finding));
@@ -346,16 +335,21 @@ impl<'r> Report<'r> {
         }
 
         let (new, undecided) = self.new_and_undecided();
-        let scenarios = self.counts_of_scenarios().map(|counts| format!("; scenarios: {counts}"));
+        let mut counts = self.counts();
+        for (label, added) in self.counts_of_added() {
+            let _ = write!(counts, "; {label}: {added}");
+        }
         context! {
-            counts => self.counts() + &scenarios.unwrap_or_default(),
+            counts,
+            verdict => crate::verdict_line(&self.promises),
+            promises => Value::from_safe_string(promises::table(&self.promises)),
             new => self.values_of_findings(new, link),
             undecided => self.values_of_findings(undecided, link),
             more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
             file => known::FILE,
             known,
             warnings => self.warnings(),
-            scope => self.scope(),
+            gaps => results::gaps(self.results),
             excused => self.excused_failures().iter().take(MAX_FINDINGS).collect::<Vec<_>>(),
             rules => self.rules().into_iter().collect::<Vec<_>>(),
             assertions => self.assertions().into_iter().collect::<Vec<_>>(),
@@ -397,9 +391,9 @@ impl<'r> Report<'r> {
             for (rule, verdict) in &line.signs.rules {
                 let tally = tallies.entry((&line.subject.system, rule)).or_default();
                 match verdict {
-                    checkers::Verdict::Valid => tally.held += 1,
-                    checkers::Verdict::Invalid => tally.violated += 1,
-                    checkers::Verdict::Unknown => tally.open += 1,
+                    Verdict::Valid => tally.held += 1,
+                    Verdict::Invalid => tally.violated += 1,
+                    Verdict::Unknown => tally.open += 1,
                 }
             }
         }
@@ -433,10 +427,17 @@ pub(super) fn known_runs(count: usize) -> String {
 
 /// Returns a labelled line for each system's text. Of many systems, only the first gets a line.
 pub fn lines_for_systems(label: &str, texts: &[String]) -> String {
-    if texts.len() <= LINES_FOR_SYSTEMS {
-        return texts.iter().map(|text| format!("{label:12}{text}\n")).collect();
+    some_lines(label, texts, LINES_FOR_SYSTEMS)
+}
+
+/// Returns at most `most` lines: one with a label for each text, or else a last one that counts the others.
+fn some_lines(label: &str, texts: &[String], most: usize) -> String {
+    let shown = if texts.len() <= most { texts.len() } else { most - 1 };
+    let mut lines: String = texts[..shown].iter().map(|text| format!("{label:12}{text}\n")).collect();
+    if shown < texts.len() {
+        let _ = writeln!(lines, "{:12}… and {} more in the report", "", texts.len() - shown);
     }
-    format!("{label:12}{}\n{:12}… and {} more systems in the report\n", texts[0], "", texts.len() - 1)
+    lines
 }
 
 /// Returns the beginning of the explanation of a finding's main symptom.

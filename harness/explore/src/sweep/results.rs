@@ -1,14 +1,12 @@
 //! The results of a sweep: one line for each test that ended.
 
-use super::findings::known::Known;
 use crate::Conclusion;
 use crate::search::Record;
 use cluster::HarnessError;
 use parking_lot::Mutex;
-use runner::check::promises::{self, Promises, Standing};
 use runner::check::reach::Reach;
 use runner::check::signs::Signs;
-use runner::spec::command;
+use runner::spec::{command, passwords, secrets};
 use runner::store::{files, in_use};
 use runner::stored;
 use serde::{Deserialize, Serialize};
@@ -58,6 +56,9 @@ pub struct TestLine {
     /// The classic scenario or its variation, if the sweep has added this run to the tests of its seeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub classic: Option<String>,
+    /// Whether it is the plain test of a guarantee, which the sweep has added to the tests of its seeds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_added: bool,
 }
 
 /// What a test has tested.
@@ -101,6 +102,7 @@ impl TestLine {
             baseline: None,
             has_killed_first_start: false,
             classic: None,
+            is_added: false,
         }
     }
 
@@ -130,8 +132,13 @@ impl TestLine {
         all.into_iter().map(String::as_str)
     }
 
-    /// Returns whether it counts for the conclusion of its sweep. An added scenario counts only if it has
-    /// failed: the tests of the seeds give the evidence for a pass.
+    /// Returns whether it is the test of a seed, and no run that the sweep has added.
+    pub fn is_of_seed(&self) -> bool {
+        self.classic.is_none() && !self.is_added
+    }
+
+    /// Returns whether its sweep needs it to pass. A run of a scenario need not come about, because another
+    /// seed may make up for it.
     pub fn counts(&self) -> bool {
         self.classic.is_none() || self.verdict > Conclusion::Unknown
     }
@@ -190,7 +197,7 @@ impl ResultsFile {
         // After an error the file may end inside a line, which a further one would damage.
         let mut unwritten = self.unwritten.lock();
         let written = if unwritten.is_empty() {
-            (&self.file).write_all(&runner::spec::secrets::known().masked_bytes(&text))
+            (&self.file).write_all(&secrets::known().masked_bytes(&text))
         } else {
             Err(std::io::Error::other("an earlier result could not be written"))
         };
@@ -289,56 +296,15 @@ pub fn combination(test: &[String]) -> &[String] {
     &test[..test.len().saturating_sub(2)]
 }
 
+/// Returns the arguments of a test as its result has them: without passwords and other secrets.
+pub(super) fn as_recorded(test: &[String]) -> Vec<String> {
+    let secrets = secrets::known();
+    passwords::hide(test).iter().map(|word| secrets.masked(word)).collect()
+}
+
 /// Returns the seed of a test.
 pub fn seed(test: &[String]) -> Option<u64> {
     test.last()?.parse().ok()
-}
-
-/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`promises`]
-/// lacks its evidence. One that has only known findings counts as valid.
-pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
-    let best =
-        if promises(results, known).missing().is_some() { Conclusion::Unknown } else { Conclusion::Valid };
-    results
-        .iter()
-        .filter(|line| line.counts() && !known.excuses(line))
-        .map(|line| line.verdict)
-        .fold(best, Conclusion::max)
-}
-
-/// Returns what these tests claim together, if none has a new finding.
-pub fn promises(results: &[TestLine], known: &Known) -> Promises {
-    let has_finding = results.iter().any(|line| line.verdict == Conclusion::Invalid && !known.excuses(line));
-    let results: Vec<&TestLine> = results.iter().filter(|line| line.classic.is_none()).collect();
-    let mut promises =
-        promises::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
-    if results.is_empty() && !has_finding {
-        promises.add("the tests pass", Standing::NotTested("no test has ended; allow more time".to_owned()));
-    }
-    for (system, message) in never_held(&results) {
-        let why = format!("the assertion {message:?} of {system} has held in no run");
-        promises.add("the assertions hold", Standing::NotTested(why));
-    }
-
-    // Without its known anomaly, such a run would be unknown.
-    let mut excused = results.into_iter().filter(|line| known.excuses(line));
-    if let Some(line) = excused.find(|line| !line.signs.undecided.is_empty()) {
-        let why = format!("{} ({})", line.signs.undecided[0], reproduce_command(&[line]));
-        promises.add("the known findings hide nothing", Standing::NotTested(why));
-    }
-    promises
-}
-
-/// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached
-/// what they describe.
-fn never_held<'r>(results: &[&'r TestLine]) -> Vec<(&'r str, &'r str)> {
-    let mut held = BTreeMap::<(&str, &str), bool>::new();
-    for line in results {
-        for (message, has_held) in &line.assertions {
-            *held.entry((&line.subject.system, message)).or_default() |= has_held;
-        }
-    }
-    held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
 }
 
 /// Returns the command that repeats the first of these runs. If a search has added more to the test than a
@@ -396,14 +362,24 @@ pub fn reached(results: &[TestLine]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep::findings::known::Known;
+    use crate::sweep::promises::Evidence;
+    use crate::sweep::report::Report;
+    use crate::sweep::tests::plan;
+    use runner::check::promises::Promises;
     use std::fs;
 
+    /// Returns the promises of a sweep that lists no guarantees.
+    fn promises(results: &[TestLine]) -> Promises {
+        Evidence::new(&plan(0, 1), results, &Known::default()).promises(None)
+    }
+
     fn summary(results: &[TestLine]) -> String {
-        super::super::report::Report::new(results, &Default::default()).text()
+        Report::new(results, &Default::default(), promises(results)).text()
     }
 
     fn conclusion(results: &[TestLine]) -> Conclusion {
-        super::conclusion(results, &Known::default())
+        promises(results).verdict().into()
     }
 
     fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
@@ -462,7 +438,7 @@ mod tests {
 
     #[test]
     fn many_systems_share_few_lines_and_the_page_has_all() {
-        let results = ["a", "b", "c", "d", "e"].map(|system| {
+        let results = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|system| {
             let mut line =
                 TestLine::of(["test", system, "--seed", "1"].map(str::to_owned).into(), "valid", "");
             line.signs.tested = [("kill".to_owned(), true), ("crash".to_owned(), false)].into();
@@ -470,12 +446,11 @@ mod tests {
             line
         });
         let text = summary(&results);
-        assert_eq!(text.lines().count(), 6, "{text}");
-        assert!(text.contains("not shown:  no run has compared data across a crash"), "{text}");
-        assert!(text.contains("not tested: in a, kill never hit a leader\n"), "{text}");
-        let page = super::super::report::Report::new(&results, &Default::default()).html(&|_| None, "");
+        assert!(text.contains("not tested: a survives crash: ") && !text.contains("h survives"), "{text}");
+        assert!(text.contains("reach:      in a, kill never hit a leader\n"), "{text}");
+        let page = Report::new(&results, &Default::default(), promises(&results)).html(&|_| None, "");
         assert!(
-            page.contains("in e, kill never hit a leader") && page.contains("tested e: kill 1"),
+            page.contains("in h, kill never hit a leader") && page.contains("h survives crash"),
             "{page}"
         );
     }

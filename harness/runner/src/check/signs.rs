@@ -70,6 +70,12 @@ pub struct Signs {
     pub excused: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tested: FaultEvidence,
+    /// The name of the workload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
+    /// The kinds of faults that the run could not have, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<String, String>,
     /// The summaries of the checkers that could not decide, if others have found an anomaly. A known finding
     /// does not excuse an undecided checker.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -65,6 +65,10 @@ impl RunResult {
         let run = &self.run_directory.path;
         let diagram = self.analysis.first_anomaly().and_then(|anomaly| Sequence::read(run, anomaly));
         let mut signs = Signs::of(&self.analysis.reports, &self.history);
+        signs.workload = Some(self.file.workload.clone());
+        for (kind, why) in self.file.left_out.iter().chain(&self.file.missing) {
+            signs.left_out.insert(kind.name().to_owned(), why.clone());
+        }
         // A violated check can end the main phase, so that faults are left without an effect.
         if self.analysis.numbers.main_seconds < self.test.spec.time_limit.as_secs_f64() {
             signs.undecided.clear();

@@ -4,7 +4,7 @@ use super::admission::Keys;
 use crate::cli::args::ServeArgs;
 use crate::cli::runs::{count_states, megabytes};
 use checkers::markup::escaped;
-use explore::sweep::{findings::Triage, report::Report, results};
+use explore::sweep::{directory, findings::Triage, promises::Evidence, report::Report, results};
 use minijinja::context;
 use percent_encoding::percent_decode_str;
 use runner::report::markup::{self, page};
@@ -125,10 +125,11 @@ fn sweep_row(directory: &Path, runs: &[ListedRun], site: &Site<'_>) -> minijinja
 /// Returns the findings of a sweep, which may be in progress, as its own page has them.
 pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
     let mut triage = Triage::read(&[sweep.to_owned()]);
-    let findings = match results::read(sweep) {
-        Ok(results) => {
+    let findings = match directory::read_plan(sweep).and_then(|plan| Ok((plan, results::read(sweep)?))) {
+        Ok((plan, results)) => {
             triage.recognise(&results);
-            let report = Report::new(&results, &triage);
+            let promises = Evidence::new(&plan, &results, &triage.known).promises(None);
+            let report = Report::new(&results, &triage, promises);
             report.html(&|run: &Path| Some(run_address(&place(run, site.args), site)), &triage.places)
         }
         Err(error) => escaped(&error.to_string()),

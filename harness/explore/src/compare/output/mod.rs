@@ -14,10 +14,16 @@ use super::measure::Spread;
 use super::scenario::{NO_FAULT, RANDOM};
 use cluster::HarnessError;
 use matrix::Summary;
+use runner::check::promises::Promises;
+use runner::report::junit::{self, Suite};
+use runner::report::promises;
+use runner::store::files;
 use runner::store::result_folder::ResultFolder;
 
 /// The width at which notes are wrapped.
 const NOTE_WIDTH: usize = 130;
+/// The file in the folder of a comparison with its promises for CI systems.
+const JUNIT_FILE: &str = "junit.xml";
 
 /// Returns the first row of a table: the text of its corner, and the names of the columns.
 fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
@@ -69,15 +75,24 @@ pub fn text(comparison: &Comparison) -> String {
     parts.join("\n")
 }
 
-/// Writes a comparison into its folder, and makes it the latest of the store.
+/// Writes a comparison and its promises into its folder, and makes it the latest of the store.
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn write(comparison: &Comparison, folder: &ResultFolder) -> Result<(), HarnessError> {
+pub fn write(
+    comparison: &Comparison,
+    promised: &Promises,
+    folder: &ResultFolder,
+) -> Result<(), HarnessError> {
     let json = serde_json::to_string_pretty(comparison)
         .map_err(|error| HarnessError::new("write the comparison", error))?;
     let csv = csv(comparison);
-    folder.publish(&[json, page::html(comparison, &csv), csv])
+    folder.publish(&[json, page::html(comparison, promised, &csv), csv])?;
+
+    let suite =
+        Suite { name: "comparison".to_owned(), seconds: None, cases: promises::cases("promises", promised) };
+    files::replace(&folder.path, JUNIT_FILE, junit::document(&[suite]))
+        .map_err(|why| HarnessError::new(format!("write {}", folder.path.join(JUNIT_FILE).display()), why))
 }
 
 /// Returns a text as a field of CSV.

@@ -6,12 +6,13 @@ use super::{axis, plots, table};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
 use crate::compare::{Cell, Comparison, Row, SystemMeasurement};
 use minijinja::{Value, context};
-use runner::report::{markup, results};
+use runner::check::promises::Promises;
+use runner::report::{markup, promises, results};
 use runner::spec::command::quote_for_shell;
 use runner::spec::command::without_option;
 
 /// Returns the page, which has the text `csv` for download.
-pub fn html(comparison: &Comparison, csv: &str) -> String {
+pub fn html(comparison: &Comparison, promised: &Promises, csv: &str) -> String {
     let throughput = plots::axis_of_throughput(comparison);
     let columns = comparison.columns().into_iter().enumerate();
     let columns: Vec<_> =
@@ -43,6 +44,8 @@ pub fn html(comparison: &Comparison, csv: &str) -> String {
     let values = context! {
         csv,
         plots_by_axis,
+        verdict => crate::verdict_line(promised),
+        promises => Value::from_safe_string(promises::table(promised)),
         conditions => comparison.conditions,
         notes => comparison.notes,
         options => quote_for_shell(&options),
@@ -103,7 +106,7 @@ mod tests {
     #[test]
     fn options_on_the_page_can_be_pasted_into_a_shell() {
         let options = ["--set", "title=a b"].map(str::to_owned).to_vec();
-        let page = html(&Comparison { options, ..Comparison::default() }, "");
+        let page = html(&Comparison { options, ..Comparison::default() }, &Promises::default(), "");
         assert!(page.contains("<code>--set 'title=a b'</code>"), "{page}");
     }
 }

@@ -200,7 +200,7 @@ impl Triage {
             return;
         }
         let mut subjects = BTreeMap::<_, Vec<&TestLine>>::new();
-        for line in results.iter().filter(|line| line.classic.is_none()) {
+        for line in results.iter().filter(|line| line.is_of_seed()) {
             subjects.entry(line.subject.name()).or_default().push(line);
         }
 

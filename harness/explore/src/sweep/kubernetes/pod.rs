@@ -98,7 +98,9 @@ impl Part {
         let Assignment { tests, max_anomalies, limits, corpus, .. } = assignment;
         let sweep = Sweep {
             scenarios: Default::default(),
-            scenario_specs: Default::default(),
+            plan: None,
+            added_specs: Default::default(),
+            first_added: 0,
             known: Default::default(),
             directory: directory.to_owned(),
             file: ResultsFile::open(directory)?,

@@ -17,7 +17,7 @@ pub use data::DataAcross;
 pub use demands::{Choice, Demands};
 pub use list::{LEFT_OUT, LeftOut, Promise, Promises, Standing};
 pub use run::{OF_FAULT, OF_STEP, of_reports, of_run, why_not_recovered};
-pub use sweep::{FaultEvidence, fault_evidence, of_sweep};
+pub use sweep::{FaultEvidence, fault_evidence};
 
 use checkers::Report;
 

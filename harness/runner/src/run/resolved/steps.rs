@@ -200,6 +200,7 @@ fn resolve_options(spec: &mut TestSpec, system: &SystemSpec) -> Result<(), Harne
 /// Parses the scenario of a test, and lets it choose the number of nodes and the workload unless the user
 /// has.
 fn follow_scenario(spec: &mut TestSpec, system: &SystemSpec) -> Result<Option<Scenario>, HarnessError> {
+    spec.scenario = spec.scenario.clone().map(|source| source.fitted_to(spec, system));
     let Some(source) = &spec.scenario else { return Ok(None) };
     let scenario = source.parse()?;
     if !scenario.has_load

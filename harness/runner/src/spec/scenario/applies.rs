@@ -1,10 +1,10 @@
 //! Decides whether a classic scenario applies to a test: whether it stays within the guarantees of the
-//! system.
+//! system. Where the system does not promise to survive a power cut, the scenario uses a kill.
 
 use super::classics::{Classic, Family};
 use super::faults::{fault_step, with_nodes_and_times};
-use super::fit::{has_guarantee, shows_records};
-use super::{ALL, Nodes, Pick, Scenario, Step};
+use super::fit::has_guarantee;
+use super::{ALL, Nodes, Pick, Scenario, Source, Step, variations};
 use crate::spec::environment::nodes_in_place_of;
 use crate::spec::faults::{has_elected_leaders, number_of_nodes, promise, registry};
 use crate::spec::{TestSpec, preset, setup};
@@ -22,6 +22,41 @@ const FEWEST_NODES: u16 = 3;
 const DELAYS: [(&str, FaultKind); 2] =
     [("packets:delay=", FaultKind::Partition), ("disk:slow=", FaultKind::Pause)];
 
+/// How a power cut and its repair begin in a classic scenario, and the kill that can take their place.
+const KILLS: [(&str, &str); 3] =
+    [("crash:lost:", "kill:"), ("crash:", "kill:"), ("repair:crash", "repair:kill")];
+
+impl Source {
+    /// Returns a classic scenario or a variation with kills in place of its power cuts, if the system promises
+    /// to survive only those. Returns any other scenario unchanged.
+    #[must_use]
+    pub fn fitted_to(self, spec: &TestSpec, system: &SystemSpec) -> Source {
+        let is_classic =
+            self.file.to_str().and_then(variations::find).is_some_and(|classic| classic.text == self.text);
+        if !is_classic || self.lacks_promise(FaultKind::Crash, spec, system) != Some(true) {
+            return self;
+        }
+        let text = self.text.lines().map(|line| with_kill(line) + "\n").collect();
+        let with_kills = Source { file: self.file.clone(), text };
+        if with_kills.lacks_promise(FaultKind::Kill, spec, system) == Some(false) { with_kills } else { self }
+    }
+
+    /// Returns whether it has a fault of this kind that the system does not tolerate; `None` if it does not suit
+    /// the test.
+    fn lacks_promise(&self, kind: FaultKind, spec: &TestSpec, system: &SystemSpec) -> Option<bool> {
+        let scenario = self.parse().ok()?;
+        let nodes = nodes_of(&scenario, spec, system).ok()?;
+        Some(untolerated(&scenario, system, nodes).ok()?.contains_key(&kind))
+    }
+}
+
+/// Returns a line of a classic scenario with a kill in place of a power cut.
+fn with_kill(line: &str) -> String {
+    let replaced =
+        KILLS.iter().find_map(|(crash, kill)| Some(format!("{kill}{}", line.strip_prefix(crash)?)));
+    replaced.unwrap_or_else(|| line.to_owned())
+}
+
 impl Classic {
     /// Checks that it applies to a test of this system. Whether the target has its faults shows only when the
     /// test is prepared.
@@ -29,25 +64,35 @@ impl Classic {
     /// # Errors
     /// The reason why it is left out.
     pub fn check_applies(&self, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
-        let scenario = self.source().parse().map_err(|error| error.why)?;
-        check_family(self.family, system)?;
-        check_calls(&scenario, spec, system)?;
-        let nodes = nodes_of(&scenario, spec, system)?;
-        check_faults(&scenario, system, nodes)
+        let scenario = self.source().fitted_to(spec, system).parse().map_err(|error| error.why)?;
+        let nodes = self.check_suits(&scenario, spec, system)?;
+        let missing: Vec<String> = untolerated(&scenario, system, nodes)?.into_values().collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(format!("{} does not document that it tolerates {}", system.name(), missing.join(" and ")))
     }
 
-    /// Returns what a pass does not show for this system, although the title of the scenario suggests it.
-    pub fn limit(&self, system: &SystemSpec) -> Option<&'static str> {
+    /// Returns whether it is written for such a system and test, whichever faults the system tolerates.
+    pub fn suits(&self, spec: &TestSpec, system: &SystemSpec) -> bool {
+        self.source().parse().is_ok_and(|scenario| self.check_suits(&scenario, spec, system).is_ok())
+    }
+
+    /// Checks all but the faults of its parsed text, and returns the number of nodes with which it would run.
+    fn check_suits(&self, scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result<u16, String> {
+        check_family(self.family, system)?;
+        check_calls(scenario, spec, system)?;
+        nodes_of(scenario, spec, system)
+    }
+
+    /// Returns what its title suggests but is no promise of this test, and why.
+    pub fn limit(&self, spec: &TestSpec, system: &SystemSpec) -> Option<(&'static str, &'static str)> {
         let slows_clock = self.text.lines().any(|line| line.starts_with("clock:drift"));
-        if slows_clock && matches!(system, SystemSpec::Defined(_)) {
-            return Some("only the wall clock was slow; a lease on a monotonic clock is not tested");
+        if slows_clock && matches!(system, SystemSpec::Defined(_)) && spec.on.name() != "sim" {
+            return Some(("leases on a monotonic clock", "only --on sim slows that clock"));
         }
         if self.family == Family::Commit && !has_guarantee(system, "rw") {
-            return Some(if shows_records(system) {
-                "isolation is not checked without `rw` in [guarantees]"
-            } else {
-                "only the last writes are checked without `ledger`, or `rw` in [guarantees]"
-            });
+            return Some(("isolation", "the system has no guarantee for the workload rw"));
         }
         None
     }
@@ -101,12 +146,17 @@ fn nodes_of(scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result
     }
 }
 
-/// Follows the steps with one possible choice of nodes, and checks that the system tolerates each fault.
-fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<(), String> {
+/// Follows the steps with one possible choice of nodes. Returns the kinds of the faults that the system does not
+/// tolerate, each with its words for a message.
+fn untolerated(
+    scenario: &Scenario,
+    system: &SystemSpec,
+    nodes: u16,
+) -> Result<BTreeMap<FaultKind, String>, String> {
     let registry = registry(system);
     let tolerated = tolerated(system)?;
     let mut names = BTreeMap::from([(ALL, (1..=nodes).map(NodeId).collect::<Vec<_>>())]);
-    let mut missing = BTreeSet::new();
+    let mut missing = BTreeMap::new();
     let mut down = BTreeSet::new();
 
     for line in &scenario.lines {
@@ -166,14 +216,10 @@ fn check_faults(scenario: &Scenario, system: &SystemSpec, nodes: u16) -> Result<
             let kind = &intent.kind;
             let has_kind = tolerated.or_all(&[]).iter().any(|request| request.intent.kind == *kind);
             let extent = if has_kind { " to this extent" } else { "" };
-            missing.insert(format!("{kind}{extent}"));
+            missing.insert(*kind, format!("{kind}{extent}"));
         }
     }
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let missing: Vec<String> = missing.into_iter().collect();
-    Err(format!("{} does not document that it tolerates {}", system.name(), missing.join(" and ")))
+    Ok(missing)
 }
 
 /// Returns the nodes that words stand for.
@@ -226,22 +272,50 @@ fn tolerates(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::spec::Target;
+    use crate::spec::scenario::classics;
 
     fn applies(system: &str, nodes: Option<u16>, text: &'static str) -> Result<(), String> {
-        let spec = TestSpec { nodes, on: crate::spec::Target::sim(), ..TestSpec::new(system) };
+        let spec = TestSpec { nodes, on: Target::sim(), ..TestSpec::new(system) };
         let classic = Classic { name: "example", family: Family::Consensus, text };
         classic.check_applies(&spec, &setup::system(&spec).unwrap())
     }
 
     #[test]
-    fn a_pass_under_a_slow_clock_names_its_limit_only_for_servers() {
-        fn limit(scenario: &str, system: &str) -> Option<&'static str> {
+    fn a_pass_under_a_slow_clock_names_its_limit_only_for_real_servers() {
+        fn has_limit(scenario: &str, system: &str, on: Target) -> bool {
+            let spec = TestSpec { on, ..TestSpec::new(system) };
             let system = setup::system(&TestSpec::new(system)).unwrap();
-            super::super::classics::find(scenario).unwrap().limit(&system)
+            classics::find(scenario).unwrap().limit(&spec, &system).is_some()
         }
-        assert!(limit("slow-clock", "etcd").unwrap().contains("monotonic"));
-        assert_eq!(limit("slow-clock", "raft"), None);
-        assert_eq!(limit("figure-8", "etcd"), None);
+        assert!(has_limit("slow-clock", "etcd", Target::Local));
+        assert!(!has_limit("slow-clock", "etcd", Target::SimulatedServers));
+        assert!(!has_limit("slow-clock", "raft", Target::Local));
+        assert!(!has_limit("figure-8", "etcd", Target::Local));
+    }
+
+    #[test]
+    fn kills_take_the_place_of_power_cuts_that_are_not_promised() {
+        let faults_of = |source: Source, promised: &str| {
+            let text = format!(
+                "name = 'a'\nnodes = 3\nprocess = [{{ name = 'a', start = ['a'] }}]\nguarantees.faults = [{promised}]"
+            );
+            let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
+            let text = source.fitted_to(&TestSpec::new("a"), &system).text;
+            ["crash", "kill"]
+                .map(|kind| text.contains(&format!("\n{kind}:")) && text.contains(&format!("repair:{kind}")))
+        };
+        for name in ["all-nodes-crash", "all-nodes-crash:varied"] {
+            let classic = || variations::find(name).unwrap();
+            assert_eq!(faults_of(classic(), "'kill'"), [false, true]);
+            assert_eq!(faults_of(classic(), "'kill', 'crash:minority'"), [false, true]);
+            assert_eq!(faults_of(classic(), "'kill', 'crash'"), [true, false]);
+            assert_eq!(faults_of(classic(), "'kill:minority'"), [true, false]);
+            assert_eq!(
+                faults_of(Source { file: "copy.scenario".into(), ..classic() }, "'kill'"),
+                [true, false]
+            );
+        }
     }
 
     #[test]

@@ -1,0 +1,50 @@
+//! The runs that a sweep adds for the promises that its seeds have left open: the plain tests of guarantees,
+//! and further attempts at classic scenarios that have not come about.
+
+use super::promises::Evidence;
+use super::results::{self, as_recorded};
+use super::{Limits, NumberedTest, Shared, Sweep};
+use cluster::HarnessError;
+use std::collections::{BTreeSet, VecDeque};
+
+impl Sweep {
+    /// Returns the runs that could test open promises, and have no result yet.
+    ///
+    /// # Errors
+    /// If the results cannot be read.
+    pub(super) fn runs_for_open_promises(
+        &self,
+        state: &Shared,
+        limits: Limits,
+    ) -> Result<VecDeque<NumberedTest>, HarnessError> {
+        // More runs would change nothing after an error, or would exceed the limit of anomalies.
+        let has_errors = state.errors > 0 || state.scenarios.has_errors();
+        let has_stopped = self.stops_at_anomalies(limits) && !state.anomalies.is_empty();
+        let Some(plan) = &self.plan else { return Ok(VecDeque::new()) };
+        if has_errors || has_stopped {
+            return Ok(VecDeque::new());
+        }
+
+        let mut lines = results::read(&self.directory)?;
+        // The errors are those of an earlier attempt at the sweep, so their tests run again.
+        lines.retain(|line| !line.is_error());
+        let done: BTreeSet<&Vec<String>> = lines.iter().map(|line| &line.test).collect();
+        let is_new = |test: &NumberedTest| !done.contains(&as_recorded(&test.words));
+        let evidence = Evidence::new(plan, &lines, &self.known);
+
+        let mut runs = VecDeque::new();
+        for index in evidence.open_scenarios() {
+            runs.extend(state.scenarios.attempts(index).find(is_new));
+        }
+        let seed = ["--seed".to_owned(), plan.seeds()?.start().to_string()];
+        for index in evidence.open_guarantees() {
+            let test = &plan.guarantees[index].test;
+            let run = NumberedTest { number: self.first_added + index, words: [&test[..], &seed].concat() };
+            // The seeds run a test that is a combination of the plan.
+            if !self.specs.contains_key(test) && is_new(&run) {
+                runs.push_back(run);
+            }
+        }
+        Ok(runs)
+    }
+}
