@@ -7,8 +7,10 @@ use crate::work;
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
+use runner::check::scenario::{self, Course};
 use runner::check::signs;
 use runner::run::{Executor, RunResult, Simulated, Test};
+use runner::store::files;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -204,11 +206,13 @@ impl Rerun {
         }
     }
 
-    /// Returns the checker that decided a verdict other than valid, with its first anomaly or its summary.
-    pub fn reason(&self) -> Option<String> {
+    /// Returns how far it has followed its scenario.
+    pub fn course(&self) -> Course {
         match &self.result {
-            Ended::InMemory(run) => run.reason(),
-            Ended::WithFiles(run) => run.reason(),
+            Ended::InMemory(run) => run.course.clone(),
+            Ended::WithFiles(run) => {
+                files::optional_json(&run.run_directory.path, scenario::FILE).unwrap_or_default()
+            }
         }
     }
 

@@ -1,45 +1,46 @@
-//! `tribunal replay` for shrunk runs: reports for each run whether its bug is fixed.
+//! `tribunal replay` for stored bugs: each is one promise, that today's code does not have it.
 //!
-//! A *shrunk run* is a minimal failing run, which `tribunal shrink` packs into a *portable file* with the
-//! extension `.tribunal`. Its regression test repeats its faults with other seeds and timings. A scenario
-//! is such a test too. The outcomes are printed, and written as JUnit XML for CI systems.
+//! A bug is stored as a scenario, or as a *portable file* with the extension `.tribunal`, into which
+//! `tribunal shrink` packs a minimal failing run. The lines, the exit code, the JUnit file and the page all
+//! come from the list of these promises.
 
 use super::exit::{Exit, Failure};
 use super::terminal::{self, Terminal, github, progress, signals};
+use checkers::markup::escaped;
 use cluster::HarnessError;
-use explore::replay::regression::{self, Regression, Status};
+use explore::replay::regression::{IF_BRIEF, Regression, Status};
+use runner::check::promises::{Promises, Standing};
+use runner::check::scenario;
 use runner::recorded::code::Code;
 use runner::recorded::scenario_file::is_scenario;
 use runner::report::count::counted;
-use runner::report::junit::{self, Case, Suite};
-use runner::report::results;
+use runner::report::junit::{self, Suite};
+use runner::report::{markup, promises, results};
 use runner::run::RunResult;
-use runner::spec::TestSpec;
 use runner::store::history_file::HistoryFile;
 use runner::store::result_folder::{REGRESSIONS, ResultFolder};
-use serde::Serialize;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-/// Why runs of the old scripts in a portable file decide nothing.
-const OUTDATED: &str = "the anomaly did not occur, but today's code was not run";
+/// The name of the JUnit suite.
+const SUITE: &str = "regressions";
 
-/// The result of the regression test for one bug.
-#[derive(Serialize)]
+/// How the promise of one bug has ended.
 pub struct Outcome {
-    /// `fixed`, `failed`, `undecided` or `error`.
-    status: &'static str,
-    text: String,
-    /// The run with an anomaly.
-    run: Option<String>,
-    /// The explanations of its anomalies.
-    #[serde(skip)]
-    details: Option<String>,
-    #[serde(skip)]
-    pub exit: Exit,
+    standing: Standing,
+    /// Whether it was not tested because a run could not take place.
+    is_error: bool,
+    /// The run with an anomaly, and the explanations of its anomalies.
+    failed: Option<(PathBuf, String)>,
+    seconds: f64,
+}
+
+/// Returns whether a path has the extension of portable files.
+pub fn is_portable(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("tribunal"))
 }
 
 /// Returns the portable files and the scenarios in a directory and below it, unless it is a run or a store of
@@ -64,12 +65,7 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
         for entry in entries.flatten() {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 directories.push(entry.path());
-            } else if entry
-                .path()
-                .extension()
-                .is_some_and(|extension| extension.eq_ignore_ascii_case("tribunal"))
-                || !is_run && is_scenario(&entry.path())
-            {
+            } else if is_portable(&entry.path()) || !is_run && is_scenario(&entry.path()) {
                 found.push(entry.path());
             }
         }
@@ -79,12 +75,12 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
 }
 
 impl Outcome {
-    fn undecided(text: String) -> Outcome {
-        Outcome { status: "undecided", text, run: None, details: None, exit: Exit::Unknown }
+    fn new(standing: Standing) -> Outcome {
+        Outcome { standing, is_error: false, failed: None, seconds: 0.0 }
     }
 
-    fn error(error: &HarnessError) -> Outcome {
-        Outcome { status: "error", text: error.to_string(), run: None, details: None, exit: Exit::Harness }
+    fn undecided(why: String) -> Outcome {
+        Outcome::new(Standing::NotTested(why))
     }
 
     /// Runs a regression test. `code` describes the version of the system that the test runs.
@@ -93,79 +89,65 @@ impl Outcome {
         progress::show("");
 
         Ok(match status? {
-            Status::Fixed { .. } if code.is_outdated() => Outcome::undecided(OUTDATED.to_owned()),
-            Status::Fixed { runs, longer_by } => {
-                let runs = counted(runs, "run", "runs");
-                let mut text = format!("no anomaly in {runs} with its faults and other seeds and timings");
-                if !longer_by.is_zero() {
-                    text += &format!(", also with faults that last {:.0} s longer", longer_by.as_secs_f64());
-                }
-                Outcome::fixed(text)
+            Status::Fixed { .. } if code.is_outdated() => {
+                Outcome::undecided("the anomaly did not occur, but today's code was not run".to_owned())
             }
+            Status::Fixed { evidence, .. } => Outcome::new(Standing::Held(evidence)),
             Status::Undecided(why) => Outcome::undecided(format!("the anomaly did not occur, but {why}")),
-            Status::Failed(run) => {
-                let mut anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
-                let is_same = anomalies.any(|anomaly| anomaly.name == regression.anomaly);
-                Outcome::failed(*run, if is_same { "still there: " } else { "another anomaly: " })
+            Status::Failed { mut run, longer_by } => {
+                if let Err(error) = run.write() {
+                    terminal::warn(&error.to_string());
+                }
+                Outcome::failed(regression, &run, longer_by)
             }
         })
     }
 
-    /// Like [`Outcome::of`], for a test that follows a scenario.
-    pub fn of_scenario(spec: &TestSpec, code: &Code) -> Result<Outcome, HarnessError> {
-        let status = regression::scenario::run(spec, &*signals::stop_flag()?, &Terminal);
-        progress::show("");
-
-        Ok(match status? {
-            Status::Fixed { .. } if code.is_outdated() => Outcome::undecided(OUTDATED.to_owned()),
-            Status::Fixed { runs, .. } => Outcome::fixed(format!(
-                "no anomaly, and every step happened with {}",
-                counted(runs, "seed", "seeds")
-            )),
-            Status::Undecided(why) => Outcome::undecided(format!("no anomaly occurred, but {why}")),
-            Status::Failed(run) => Outcome::failed(*run, ""),
-        })
-    }
-
-    fn fixed(text: String) -> Outcome {
-        Outcome { status: "fixed", text, run: None, details: None, exit: Exit::Valid }
-    }
-
-    /// Writes the results of a run with an anomaly. The text of the outcome begins with `prefix`.
-    fn failed(mut run: RunResult, prefix: &str) -> Outcome {
-        if let Err(error) = run.write() {
-            terminal::warn(&error.to_string());
-        }
+    /// Returns the outcome for a run with an anomaly, whose faults last `longer_by` longer than the stored
+    /// ones.
+    pub fn failed(regression: &Regression, run: &RunResult, longer_by: Duration) -> Outcome {
         let anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
-        let path = &run.run_directory.path;
-        let reason = run.reason().unwrap_or_default();
-        let text = format!("{prefix}{reason}; see {}", path.join(results::PAGE).display());
-        let details = Some(format!("{text}\n\n{}", results::explanations(anomalies)));
-        Outcome {
-            status: "failed",
-            text,
-            run: Some(path.display().to_string()),
-            details,
-            exit: Exit::Invalid,
+        let mut text = match &regression.anomaly {
+            Some(name) if anomalies.clone().any(|anomaly| anomaly.name == *name) => "still there: ",
+            Some(_) => "another anomaly: ",
+            None => "",
+        }
+        .to_owned();
+        text += &run.reason().unwrap_or_default();
+        if !longer_by.is_zero() {
+            text += &format!(", with faults that last {} s longer", longer_by.as_secs());
+            let mut found = run.analysis.reports.iter().filter(|report| !report.anomalies.is_empty());
+            if found.all(|report| report.checker == scenario::NAME) {
+                text += &format!("; {IF_BRIEF}");
+            }
+        }
+
+        let path = run.run_directory.path.clone();
+        text += &format!("; see {}", path.join(results::PAGE).display());
+        let failed = Some((path, results::explanations(anomalies)));
+        Outcome { failed, ..Outcome::new(Standing::Violated(text)) }
+    }
+
+    fn status(&self) -> &'static str {
+        match self.standing {
+            Standing::Held(_) => "fixed",
+            Standing::Violated(_) => "failed",
+            Standing::NotTested(_) if self.is_error => "error",
+            Standing::NotTested(_) => "undecided",
         }
     }
 
-    /// Returns the test case for the file with this name, whose test has taken so many seconds.
-    fn junit_case(&self, file: &str, seconds: f64) -> Case {
-        let message = self.text.clone();
-        let details = Some(self.details.clone().unwrap_or_else(|| message.clone()));
-        let outcome = match self.exit {
-            Exit::Valid => junit::Outcome::Passed,
-            Exit::Invalid => junit::Outcome::Failure { message, details },
-            _ => junit::Outcome::Error { message, details },
-        };
-        Case { seconds: Some(seconds), ..Case::new("regressions", file, outcome) }
+    fn exit(&self) -> Exit {
+        if self.is_error { Exit::Harness } else { self.standing.verdict().into() }
     }
 
     /// Prints the outcome of this file.
-    pub fn print(&self, file: &Path) {
-        terminal::print(&format!("{:12}{}: {}\n", self.status.to_uppercase(), file.display(), self.text));
-        terminal::data(|| json!({"file": file.display().to_string(), "regression": self}));
+    fn print(&self, file: &str) {
+        let status = self.status();
+        let text = self.standing.reason();
+        terminal::print(&format!("{:12}{file}: {text}\n", status.to_uppercase()));
+        let run = self.failed.as_ref().map(|(run, _)| run.display().to_string());
+        terminal::data(|| json!({"file": file, "regression": {"status": status, "text": text, "run": run}}));
     }
 }
 
@@ -178,10 +160,9 @@ pub fn run_all(
 ) -> Result<Exit, Failure> {
     let stop = signals::stop_flag().map_err(Failure::harness)?;
     let mut outcomes = Vec::new();
-    let mut cases = Vec::new();
     for file in bugs {
         let begun = Instant::now();
-        let outcome = if stop.load(Ordering::Relaxed) {
+        let mut outcome = if stop.load(Ordering::Relaxed) {
             Outcome::undecided("it was not run, because the replay was interrupted".to_owned())
         } else {
             match test(file) {
@@ -190,34 +171,73 @@ pub fn run_all(
                 Err(error) if stop.load(Ordering::Relaxed) => {
                     Outcome::undecided(format!("it was interrupted: {error}"))
                 }
-                Err(error) => Outcome::error(&error),
+                Err(error) => Outcome { is_error: true, ..Outcome::undecided(error.to_string()) },
             }
         };
-        outcome.print(file);
-        cases.push(outcome.junit_case(&file.display().to_string(), begun.elapsed().as_secs_f64()));
-        outcomes.push((file.display().to_string(), outcome));
+        outcome.seconds = begun.elapsed().as_secs_f64();
+        let name = file.display().to_string();
+        outcome.print(&name);
+        outcomes.push((name, outcome));
+    }
+    conclude(&outcomes, store)
+}
+
+/// Prints and writes the list of promises, and returns its exit code.
+fn conclude(outcomes: &[(String, Outcome)], store: &Path) -> Result<Exit, Failure> {
+    let mut list = Promises::default();
+    for (file, outcome) in outcomes {
+        list.add(file, outcome.standing.clone());
     }
 
     let [fixed, failed, undecided, errors] = ["fixed", "failed", "undecided", "error"]
-        .map(|status| outcomes.iter().filter(|(_, outcome)| outcome.status == status).count());
+        .map(|status| outcomes.iter().filter(|(_, outcome)| outcome.status() == status).count());
+    let counts = format!(
+        "{}: {fixed} fixed, {failed} failed, {undecided} undecided, {}",
+        counted(outcomes.len(), "bug", "bugs"),
+        counted(errors, "error", "errors")
+    );
     let summary = format!(
-        "\n{}: {fixed} fixed, {failed} failed, {undecided} undecided, {}\njunit:      {}\n",
-        counted(bugs.len(), "bug", "bugs"),
-        counted(errors, "error", "errors"),
-        store.join(REGRESSIONS.files[0]).display()
+        "\n{counts}\njunit:      {}\npage:       {}\n",
+        store.join(REGRESSIONS.files[0]).display(),
+        store.join(REGRESSIONS.files[1]).display()
     );
     terminal::print(&summary);
-    github::publish_groups(
-        outcomes.iter().map(|(file, outcome)| (file.clone(), outcome.exit, outcome.text.clone())),
-        &summary,
-    );
+    let groups = outcomes
+        .iter()
+        .map(|(file, outcome)| (file.clone(), outcome.exit(), outcome.standing.reason().to_owned()));
+    github::publish_groups(groups, &summary);
 
-    let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.max(outcome.exit));
-    let seconds = cases.iter().map(|case| case.seconds).sum();
-    let suite = Suite { name: "regressions".to_owned(), seconds, cases };
-    let document = junit::document(&[suite]);
-    match ResultFolder::create(store, REGRESSIONS).and_then(|folder| folder.publish(&[document])) {
+    let exit = Exit::from(list.verdict()).max(if errors > 0 { Exit::Harness } else { Exit::Valid });
+    let files = [junit_file(&list, outcomes), page(&list, outcomes, &counts, store)];
+    match ResultFolder::create(store, REGRESSIONS).and_then(|folder| folder.publish(&files)) {
         Ok(()) => Ok(exit),
         Err(error) => Err(Failure { error, exit: exit.max(Exit::Harness) }),
     }
+}
+
+/// Returns the test cases of the promises, with their times and the explanations of their anomalies.
+fn junit_file(list: &Promises, outcomes: &[(String, Outcome)]) -> String {
+    let mut cases = promises::cases(SUITE, list);
+    for (case, (_, outcome)) in cases.iter_mut().zip(outcomes) {
+        case.seconds = Some(outcome.seconds);
+        if let (junit::Outcome::Failure { message, details }, Some((_, explanations))) =
+            (&mut case.outcome, &outcome.failed)
+        {
+            *details = Some(format!("{message}\n\n{explanations}"));
+        }
+    }
+    let seconds = cases.iter().map(|case| case.seconds).sum();
+    junit::document(&[Suite { name: SUITE.to_owned(), seconds, cases }])
+}
+
+/// Returns the page with the promises, and with a link to each run that has an anomaly.
+fn page(list: &Promises, outcomes: &[(String, Outcome)], counts: &str, store: &Path) -> String {
+    let mut body = format!("<p>{counts}</p>\n{}", promises::table(list));
+    for (file, outcome) in outcomes {
+        let Some((run, _)) = &outcome.failed else { continue };
+        let report = run.strip_prefix(store).unwrap_or(run).join(results::PAGE);
+        let address = markup::address(&report.display().to_string());
+        body += &format!("<p><a href=\"{address}\">The failed run of {}</a></p>\n", escaped(file));
+    }
+    markup::framed("Stored bugs", &body)
 }

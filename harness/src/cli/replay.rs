@@ -31,6 +31,7 @@ use runner::run::RunResult;
 use runner::store::cause::{self, Cause, Moment};
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Repeats a recorded run once or several times. Returns the exit code of the worst repetition.
 pub fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
@@ -81,18 +82,13 @@ fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs) -> Result<Exit, Failure> {
             }
             let code = Code::of(&spec);
             print_if_new(&code, &mut last_code);
-            return Outcome::of_scenario(&spec, &code);
+            return Outcome::of(&Regression::of_scenario(&spec)?, &code);
         }
 
         let run = open(file, args)?;
         let code = run.code();
         print_if_new(&code, &mut last_code);
-        let replay = Replay::of(&run, args.store.clone(), false)?;
-        if run.spec.scenario.is_some() {
-            Outcome::of_scenario(&replay.spec, &code)
-        } else {
-            Outcome::of(&replay.regression()?, &code)
-        }
+        Outcome::of(&Replay::of(&run, args.store.clone(), false)?.regression()?, &code)
     })
 }
 
@@ -165,9 +161,12 @@ fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
         (Some(at), None, _) => look_inside(&replay, at),
         (None, _, 1) => {
             // The regression test is prepared first, because the repetition takes over the link `latest`.
-            let is_shrunk = run.spec.operations.is_some() && args.cause.is_none();
-            if is_shrunk && let Ok(regression) = replay.regression() {
-                once_or_neighbours(&replay, run, &regression, &args.run)
+            let is_stored_bug = run.spec.operations.is_some() || regressions::is_portable(&args.run);
+            if is_stored_bug
+                && args.cause.is_none()
+                && let Ok(regression) = replay.regression()
+            {
+                once_or_neighbours(&replay, run, &regression, args)
             } else {
                 once(&replay, run, args.cause)
             }
@@ -181,25 +180,34 @@ fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     }
 }
 
-/// Repeats the shrunk run at `path`. A shrunk run is too short to pass by itself. So if it shows no anomaly,
-/// the result comes from its *neighbours*: runs with the same faults and other seeds and timings.
+/// Repeats a stored bug. A shrunk run is too short to pass by itself. So if it shows no anomaly, the result
+/// comes from its *neighbours*: runs with the same faults and other seeds and timings.
 fn once_or_neighbours(
     replay: &Replay<'_>,
     run: &RecordedRun,
     regression: &Regression,
-    path: &Path,
+    args: &ReplayArgs,
 ) -> Result<Exit, HarnessError> {
     let original = Original::of(run);
     let code = run.code();
     let mut result = super::test::run(replay.prepare()?, None, false)?;
-    if result.verdict() == checkers::Verdict::Invalid || result.failure.is_some() {
+    let mut failed = None;
+    if result.verdict() == checkers::Verdict::Invalid {
+        failed = Some(Outcome::failed(regression, &result, Duration::ZERO));
+        publish(replay, original, result, None)?;
+    } else if result.failure.is_some() {
         return publish(replay, original, result, None);
+    } else {
+        result.write()?;
     }
-    result.write()?;
 
-    let outcome = Outcome::of(regression, &code)?;
-    outcome.print(path);
-    Ok(outcome.exit)
+    let concluded = regressions::run_all(std::slice::from_ref(&args.run), &args.store, |_| {
+        failed.take().map_or_else(|| Outcome::of(regression, &code), Ok)
+    });
+    Ok(concluded.unwrap_or_else(|Failure { error, exit }| {
+        terminal::warn(&error.to_string());
+        exit
+    }))
 }
 
 /// Repeats a run, and prints its result and whether it matches the recorded run. If `branches` is given, also

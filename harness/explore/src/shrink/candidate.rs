@@ -259,39 +259,27 @@ impl Candidate {
         Candidate { time: self.time + added, ..self }
     }
 
-    /// Returns the times of the operations and faults that come while a fault is in force, and the end if one
-    /// lasts until then.
-    pub fn times_under_faults(&self) -> Vec<Time> {
-        let mut times = self.times();
-        times.push(Time::ZERO + self.time);
-        times.retain(|time| {
-            let mut in_force: Vec<&Step> = Vec::new();
-            for step in self.faults.iter().filter(|step| step.at < *time) {
-                in_force.retain(|earlier| !ends(step, earlier));
-                if !step.action.is_repair() {
-                    in_force.push(step);
-                }
+    /// Returns whether a fault of the plan is in force just before this time.
+    pub fn has_fault_before(&self, time: Time) -> bool {
+        let mut in_force: Vec<&Step> = Vec::new();
+        for step in self.faults.iter().filter(|step| step.at < time) {
+            in_force.retain(|earlier| !ends(step, earlier));
+            if !step.action.is_repair() {
+                in_force.push(step);
             }
-            !in_force.is_empty()
-        });
-        times
+        }
+        !in_force.is_empty()
     }
 
-    /// Puts a further pause of `gap` before each of these ascending times, and holds threads for `gap`
-    /// longer.
-    pub fn with_pauses(mut self, before: &[Time], gap: Duration) -> Candidate {
-        for time in self.times_mut() {
-            *time = after_pauses(*time, before, gap);
+    /// Inserts a pause of `gap` just before the time `at`. Strikes that have hit by then do not change.
+    pub fn with_pause(mut self, at: Time, gap: Duration) -> Candidate {
+        for time in self.times_mut().filter(|time| **time >= at) {
+            *time = *time + gap;
         }
-        let mut added = gap * before.len() as u32;
-        for strike in &mut self.strikes {
-            strike.from += gap * before.partition_point(|pause| *pause < Time::ZERO + strike.from) as u32;
-            if let Some(held) = &mut strike.at.held {
-                *held += gap;
-                added = added.max(gap);
-            }
+        for strike in self.strikes.iter_mut().filter(|strike| Time::ZERO + strike.from >= at) {
+            strike.from += gap;
         }
-        Candidate { time: self.time + added, ..self }
+        Candidate { time: self.time + gap, ..self }
     }
 
     /// Returns the run with a kill in place of each power cut.

@@ -32,6 +32,8 @@ pub struct Simulated {
     pub workload: &'static str,
     pub reach: Reach,
     pub explored: Option<Explored>,
+    /// How far the run has followed its scenario.
+    pub course: scenario::Course,
 }
 
 impl Simulated {
@@ -95,6 +97,7 @@ impl Resolved {
             reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
             explored: self.test.spec.survey.map(|_| explored.with_history(&history)),
             history,
+            course,
             failure,
             messages_sent: messages_sent.unwrap_or(0),
             nemesis: faults.nemesis,

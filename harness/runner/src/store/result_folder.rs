@@ -15,8 +15,8 @@ use std::time::{Duration, SystemTime};
 /// The results of a comparison.
 pub const COMPARISON: Kind =
     Kind { name: "compare", files: &["compare.json", "compare.html", "compare.csv"] };
-/// The results of `tribunal replay FOLDER`.
-pub const REGRESSIONS: Kind = Kind { name: "regressions", files: &["regressions.xml"] };
+/// The results of regression tests.
+pub const REGRESSIONS: Kind = Kind { name: "regressions", files: &["regressions.xml", "regressions.html"] };
 
 /// The file in each run that a comparison has kept, with the name of the comparison's folder.
 const MARK: &str = "kept-for-comparison";

@@ -5,12 +5,14 @@
 //! read of this key succeeded after the fault". Each run that passes removes the witnesses that it has shown.
 //! A witness that remains is a reason not to trust the result.
 
+use super::tally::Miss;
 use checkers::own_model::{Answer, Request, Role};
 use checkers::{Anomaly, Report, Verdict, own_model};
 use history::{Call, CallName, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
 use runner::check::fault_results::{FaultResult, fault_attempts};
 use runner::check::promises::{self, measures};
 use runner::check::rules::{self, SuiteLog};
+use runner::check::scenario::Remark;
 use runner::spec::faults::strikes;
 use runner::store::run_directory::TestFile;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +23,8 @@ pub struct Passed {
     pub reports: Vec<Report>,
     /// The log of the suite that has found the bug, if one has.
     pub suite: Option<SuiteLog>,
+    /// The step of its scenario that has not come about.
+    pub stuck: Option<Remark>,
 }
 
 /// Something that has happened in the stored run, and must happen in some run of the test.
@@ -106,6 +110,14 @@ impl Needed {
 
     pub fn checker(&self) -> &str {
         &self.checker
+    }
+
+    /// Returns why the situation of the stored run has not come about in a run.
+    pub fn miss(&self, run: &Passed) -> Option<Miss> {
+        match run.stall() {
+            Some(why) if !self.may_stop => Some(Miss::Stall(why.to_owned())),
+            _ => self.why_untested(run).map(Miss::Chance),
+        }
     }
 
     /// Returns why a run has not tested the bug.
@@ -219,13 +231,26 @@ impl Passed {
         self.reports.iter().find(|report| report.checker == checker)
     }
 
+    /// Returns how the system has stopped working, if the run cannot rule out that it has.
+    pub fn stall(&self) -> Option<&str> {
+        let report = self.report(rules::recovery::NAME)?;
+        if report.verdict == Verdict::Valid { None } else { Some(&report.summary) }
+    }
+
+    /// Returns whether an operation of the final phase has succeeded on each key that it has tried.
+    pub fn has_read_back(&self) -> bool {
+        let Some(begin) = self.history.began(Phase::Final) else { return true };
+        let mut is_read = BTreeMap::<Option<Key>, bool>::new();
+        for op in self.history.ops().filter(|op| self.history.entries()[op.invoked].time >= begin) {
+            *is_read.entry(op.call.key()).or_default() |= is_executed(&op);
+        }
+        is_read.values().all(|is_read| *is_read)
+    }
+
     /// Returns the evidence that the system has recovered in a control run, which has made these `writes`
     /// after its repairs.
     pub fn recovery(&self, writes: &[Call]) -> Result<String, String> {
-        if let Some(report) = self.report(rules::recovery::NAME) {
-            return Err(report.summary.clone());
-        }
-        if let Some(why) = promises::why_not_recovered(&self.reports) {
+        if let Some(why) = self.stall().or(promises::why_not_recovered(&self.reports)) {
             return Err(why.to_owned());
         }
         let mut last = self.history.ops().filter(|op| writes.contains(op.call)).collect::<Vec<_>>();

@@ -1,19 +1,20 @@
-//! The runs of a regression test: the stored run, its neighbours, and the controls.
+//! A stored run as the situation of a bug: its neighbours, and the controls.
 //!
 //! A fix may only change the timing, so that the stored run passes although the bug is still there. So the
 //! test also runs *neighbours*: variants of the stored run, for example with added pauses or longer faults.
 //! *Controls* check that the system has not just stopped working: one control goes on after the repair of the
 //! faults, and one has no faults at all.
 
+use super::longer::{Longer, Positions, tolerates_late_packets};
 use crate::shrink::candidate::Candidate;
 use checkers::{Report, own_model};
-use history::{Call, FaultKind, History, NodeId, Time};
-use nemesis::Step;
+use history::{Call, DiskFault, DnsFault, Fault, FaultKind, History, NodeId, Phase, RequestFault, Time};
+use nemesis::{Action, Selector, Step};
 use runner::backends::Cost;
-use runner::check::limits;
 use runner::check::rules::recovery::{FreshValues, is_simple_write};
-use runner::check::rules::{self, is_lasting};
 use runner::run::Test;
+use runner::spec::faults::strikes;
+use runner::spec::scenario::with_longer_delay;
 use runner::spec::{Faults, Operations, TestSpec};
 use runner::store::run_directory::TestFile;
 use std::collections::BTreeSet;
@@ -25,21 +26,8 @@ const GAPS: [u64; 6] = [0, 100, 0, 10, 0, 400];
 /// The largest number of operations and faults between which pauses are added.
 const MAX_STRETCHED: usize = 100;
 
-/// How much longer faults last in some neighbours. Shrinking has cut each fault down to the timeout that it
-/// must outlast, and a wrong fix only raises that timeout.
-struct Lengthening {
-    /// The pause before each step that comes under a fault.
-    gap: Duration,
-    /// The limit of the sum of these pauses.
-    total: Duration,
-}
-
-const IN_VIRTUAL_TIME: [Lengthening; 2] = [
-    Lengthening { gap: Duration::from_secs(4), total: Duration::from_secs(40) },
-    Lengthening { gap: Duration::from_secs(70), total: Duration::from_secs(210) },
-];
-const IN_REAL_TIME: [Lengthening; 1] =
-    [Lengthening { gap: Duration::from_secs(11), total: Duration::from_secs(33) }];
+/// The longest delay in milliseconds that a fault of requests or names draws if it has none.
+const LONGEST_DRAWN_DELAY: u32 = 3_300;
 
 /// The seconds after the last repair at which a control repeats a write.
 const DELAYS_OF_WRITES: [u64; 3] = [1, 4, 12];
@@ -49,7 +37,8 @@ pub struct Neighbours {
     test: Test,
     recorded: Candidate,
     count: u32,
-    lengthenings: &'static [Lengthening],
+    /// The time of the main phase at which each of its strikes has hit.
+    hits: Vec<Time>,
     /// The writes that a control makes after the repairs, with the times since then.
     later_writes: Vec<ScheduledCall>,
 }
@@ -77,50 +66,90 @@ impl Neighbours {
             Cost::RealTime | Cost::High => 6,
         };
 
-        // A suite that must pass during faults, and a limit of latency, cannot outlast faults of any length.
-        let is_suite = report.anomalies.iter().any(|anomaly| anomaly.story.starts_with(rules::OF_SUITE));
-        let is_strict_suite = is_suite
-            && !(spec.expects_recovery() && report.anomalies.iter().any(|anomaly| is_lasting(&anomaly.name)));
-        let has_limits = file.application.checks.iter().any(|check| check == limits::NAME);
-        let lengthenings: &[Lengthening] = match cost {
-            _ if has_experiment || is_strict_suite || has_limits => &[],
-            Cost::Low | Cost::Moderate => &IN_VIRTUAL_TIME,
-            Cost::RealTime | Cost::High => &IN_REAL_TIME,
-        };
-
+        let begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
+        let hits = strikes::of_hits(history).map(|(time, ..)| Time::ZERO + time.since(begin)).collect();
         let later_writes = if cost == Cost::Low { Vec::new() } else { later_writes(&recorded, history) };
         let check = file.application.checks.iter().find(|check| **check == report.checker).cloned();
-        Neighbours {
-            test: Test::from(spec).checking_only(check),
-            recorded,
-            count,
-            lengthenings,
-            later_writes,
-        }
+        Neighbours { test: Test::from(spec).checking_only(check), recorded, count, hits, later_writes }
     }
 
-    /// Returns the stored run and its neighbours, and by how much the longest of these lengthens a fault.
-    pub fn tests(&self) -> (Vec<Test>, Duration) {
-        let mut tests = vec![self.test.clone()];
+    /// Returns the stored run and its neighbours.
+    pub fn tests(&self) -> Vec<Test> {
+        let mut tests = vec![self.test.clone().seed(self.recorded.seed)];
         tests.extend((1..=self.count).map(|number| self.test_of(&self.neighbour(number))));
+        tests
+    }
 
-        let mut times = self.recorded.times_under_faults();
-        if times.len() > MAX_STRETCHED / 10 {
-            let end = Time::ZERO + self.recorded.time;
-            times.retain(|time| *time == end || self.recorded.faults.iter().any(|step| step.at == *time));
+    /// Returns where the faults of the stored run can become longer.
+    pub fn positions(&self) -> Positions {
+        let end = Time::ZERO + self.recorded.time;
+        let mut spans = Vec::new();
+        for (strike, hit) in self.recorded.strikes.iter().zip(&self.hits) {
+            spans.extend(strike.spans().into_iter().map(|span| (*hit + span.start, *hit + span.end)));
         }
-        let mut longest = Duration::ZERO;
-        if times.is_empty() && self.recorded.strikes.iter().all(|strike| strike.at.held.is_none()) {
-            return (tests, longest);
+        let mut moments: BTreeSet<Time> = self.recorded.times().into_iter().chain([end]).collect();
+        moments.extend(spans.iter().flat_map(|(from, to)| [*from, *to]));
+
+        let mut positions = Positions::default();
+        let mut previous = Time::ZERO;
+        for moment in moments.into_iter().filter(|moment| *moment <= end) {
+            let is_struck = spans.iter().any(|(from, to)| *from < moment && moment <= *to);
+            if is_struck || self.recorded.has_fault_before(moment) {
+                positions.pauses.push((moment.0, moment.since(previous)));
+            }
+            previous = moment;
         }
-        for Lengthening { gap, total } in self.lengthenings {
-            longest = (*total / times.len().max(1) as u32).min(*gap);
-            let mut neighbour = self.recorded.clone().with_pauses(&times, longest);
-            neighbour.operations.own_final = !neighbour.operations.finale.is_empty();
+
+        let may_be_late = |kind: FaultKind| match kind {
+            FaultKind::Packets => tolerates_late_packets(&self.test.spec),
+            _ => [FaultKind::Request, FaultKind::Dns, FaultKind::Disk].contains(&kind),
+        };
+        for mut step in self.recorded.faults.clone() {
+            if delay_of(&mut step).is_some() && may_be_late(step.action.kind()) {
+                positions.delays.push(step.at.0);
+            }
+        }
+        for (strike, hit) in self.recorded.strikes.iter().zip(&self.hits) {
+            if may_be_late(strike.fault.intent.kind) && delayed(&strike.to_string(), Duration::ZERO).is_some()
+            {
+                positions.delays.push(hit.0);
+            }
+        }
+        positions
+    }
+
+    /// Returns the stored run with longer faults.
+    pub fn lengthened(&self, longer: &Longer, seed: u64) -> Test {
+        let mut run = Candidate { seed, ..self.recorded.clone() };
+        run.operations.own_final = !run.operations.finale.is_empty();
+        for step in run.faults.iter_mut().filter(|step| longer.delay == Some(step.at.0)) {
+            if let Some(delay) = delay_of(step) {
+                *delay = delay.saturating_add(longer.by.as_millis() as u32);
+            }
+        }
+        // The later pauses come first, so that they do not move the earlier ones.
+        for pause in longer.pauses.iter().rev().map(|nanoseconds| Time(*nanoseconds)) {
+            run = run.with_pause(pause, longer.by);
+            for (strike, hit) in run.strikes.iter_mut().zip(&self.hits).filter(|(_, hit)| **hit < pause) {
+                *strike = strike.clone().with_pause(pause.since(*hit), longer.by);
+            }
+        }
+        // With the selector `one`, a longer strike would postpone the other faults beyond the end of the run.
+        for strike in run.strikes.iter_mut().filter(|strike| strike.fault.intent.of == Some(Selector::One)) {
+            strike.fault.intent.of = Some(Selector::Subject);
+        }
+
+        self.test_of(&run).with(|spec| {
             // The client must wait for as long as the server does.
-            tests.push(self.test_of(&neighbour).with(|spec| spec.timeout = Some(spec.timeout() + longest)));
-        }
-        (tests, longest)
+            spec.timeout = Some(spec.timeout() + longer.by);
+            for (strike, hit) in spec.strikes.iter_mut().zip(&self.hits) {
+                if longer.delay == Some(hit.0)
+                    && let Some(later) = delayed(strike, longer.by)
+                {
+                    *strike = later;
+                }
+            }
+        })
     }
 
     fn neighbour(&self, number: u32) -> Candidate {
@@ -183,6 +212,28 @@ impl Neighbours {
             .with(|spec| *spec = spec.clone().following(Operations::default(), Faults::Default));
         candidate.applied_to(base)
     }
+}
+
+/// Returns the milliseconds by which the fault of a step delays something, to change them.
+fn delay_of(step: &mut Step) -> Option<&mut u32> {
+    let Action::Exact(fault) = &mut step.action else { return None };
+    match fault {
+        Fault::Impair { trouble, .. } if trouble.delay_ms > 0 || trouble.jitter_ms > 0 => {
+            Some(&mut trouble.delay_ms)
+        }
+        Fault::Sicken { illness: DiskFault::SlowSyncs { delay_ms }, .. } => Some(delay_ms),
+        Fault::Request { variant: RequestFault::DelayReply { delay_ms }, .. }
+        | Fault::Dns { variant: DnsFault::Late { delay_ms }, .. } => {
+            Some(delay_ms.get_or_insert(LONGEST_DRAWN_DELAY))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the text of a strike with a longer delay; `None` if its fault delays nothing.
+fn delayed(strike: &str, by: Duration) -> Option<String> {
+    let (from, fault) = strike.split_once(':')?;
+    Some(format!("{from}:{}", with_longer_delay(fault, by)?))
 }
 
 /// Returns repetitions of the last write of a run with new values, on each of the nodes that its clients have

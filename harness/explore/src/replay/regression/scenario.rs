@@ -1,49 +1,133 @@
-//! Decides whether the bug of a scenario is fixed.
+//! A scenario as the situation of a bug.
 //!
-//! A scenario waits for what it needs, so its neighbours are just other seeds. A valid run is evidence,
-//! because it claims that every step has happened.
+//! A scenario waits for what it needs, so its neighbours are just other seeds. It has come about if each of
+//! its steps has happened.
 
-use super::{RUNS_PER_TESTED, Status, pass_all};
-use crate::Listener;
+use super::evidence::Passed;
+use super::longer::{Longer, Positions, tolerates_late_packets};
+use super::tally::Miss;
+use checkers::Verdict;
 use cluster::HarnessError;
+use history::{FailReason, History, Op, Outcome};
 use runner::backends::Cost;
+use runner::check::promises;
+use runner::check::scenario::Remark;
 use runner::run::Test;
-use runner::spec::TestSpec;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use runner::spec::rules::{Method, Rules};
+use runner::spec::scenario::{Line, Scenario, Source, Step, Target};
+use runner::spec::{TestSpec, setup};
 
-/// The fewest runs in which every step must have happened.
-const FEWEST_TESTED: usize = 3;
+/// The name of the scenario in a run with longer faults. The run stores its text.
+const LONGER_FILE: &str = "longer.scenario";
 
-/// Runs a test with a scenario, with its seed and the following ones, until a run has an anomaly.
-///
-/// # Errors
-/// If a run cannot take place, for example because the scenario has a mistake.
-pub fn run(spec: &TestSpec, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, HarnessError> {
-    let has_load =
-        spec.scenario.as_ref().is_some_and(|source| source.parse().is_ok_and(|parsed| parsed.has_load));
-    let count: usize = match spec.on.properties().cost {
-        Cost::Low if !has_load => 300,
-        Cost::Low | Cost::Moderate => 12,
-        Cost::RealTime | Cost::High => 6,
-    };
+pub struct Steps {
+    spec: TestSpec,
+    text: String,
+    pub scenario: Scenario,
+}
 
-    let mut tested = 0;
-    let mut doubt = String::new();
-    let first_seed = spec.seed.unwrap_or(1);
-    let tests =
-        (0..count as u64).map(|number| Test::from(spec.clone()).seed(first_seed.wrapping_add(number)));
-    let passed = pass_all(tests.collect(), stop, listener, |rerun| match rerun.reason() {
-        Some(why) => doubt = why,
-        None => tested += 1,
-    });
-    if let Err(ended) = passed {
-        return ended.into_result();
+impl Steps {
+    /// # Errors
+    /// If this test has no scenario, or one with a mistake.
+    pub fn of(spec: &TestSpec) -> Result<Steps, HarnessError> {
+        let Some(source) = &spec.scenario else {
+            return Err(HarnessError::new("follow the scenario of the test", "it has none"));
+        };
+        Ok(Steps { spec: spec.clone(), text: source.text.clone(), scenario: source.parse()? })
     }
 
-    Ok(if tested >= FEWEST_TESTED && RUNS_PER_TESTED * tested >= count {
-        Status::Fixed { runs: tested as u32, longer_by: Duration::ZERO }
-    } else {
-        Status::Undecided(format!("{} of {count} runs were undecided, the last by {doubt}", count - tested))
-    })
+    /// Returns the test with its seed and the following ones.
+    pub fn tests(&self) -> Vec<Test> {
+        let count = match self.spec.on.properties().cost {
+            Cost::Low if !self.scenario.has_load => 300,
+            Cost::Low | Cost::Moderate => 12,
+            Cost::RealTime | Cost::High => 6,
+        };
+        let first = self.spec.seed.unwrap_or(1);
+        (0..count).map(|number| Test::from(self.spec.clone()).seed(first.wrapping_add(number))).collect()
+    }
+
+    /// Returns whether a test suite must pass during the faults.
+    pub fn has_strict_suite(&self) -> bool {
+        let rules = setup::system(&self.spec).ok().and_then(|system| Rules::of_system(&system).ok());
+        let checks = rules.unwrap_or_default().checks;
+        let has_suite = !self.spec.command.is_empty()
+            || checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
+        has_suite && !self.spec.expects_recovery()
+    }
+
+    pub fn positions(&self) -> Positions {
+        let pauses = self.scenario.steps_under_faults().into_iter();
+        let delays = self
+            .scenario
+            .delays()
+            .filter(|line| line.kind() != "packets" || tolerates_late_packets(&self.spec));
+        Positions {
+            pauses: pauses.map(|(line, length)| (line.number as u64, length)).collect(),
+            delays: delays.map(|line| line.number as u64).collect(),
+        }
+    }
+
+    pub fn lengthened(&self, longer: &Longer, seed: u64) -> Test {
+        let mut text = String::new();
+        for (written, number) in self.text.lines().zip(1..) {
+            let is_longer = longer.pauses.contains(&number) || longer.delay == Some(number);
+            match self.line(number as usize) {
+                Some(line) if is_longer => text += &line.lengthened(longer.by),
+                _ => text += written,
+            }
+            text.push('\n');
+        }
+        let source = Source { file: LONGER_FILE.into(), text };
+        Test::from(TestSpec { scenario: Some(source), ..self.spec.clone() }).seed(seed)
+    }
+
+    fn line(&self, number: usize) -> Option<&Line> {
+        self.scenario.lines.iter().find(|line| line.number == number)
+    }
+
+    /// Returns why the scenario has not come about in a run.
+    pub fn miss(&self, run: &Passed, is_longer: bool) -> Option<Miss> {
+        if let Some(stuck) = &run.stuck {
+            let why = format!("line {}, `{}`: {}", stuck.line, stuck.step, stuck.what);
+            return Some(match self.is_answered(stuck, &run.history) {
+                Some(true) => Miss::Chance(why),
+                // After a longer fault, another node may lead, or an event may be over already.
+                None if is_longer => Miss::Chance(why),
+                Some(false) if is_longer => Miss::Stall(format!("{why}; {}", super::IF_BRIEF)),
+                _ => Miss::Stall(why),
+            });
+        }
+        if let Some(why) = run.stall().or(promises::why_not_recovered(&run.reports)) {
+            return Some(Miss::Stall(why.to_owned()));
+        }
+        let report = run.reports.iter().find(|report| report.verdict == Verdict::Unknown)?;
+        let why = format!("{}: {}", report.checker, report.summary);
+        Some(if run.has_read_back() { Miss::Chance(why) } else { Miss::Stall(why) })
+    }
+
+    /// Returns whether the call at which a run is `stuck` got a proper answer, although not the awaited one.
+    /// Returns `None` if the step has sent no call.
+    fn is_answered(&self, stuck: &Remark, history: &History) -> Option<bool> {
+        let op = history.invoked_by(*stuck.events.first()?)?;
+        let Step::Call { to, expectation: Some(expectation), .. } = &self.line(stuck.line)?.step else {
+            return None;
+        };
+        Some(match op.outcome {
+            Outcome::Unknown(_) => false,
+            _ if !expectation.needs_success() => true,
+            // The seed has made another node the leader.
+            Outcome::Fail(FailReason::NotLeader { hint: Some(_) }) => matches!(to, Target::Nodes(_)),
+            Outcome::Fail(FailReason::Mismatch { .. }) => true,
+            Outcome::Fail(_) => false,
+            Outcome::Ok(_) => follows_uncertain_write(&op, history),
+        })
+    }
+}
+
+/// Returns whether the last write before a call was not acknowledged, so that the call may have either result.
+fn follows_uncertain_write(call: &Op<'_>, history: &History) -> bool {
+    let earlier = history.ops().filter(|op| op.invoked < call.invoked && !op.call.is_read());
+    let last = earlier.filter(|op| op.call.key() == call.call.key()).last();
+    last.is_some_and(|write| !write.outcome.is_ok())
 }

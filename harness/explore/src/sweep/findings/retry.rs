@@ -69,7 +69,7 @@ impl Sweep {
         match regression.run(stop, &Silent).map_err(not_tried)? {
             Status::Fixed { runs, .. } => Ok(State::Gone(runs.into())),
             Status::Undecided(why) => Err(why),
-            Status::Failed(run) => {
+            Status::Failed { run, .. } => {
                 let _kept = std::fs::remove_dir_all(&run.run_directory.path);
                 let Signs { symptoms, earlier_names, .. } = run.signs();
                 if symptoms.keys().chain(earlier_names.values().flatten()).any(|symptom| entry.has(symptom)) {

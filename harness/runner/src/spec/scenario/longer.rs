@@ -135,9 +135,9 @@ impl Scenario {
                 // A wait before a `must` gives the system time to catch up, which now takes longer.
                 if past.is_catching_up
                     && line.expectation().is_some_and(|expectation| expectation.is_required)
-                    && self.lines.last().is_some_and(Line::is_timed_wait)
+                    && let Some(last) = self.lines.last().filter(|last| last.is_timed_wait())
                 {
-                    self.lines.push(line.wait(added));
+                    self.lines.push(last.wait(added));
                 }
             }
 
