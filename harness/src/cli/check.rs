@@ -207,7 +207,10 @@ fn check_run(
             }
             _ => analyze::analyze_history(&history, spec, time, bytes),
         };
-        let analysis = Analysis { torn, ..analysis.map_err(Failure::usage)? };
+        let mut analysis = Analysis { torn, ..analysis.map_err(Failure::usage)? };
+        if test.is_none() {
+            analysis.require_whole_file();
+        }
         if let (Some(run), Some(test)) = (&source.run, test)
             && *spec == CheckSpec::of(test)
         {

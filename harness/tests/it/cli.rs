@@ -112,7 +112,7 @@ fn a_malformed_history_is_reported_with_its_line() {
 
     fs::write(&file, &history[..history.len() - 7]).unwrap();
     let ended = run(&["check", path], directory.path());
-    assert_eq!(ended.code, Some(0), "a torn last line is no error: {}", ended.transcript());
+    assert_eq!(ended.code, Some(2), "a torn last line is no error, and no pass: {}", ended.transcript());
     assert!(ended.out.contains("was cut off"), "but it is reported: {}", ended.transcript());
     assert!(!directory.path().join("verdict.json").exists(), "only runs get a verdict.json");
 }

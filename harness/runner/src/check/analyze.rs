@@ -223,6 +223,17 @@ impl Analysis {
             .find_map(|report| report.anomalies.first())
     }
 
+    /// Keeps a history without a run from passing if its file was cut off. The events of a run show by
+    /// themselves whether it has ended.
+    pub fn require_whole_file(&mut self) {
+        if self.torn.is_some() {
+            let why = "the end of the history is missing, and may have an anomaly; check a complete copy, or \
+                       end the file after its last whole record";
+            self.reports.push(Report::unknown("whole file", why));
+            self.set_promises(promises::of_reports(&self.reports));
+        }
+    }
+
     /// Replaces the promises, and with them the verdict.
     pub fn set_promises(&mut self, promises: Promises) {
         self.verdict = promises.verdict();

@@ -54,7 +54,9 @@ pub fn check(
     let checked = reader(source, request)
         .map_err(Unread::from)
         .and_then(|reader| Readings { source, request, progress }.check(reader));
-    checked.map_err(|why| why.doing(format!("check {}", source.name)))
+    let mut checked = checked.map_err(|why| why.doing(format!("check {}", source.name)))?;
+    checked.analysis.require_whole_file();
+    Ok(checked)
 }
 
 /// Checks one file in each of the ways in which it can be read.

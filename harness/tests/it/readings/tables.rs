@@ -80,7 +80,7 @@ fn a_last_cell_without_a_newline_may_be_cut_off() {
     expect(format!("{values}78"), "", 2, &["line 4", "valid with --map last-line=cut"]);
     expect(format!("{values}78"), "--map last-line=whole", 1, &["phantom"]);
     expect(format!("{values}250\nget,7,8,78"), "", 1, &["stale"]);
-    expect(format!("{values}\"78"), "", 0, &["line 4"]);
+    expect(format!("{values}\"78"), "", 2, &["line 4", "the end of the history is missing"]);
     expect("op,start,end,value\nget,3,4,781\nput,1,2,7", "", 2, &["line 3"]);
     expect("op,value,start,end\nget,2,130,140\nput,2,110,12", "", 0, &["counts as cut off"]);
     expect("op,value,start,end,status\nget,2,5,6,success\nput,2,1,2,succ", "", 0, &["counts as cut off"]);

@@ -5,7 +5,7 @@
 //! real tier runs the first stall and the first twin of some rows, and the soak tier all cells.
 
 use crate::project::Project;
-use crate::test_program::{ProgramResult, install_script};
+use crate::test_program::install_script;
 
 const STALLS: [&str; 8] = [
     "writes hang until-kill",
@@ -83,6 +83,15 @@ impl Row {
         self
     }
 
+    /// Returns a stall of each kind and the hardest twins, for a way that only collects the verdicts of runs.
+    fn few() -> Row {
+        Row {
+            stalls: vec!["writes hang until-kill", "key fails", "node hangs"],
+            twins: vec!["slow-election", "slow-restart", "rate-limit"],
+            ..Row::full()
+        }
+    }
+
     /// Checks each cell. The last of `lines` gives its verdict.
     #[track_caller]
     fn check(&self, project: &Project, lines: &[&str]) {
@@ -95,7 +104,7 @@ impl Row {
         for (design, right_codes) in stalls.chain(twins) {
             choose(project, design);
             project.shell("rm -rf store");
-            let ended: ProgramResult = super::run_lines(project, lines);
+            let ended = super::run_lines(project, lines);
             if !ended.code.is_some_and(|code| right_codes.contains(&code)) {
                 wrong_cells.push(design);
                 transcripts += &format!("--- {design}\n{}", ended.transcript());
@@ -109,4 +118,142 @@ impl Row {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn built_in_workload() {
     Row::full().check(&project(), &[&format!("{SIMULATED} {RESTART} {REGISTER}")]);
+}
+
+#[test]
+#[ignore = "soak: six runs"]
+fn soak_stored_run() {
+    Row::few().check(&project(), &[&format!("{SIMULATED} {RESTART} {REGISTER}"), "check store/latest"]);
+}
+
+#[test]
+#[ignore = "soak: five runs"]
+fn soak_replayed_run() {
+    let project = project();
+    project.expect(0, &format!("{SIMULATED} {RESTART} {REGISTER}"));
+    project.shell("cp -rL store/latest recorded");
+    Row::few().on_one_node().check(&project, &["replay recorded --trust"]);
+}
+
+#[test]
+#[ignore = "soak: nine runs"]
+fn soak_no_faults() {
+    let test = format!("{SIMULATED} --time-limit 8s --nemesis none {REGISTER}");
+    Row::full().without("until-kill").without("slow-").check(&project(), &[&test]);
+}
+
+#[test]
+#[ignore = "soak: eleven runs"]
+fn soak_default_faults() {
+    // An early kill would cure a stall before it could be told from a slow answer.
+    Row::full()
+        .without("until-kill")
+        .check(&project(), &[&format!("{SIMULATED} --time-limit 20s {REGISTER}")]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn custom_operations() {
+    let test = format!("{SIMULATED} {RESTART} --workload deposits --rate 10");
+    Row::full().check(&project(), &[&test]);
+}
+
+#[test]
+#[ignore = "soak: nine runs"]
+fn soak_api() {
+    // Each experiment has new keys, and its pair of requests needs two nodes that accept them.
+    let row = Row::full().without("key").without("followers").without("slow-election");
+    row.check(&project(), &[&format!("{SIMULATED} --workload api --time-limit 2m --rate 5")]);
+}
+
+#[test]
+#[ignore = "soak: ten runs"]
+fn soak_suite() {
+    // The suite has one key, and is content with any node.
+    let test = format!("{SIMULATED} {RESTART} --workload none --expect recovery -- python3 -SB suite.py");
+    Row::full().without("key").without("node").check(&project(), &[&test]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn scenario() {
+    // One call without an answer does not show a stall, if a kill follows at once.
+    Row::full().without("until-kill").check(&project(), &[&format!("{SIMULATED} --scenario calls.scenario")]);
+}
+
+#[test]
+#[ignore = "soak: fourteen runs"]
+fn soak_scenario_with_load() {
+    Row::full().check(&project(), &[&format!("{SIMULATED} --scenario load.scenario {REGISTER}")]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn maelstrom_node() {
+    // Such a node has no `start_seconds`.
+    let test = format!("test ./node.py -w lin-kv --nodes 1 --seed 1 {RESTART} --rate 10 --keys 4");
+    Row::full().on_one_node().without("warm-up").check(&project(), &[&test]);
+}
+
+#[test]
+#[ignore = "soak: waits for a quarter of an hour"]
+fn soak_real_processes() {
+    let row = Row { codes_of_stalls: &[1, 2], ..Row::full() };
+    row.check(&project(), &[&format!("test service.toml --on local --seed 1 {RESTART} {REGISTER}")]);
+}
+
+#[test]
+#[ignore = "soak: twelve sweeps"]
+fn soak_sweep_and_merge() {
+    let project = project();
+    let sweep = format!("sweep service.toml --seeds 1 --no-shrink -- --on sim {RESTART} {REGISTER}");
+    Row::few().check(&project, &[&sweep]);
+    Row::few().check(&project, &[&sweep, "merge SWEEP"]);
+}
+
+#[test]
+#[ignore = "soak: six searches"]
+fn soak_search() {
+    let search = format!("search service.toml --seeds 1 --no-shrink -- {RESTART} {REGISTER}");
+    Row::few().check(&project(), &[&search]);
+}
+
+#[test]
+#[ignore = "soak: four comparisons"]
+fn soak_baseline() {
+    let project = project();
+    let compare = "compare service.toml --runs 1 --scenarios restart.json";
+    let options = format!("-- --on sim {REGISTER}");
+    project.expect(0, &format!("{compare} {options}"));
+    project.shell("cp store/compare.json before.json");
+
+    // The other twins are rightly less available than the baseline.
+    let row = Row { twins: vec!["plain"], ..Row::few().on_one_node() };
+    row.check(&project, &[&format!("{compare} --baseline before.json {options}")]);
+}
+
+#[test]
+#[ignore = "soak: four regression tests"]
+fn soak_regression_test() {
+    let project = project();
+    choose(&project, "writes fail");
+    project.expect(1, &format!("{SIMULATED} {RESTART} {REGISTER}"));
+    project.expect(1, "shrink store/latest --time-budget 1s");
+    project.shell("cp store/latest/bug.tribunal .");
+    Row::few().on_one_node().check(&project, &["replay bug.tribunal --trust"]);
+}
+
+#[test]
+#[ignore = "soak: five regression tests"]
+fn soak_scenario_as_regression_test() {
+    let project = project();
+    project.write("bug.scenario", &format!("test service.toml --on sim\n{CALLS}"));
+    Row::few().without("until-kill").check(&project, &["replay bug.scenario --trust"]);
+}
+
+#[test]
+#[ignore = "soak: six examinations"]
+fn soak_doctor() {
+    // It only tries the definition, and may have ended before a stall begins.
+    Row { stalls: Vec::new(), ..Row::full() }.check(&project(), &["doctor service.toml --on sim"]);
 }
