@@ -36,6 +36,8 @@ pub struct Executor {
     steps: VecDeque<Step>,
     /// Steps that are due and wait for an event, with the nodes for which the event's condition already held.
     waiting: Vec<(Step, Vec<NodeId>)>,
+    /// The first node that has acknowledged a write since the last view, if a step waits for that.
+    acknowledged_by: Option<NodeId>,
     /// The remaining faults of series (crash loops, clock strobes) that have begun, and the repairs of
     /// strikes, ascending by time.
     series: Vec<(Time, Fault)>,
@@ -105,7 +107,11 @@ impl Snapshot {
             Trigger::NewLeader => &self.cluster.primaries,
             Trigger::Started => &self.cluster.serving,
             // These are no states.
-            Trigger::Message(_) | Trigger::Log(_) | Trigger::Call(_) | Trigger::Place(_) => &[],
+            Trigger::Acknowledged
+            | Trigger::Message(_)
+            | Trigger::Log(_)
+            | Trigger::Call(_)
+            | Trigger::Place(_) => &[],
         }
     }
 
@@ -144,6 +150,7 @@ impl Executor {
         Executor {
             steps: steps_from(begin, plan).collect(),
             waiting: Vec::new(),
+            acknowledged_by: None,
             series: Vec::new(),
             at_places: Vec::new(),
             given: Vec::new(),
@@ -248,6 +255,13 @@ impl Executor {
     /// [`Executor::awaited_places`].
     pub fn hit(&mut self, strike: Strike, node: NodeId) {
         self.hits.push((strike, node));
+    }
+
+    /// Records that `node` has just acknowledged a write. Only the steps that wait already react to it.
+    pub fn acknowledge(&mut self, node: NodeId) {
+        if self.waiting.iter().any(|(step, _)| step.when == Some(Trigger::Acknowledged)) {
+            self.acknowledged_by.get_or_insert(node);
+        }
     }
 
     /// Matches the received messages against the waiting strikes, and schedules the faults of all hits.
@@ -443,9 +457,14 @@ impl Executor {
 
     /// Starts the steps whose event has happened. A node that stops and starts again counts as new.
     fn start_waiting(&mut self, view: &Snapshot, actions: &mut Vec<Due>) {
+        let acknowledged_by = self.acknowledged_by.take();
         for (step, before) in std::mem::take(&mut self.waiting) {
             let Some(trigger) = step.when else { continue };
-            match view.new_node(trigger, &before) {
+            let subject = match trigger {
+                Trigger::Acknowledged => acknowledged_by,
+                _ => view.new_node(trigger, &before),
+            };
+            match subject {
                 Some(subject) => {
                     actions.push(Due::Noticed(trigger, subject));
                     self.inject(&step.action, Some(subject), view, actions);

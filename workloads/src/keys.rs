@@ -95,6 +95,9 @@ pub struct KeyUse {
 /// The default number of workers per key: more of them give more contention on fewer keys.
 const WORKERS_PER_KEY: u32 = 3;
 
+/// Keys with more calls than this are meant to last, because the system may have no others.
+const MOST_CALLS_OF_PASSING_KEYS: u32 = 1000;
+
 impl KeyUse {
     /// The default of most workloads: equally likely keys, each replaced after 128 calls or 15 unknown
     /// outcomes.
@@ -166,6 +169,13 @@ impl Keys {
         }
         self.active[rank].calls += 1;
         self.active[rank].key
+    }
+
+    /// Replaces all keys in use before their next calls, unless they are meant to last.
+    pub(crate) fn replace_all(&mut self) {
+        if self.plan.calls <= MOST_CALLS_OF_PASSING_KEYS {
+            self.active.clear();
+        }
     }
 
     /// Counts an unknown outcome of a call on this key.

@@ -3,11 +3,14 @@
 //! A workload only implements [`MainCalls`], which chooses the next call. [`main_phase()`] supplies it with
 //! keys, unique values and random numbers, counts unknown outcomes against their keys, and applies the rate,
 //! the time limit and the limit on operations.
+//!
+//! A fault that follows an acknowledgement tests the latest writes, and an overwrite would hide their loss.
+//! So such a fault replaces the keys in use, and the final reads find the old ones as the fault left them.
 
 use crate::combinators::{stagger, time_limit};
 use crate::keys::{KeyUse, Keys};
 use crate::{Context, Generator, GeneratorStep, Settings};
-use history::{Call, Event, Key, Outcome, ProcessId, Rng, Time, Value};
+use history::{Call, Event, Key, Mop, Outcome, ProcessId, Rng, Time, Trigger, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Generates the calls of one workload.
@@ -21,6 +24,15 @@ pub(crate) trait MainCalls: Send {
     /// Returns the keys that were drawn for a call, for which an unknown outcome counts.
     fn drawn_keys(&self, call: &Call) -> Vec<Key> {
         call.keys().collect()
+    }
+
+    /// Returns whether a call may overwrite data that the final reads would find.
+    fn overwrites(&self, call: &Call) -> bool {
+        match call {
+            Call::Write { .. } | Call::Remove { .. } => true,
+            Call::Txn { mops } => mops.iter().any(|mop| matches!(mop, Mop::Write { .. })),
+            _ => false,
+        }
     }
 }
 
@@ -105,6 +117,7 @@ pub(crate) fn main_phase(
         last_value: 0,
         all_edges: settings.all_edges,
         reads: None,
+        has_overwrites: false,
     };
     Box::new(time_limit(settings.time_limit, stagger(settings.rate, rng.split("pauses"), generator)))
 }
@@ -119,6 +132,7 @@ struct MainPhase<A> {
     all_edges: bool,
     /// The share of reads in thousandths, if the user has chosen one.
     reads: Option<u16>,
+    has_overwrites: bool,
 }
 
 impl<A: MainCalls> Generator for MainPhase<A> {
@@ -133,6 +147,7 @@ impl<A: MainCalls> Generator for MainPhase<A> {
             return GeneratorStep::Wait(Time::NEVER);
         };
         self.calls_left -= 1;
+        self.has_overwrites = self.has_overwrites || self.calls.overwrites(&call);
         self.open.insert(process, call.clone());
         GeneratorStep::Call { process, call, node: None }
     }
@@ -142,6 +157,12 @@ impl<A: MainCalls> Generator for MainPhase<A> {
     }
 
     fn observe(&mut self, event: &Event) {
+        if let Event::Noticed { moment, .. } = event
+            && **moment == Trigger::Acknowledged
+            && self.has_overwrites
+        {
+            self.keys.replace_all();
+        }
         let Event::Complete { process, outcome } = event else { return };
         let Some(call) = self.open.remove(process) else { return };
         if outcome.is_unknown() {

@@ -12,6 +12,10 @@ const RULES: &[(&str, &str)] = &[
     ),
     ("half-applied", "A request that is refused must change nothing."),
     ("changed at rest", "Without a write, a read must return the same after a fault as before it."),
+    (
+        "lost after acknowledgement",
+        "A write that was acknowledged must survive a fault that follows at once.",
+    ),
     ("replicas differ in", "Without a write, all nodes must eventually return the same."),
     // Registers and other single objects.
     ("stale read", "A read must return the latest value that was in place when it began, or a newer one."),

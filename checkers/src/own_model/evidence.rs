@@ -25,6 +25,8 @@ const SERVICE_UNAVAILABLE: u16 = 503;
 pub struct Evidence {
     /// What the workload tests.
     pub outline: Outline,
+    /// The event that has announced the outline.
+    pub(super) outline_event: usize,
     /// The spaces by their names.
     pub spaces: BTreeMap<String, Space>,
     /// The last answers to the requests of `login`, by their steps.
@@ -71,6 +73,8 @@ pub(super) struct DataFault {
     /// The event that has requested the fault.
     pub event: usize,
     pub kind: String,
+    /// Whether it is a power cut that has kept the unsynced data by luck, and so made it durable.
+    pub is_lucky: bool,
 }
 
 #[derive(Debug)]
@@ -111,6 +115,7 @@ impl Evidence {
                     self.open.insert(*process, OpenRequest { request, node: *node, event: self.events });
                 } else if let Some(outline) = Outline::of(call) {
                     self.outline = outline;
+                    self.outline_event = self.events;
                 } else if Interruption::of(call).is_some_and(|step| step != Interruption::Repair) {
                     self.awaits_fault_result = true;
                     self.awaits_repair_result = true;
@@ -128,6 +133,7 @@ impl Evidence {
             }
             Event::Inject(fault) if !fault.is_repair() => self.change_faults(fault),
             Event::Injected { fault, .. } if fault.is_repair() => self.change_faults(fault),
+            Event::Injected { result, .. } => self.follow_luck(result),
             Event::Died { .. } => self.epoch += 1,
             _ => {}
         }
@@ -157,6 +163,15 @@ impl Evidence {
         }
     }
 
+    /// Marks the latest power cut if this result says that it was lucky.
+    fn follow_luck(&mut self, result: &Injection) {
+        if matches!(result, Injection::Installed(evidence) if evidence.is_of_lucky_cut())
+            && let Some(cut) = self.faults.iter_mut().rfind(|fault| fault.kind == FaultKind::Crash.name())
+        {
+            cut.is_lucky = true;
+        }
+    }
+
     /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils
     /// nothing.
     fn is_delay(fault: &Fault) -> bool {
@@ -179,6 +194,7 @@ impl Evidence {
                 epoch: self.epoch,
                 event: self.events,
                 kind: requested.to_string(),
+                is_lucky: false,
             });
         }
     }

@@ -150,6 +150,33 @@ pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[D
     Anomaly::new(&format!("{name} in {}", differences[0].path.trim_end()), None, story, events)
 }
 
+/// Explains that a space lacks, after the last fault, what its acknowledged writes leave without a fault.
+pub fn of_last_writes(
+    evidence: &Evidence,
+    space: &Space,
+    look: &Look,
+    differences: &[Difference],
+) -> Anomaly {
+    let fault = super::last_writes::fault(evidence);
+    let kind = fault.map_or("fault", |fault| &fault.kind);
+
+    let fields: Vec<_> = differences.iter().take(SHOWN_FIELDS).collect();
+    let mut story = requests(evidence, space, look, &fields);
+    let _ = write!(story, "\nThe {kind} came right after these writes were acknowledged.");
+    for field in &fields {
+        let [later, expected] = field.values.each_ref().map(|values| shown(values));
+        let heading = heading(look, field);
+        let _ = write!(story, "\n{heading}\n    without a fault: {expected}\n    after the {kind}: {later}");
+    }
+    let events = events(space, look, &fields).into_iter().chain(fault.map(|fault| fault.event));
+    Anomaly::new(
+        &format!("lost after acknowledgement in {}", differences[0].path.trim_end()),
+        None,
+        story,
+        events,
+    )
+}
+
 fn heading(look: &Look, field: &Difference) -> String {
     let step = &look.reads[field.read].step;
     match field.path[step.operation.len()..].trim() {

@@ -3,7 +3,8 @@
 //! Each experiment runs in a new name space of the running system, a [`Space`]. The *subject* gets two
 //! requests at once. Its *twins* get the same requests one after the other, and one of them must end with the
 //! same reads ([`pairs`]) and allow its answers (`answers`). A space that gets no more writes must also keep
-//! its reads across faults, and on other nodes ([`rest`]).
+//! its reads across faults, and on other nodes ([`rest`]). So must the spaces that get their writes right
+//! before the last fault ([`last_writes`]).
 //!
 //! The workload and the checker build the same [`Evidence`] from the history. A difference is only a
 //! suspicion as long as its [`Assessment`] names further requests, which the workload then makes.
@@ -27,6 +28,7 @@ mod effects;
 mod evidence;
 mod explanation;
 mod fields;
+pub mod last_writes;
 mod noise;
 pub mod pairs;
 mod record;
@@ -44,7 +46,9 @@ pub use record::{
     Answer, BLANK, BODY, Interruption, Outline, Progress, Request, Role, SPACE, Sent, Step, Wait,
     is_header_name, replace_symbols,
 };
-pub use report::{COMPARED_ACROSS, NAME, NOT_COMPARED, NOT_RECOVERED, OwnModel, RECOVERED, REMARKS};
+pub use report::{
+    COMPARED_ACROSS, NAME, NOT_COMPARED, NOT_RECOVERED, OwnModel, RECOVERED, REMARKS, WRITTEN_BEFORE,
+};
 pub use space::{Space, Write};
 
 use history::NodeId;

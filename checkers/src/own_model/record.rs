@@ -43,6 +43,9 @@ pub struct Outline {
     /// How far the experiments have come. It is recorded in a second outline, after them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// The spaces that have just got their writes. The last fault of a run waits for an outline with them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_spaces: Option<Vec<String>>,
 }
 
 /// What the experiments of a run have not covered.

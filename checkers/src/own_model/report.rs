@@ -9,7 +9,7 @@
 
 use super::coverage::{failing, left_out, unobserved, untried_pairs, why_too_little};
 use super::rest::AtRest;
-use super::{Assessment, Evidence, answers, explanation, pairs, recovery, rest};
+use super::{Assessment, Evidence, answers, explanation, last_writes, pairs, recovery, rest};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
 use history::wording::joined;
@@ -33,8 +33,10 @@ pub const REMARKS: [&str; 10] = [
 ];
 
 /// The measure with a value `KIND: COUNT` for each kind of fault that can affect data. This and the next
-/// three decide the claims about faults.
+/// four decide the claims about faults.
 pub const COMPARED_ACROSS: &str = "spaces compared across";
+/// The measure with the value `KIND: COUNT` for the fault that has come right after the last writes.
+pub const WRITTEN_BEFORE: &str = "spaces written right before";
 /// The measure that says why no space was compared across faults.
 pub const NOT_COMPARED: &str = "not compared across faults";
 /// The measure with the evidence that the system has recovered.
@@ -112,6 +114,11 @@ impl Checker for OwnModel {
         for assessment in std::mem::take(&mut rest.assessments) {
             at_rest.count(assessment);
         }
+        let mut last_compared = 0;
+        for assessment in last_writes::assess_all(&evidence, &rest.of_process) {
+            last_compared += usize::from(matches!(assessment, Assessment::Agrees | Assessment::Differs(_)));
+            at_rest.count(assessment);
+        }
 
         let mut counted = Vec::new();
         for (count, noun, qualifier) in [
@@ -171,6 +178,9 @@ impl Checker for OwnModel {
         let reason = if undecided > 0 { " because of faults, timeouts or noise" } else { "" };
         let tested = format!("{summary}; {undecided} undecided{reason}");
         report.measures = remarks(&evidence, &tested, &rest.of_process, suspected);
+        if let Some(fault) = last_writes::fault(&evidence) {
+            report = report.measure(WRITTEN_BEFORE, format!("{}: {last_compared}", fault.kind));
+        }
         with_measures_of_faults(report, &evidence, &rest)
     }
 }

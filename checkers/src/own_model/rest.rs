@@ -166,8 +166,12 @@ impl AtRest {
         }
         let epochs = space.epoch + 1..=look.epoch;
         let between = evidence.faults.iter().filter(|fault| epochs.contains(&fault.epoch));
-        for kind in between.map(|fault| &fault.kind).collect::<BTreeSet<_>>() {
-            *self.across.entry(kind.clone()).or_default() += 1;
+        // After a lucky power cut the data is durable, so only the first fault of each kind can test it.
+        let mut kinds = BTreeSet::new();
+        for fault in between {
+            if kinds.insert(&fault.kind) && !fault.is_lucky {
+                *self.across.entry(fault.kind.clone()).or_default() += 1;
+            }
         }
     }
 }

@@ -198,7 +198,7 @@ fn a_plan_is_as_documented() {
     assert_eq!(selectors.len(), 8, "{selectors:?}");
     let awaited: BTreeSet<_> =
         plan.0.iter().filter_map(|step| step.when.map(|when| when.to_string())).collect();
-    assert_eq!(awaited.len(), Trigger::OF_STATE.len() + 1, "{awaited:?}");
+    assert_eq!(awaited.len(), Trigger::OF_ANY_CLUSTER.len() + 1, "{awaited:?}");
 }
 
 /// The operations in the documentation of the compact notation, without abbreviations, followed by their

@@ -70,8 +70,8 @@ pub enum Event {
 }
 
 impl Event {
-    /// Creates the event for a trigger that has fired at a node. Each trigger other than `NewLeader` and
-    /// `Started` becomes a `Trigger::Message`, because a file is read back like that, and a history must be
+    /// Creates the event for a trigger that has fired at a node. Each trigger that a cluster
+    /// reports becomes a `Trigger::Message`, because a file is read back like that, and a history must be
     /// the same before and after it is stored.
     pub fn noticed(trigger: Trigger, node: NodeId) -> Event {
         let moment = trigger.reported_as().map_or(trigger, Trigger::Message);

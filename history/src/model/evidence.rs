@@ -84,6 +84,21 @@ impl Evidence {
         self
     }
 
+    /// Returns whether it is that of a power cut that has discarded data of files.
+    pub fn has_discarded_data(&self) -> bool {
+        self.text.contains("data lost in ")
+    }
+
+    /// Returns whether it is that of a torn power cut, which has kept some of the unsynced changes.
+    pub fn has_kept_data(&self) -> bool {
+        self.text.contains(" reached the disk")
+    }
+
+    /// Returns whether it is that of a power cut that has lost nothing, but only by luck.
+    pub fn is_of_lucky_cut(&self) -> bool {
+        self.has_kept_data() && !self.has_discarded_data()
+    }
+
     /// Combines observations, with `separator` between their sentences.
     pub fn join(parts: impl IntoIterator<Item = Evidence>, separator: &str) -> Evidence {
         parts.into_iter().reduce(|all, next| all.and(separator, next)).unwrap_or_default()

@@ -17,6 +17,8 @@ pub enum Trigger {
     NewLeader,
     /// A node was started and accepts requests.
     Started,
+    /// A node has acknowledged a write to a client.
+    Acknowledged,
     /// A node received a message of this kind.
     Message(MessageKind),
     /// A custom trigger from the system's definition has fired at a node, on a log line or a system call.
@@ -31,14 +33,14 @@ pub enum Trigger {
 const RECEIVED: &str = "received:";
 
 impl Trigger {
-    /// The triggers that show in the state of any cluster, in display order.
-    pub const OF_STATE: [Trigger; 2] = [Trigger::NewLeader, Trigger::Started];
+    /// The triggers that every cluster has, in display order.
+    pub const OF_ANY_CLUSTER: [Trigger; 3] = [Trigger::NewLeader, Trigger::Started, Trigger::Acknowledged];
 
-    /// Returns the name under which a cluster reports this trigger and a history records it; `None` if it
-    /// shows in the state of the cluster.
+    /// Returns the name under which a cluster reports this trigger and a history records it; `None` if the
+    /// harness observes it itself.
     pub fn reported_as(self) -> Option<MessageKind> {
         match self {
-            Trigger::NewLeader | Trigger::Started => None,
+            Trigger::NewLeader | Trigger::Started | Trigger::Acknowledged => None,
             Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => Some(name),
             Trigger::Call(call) => Some(call.to_string().parse().expect("each such name is short enough")),
             // A place such as `leader:append` is reported as its message. A place in code may not fit into a
@@ -52,7 +54,8 @@ impl Trigger {
     }
 }
 
-/// Parses `new-leader`, `started` or `received:MESSAGE`. The notation of faults adds the other triggers.
+/// Parses `new-leader`, `started`, `acknowledged` or `received:MESSAGE`. The notation of faults adds the
+/// other triggers.
 impl FromStr for Trigger {
     type Err = String;
 
@@ -60,9 +63,9 @@ impl FromStr for Trigger {
         if let Some(kind) = name.strip_prefix(RECEIVED) {
             return kind.parse().map(Trigger::Message);
         }
-        let trigger = Trigger::OF_STATE.into_iter().find(|trigger| trigger.to_string() == name);
+        let trigger = Trigger::OF_ANY_CLUSTER.into_iter().find(|trigger| trigger.to_string() == name);
         trigger.ok_or_else(|| {
-            let known = joined(Trigger::OF_STATE, ", ");
+            let known = joined(Trigger::OF_ANY_CLUSTER, ", ");
             format!("unknown event {name:?}; known: {known}, {RECEIVED}MESSAGE")
         })
     }
@@ -159,6 +162,7 @@ impl fmt::Display for Trigger {
         match self {
             Trigger::NewLeader => f.write_str("new-leader"),
             Trigger::Started => f.write_str("started"),
+            Trigger::Acknowledged => f.write_str("acknowledged"),
             Trigger::Message(kind) => write!(f, "{RECEIVED}{kind}"),
             Trigger::Log(LogTrigger(name)) => name.fmt(f),
             Trigger::Call(call) => call.fmt(f),

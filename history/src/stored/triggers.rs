@@ -1,5 +1,5 @@
-//! Triggers as histories and the exact steps of plans have them: `"new_leader"`, `"started"`, or
-//! `{"received": NAME}` for all others.
+//! Triggers as histories and the exact steps of plans have them: `"new_leader"`, `"started"`,
+//! `"acknowledged"`, or `{"received": NAME}` for all others.
 //!
 //! Only the definition of a system tells its triggers from messages, so the last form is read as a message.
 
@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 enum Written {
     NewLeader,
     Started,
+    Acknowledged,
     Received(MessageKind),
 }
 
@@ -19,6 +20,7 @@ impl Serialize for Trigger {
         let written = match self.reported_as() {
             Some(name) => Written::Received(name),
             None if *self == Trigger::NewLeader => Written::NewLeader,
+            None if *self == Trigger::Acknowledged => Written::Acknowledged,
             None => Written::Started,
         };
         written.serialize(output)
@@ -30,6 +32,7 @@ impl<'de> Deserialize<'de> for Trigger {
         Ok(match Written::deserialize(input)? {
             Written::NewLeader => Trigger::NewLeader,
             Written::Started => Trigger::Started,
+            Written::Acknowledged => Trigger::Acknowledged,
             Written::Received(name) => Trigger::Message(name),
         })
     }
@@ -45,6 +48,7 @@ mod tests {
         for (trigger, written) in [
             (Trigger::NewLeader, r#""new_leader""#),
             (Trigger::Started, r#""started""#),
+            (Trigger::Acknowledged, r#""acknowledged""#),
             (Trigger::Message("vote".parse().unwrap()), r#"{"received":"vote"}"#),
             (Trigger::Log("saved".parse().unwrap()), r#"{"received":"saved"}"#),
             (Trigger::Call(CallTrigger::named("before-sync-2").unwrap()), r#"{"received":"before-sync-2"}"#),

@@ -149,8 +149,8 @@ impl Reader<'_> {
 fn check(step: &Step, nodes: u16) -> Result<(), String> {
     match (&step.action, step.when) {
         (Action::Exact(Fault::Repair { .. }), Some(_)) => Err("a repair cannot wait for an event".to_owned()),
-        // A shrunk run has exact faults at its crash points, but at no other events.
-        (Action::Exact(_), Some(when)) if !matches!(when, Trigger::Call(_)) => {
+        // A shrunk run has exact faults at its crash points and acknowledgements, but at no other events.
+        (Action::Exact(_), Some(when)) if !matches!(when, Trigger::Call(_) | Trigger::Acknowledged) => {
             Err("the intent `fault` cannot wait for an event: remove the event".to_owned())
         }
         // Nodes may join before the step is due, so its nodes cannot be validated here.

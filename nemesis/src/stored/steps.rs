@@ -101,7 +101,7 @@ pub enum Turnover {
 pub fn awaited_event(value: Value) -> Result<Trigger, String> {
     let value = normalized(value);
     Trigger::deserialize(&value).map_err(|_| {
-        format!("unknown event {value}; known: \"new_leader\", \"started\", {{\"received\": \"MESSAGE\"}}")
+        format!("unknown event {value}; known: \"new_leader\", \"started\", \"acknowledged\", {{\"received\": \"MESSAGE\"}}")
     })
 }
 

@@ -139,3 +139,17 @@ fn a_strike_hits_once_at_the_nth_message_of_its_role_after_its_time() {
     assert_eq!(receive(13, 2), []);
     assert_eq!(executor.hit_at_messages(), [strike.to_string()]);
 }
+
+#[test]
+fn a_fault_follows_the_first_acknowledgement_after_it_is_due() {
+    let mut executor = executor(vec![step(Time::from_millis(5), "kill@acknowledged")]);
+    executor.acknowledge(NodeId(1));
+    assert_eq!(actions(&mut executor, 5, &[], &[]), []);
+    assert_eq!(actions(&mut executor, 6, &[], &[]), []);
+
+    executor.acknowledge(NodeId(2));
+    executor.acknowledge(NodeId(3));
+    let noticed = Due::Noticed(history::Trigger::Acknowledged, NodeId(2));
+    assert_eq!(actions(&mut executor, 7, &[], &[]), [noticed, kill(2)]);
+    assert!(!executor.is_waiting());
+}

@@ -41,7 +41,7 @@ fn errors_name_the_valid_words() {
         ("partition:ring:bridge", "ring and bridge are two variants"),
         ("kill:one:all", "one and all are two selectors"),
         ("partition:ring:one", "the variant ring takes no selector of nodes: remove \"one\""),
-        ("kill@noon", "unknown event \"noon\"; known: new-leader, started, received:MESSAGE"),
+        ("kill@noon", "unknown event \"noon\"; known: new-leader, started, acknowledged, received:MESSAGE"),
         ("kill@received:New Leader", "is not a kind of message"),
         ("kill=append", "unknown kind of fault \"kill=append\""),
         ("packets:one=append", "unknown parameter \"one\" of packets"),

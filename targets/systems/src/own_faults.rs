@@ -80,7 +80,7 @@ pub(crate) struct Trigger {
 impl Trigger {
     /// Checks its name and its fields, and returns the name with the pattern if it waits for a line of a log.
     fn named_pattern(&self, name: &str) -> Result<Option<(MessageKind, Regex)>, String> {
-        let taken = history::Trigger::OF_STATE.map(|trigger| trigger.to_string());
+        let taken = history::Trigger::OF_ANY_CLUSTER.map(|trigger| trigger.to_string());
         let name = check_name(name, &taken.each_ref().map(String::as_str))?;
         match self {
             Trigger { log: Some(log), call: None, file: None, nth: None } => {

@@ -105,6 +105,8 @@ pub struct Conditions {
     pub speaks_redis: bool,
     /// The headers that the driver adds, for explanations.
     pub headers: BTreeMap<String, String>,
+    /// When a fault begins to wait for the last writes, since the beginning of the main phase.
+    pub last_writes: Option<Duration>,
     /// The calls of an earlier run, whose experiments are repeated.
     pub given: Option<Vec<ScheduledCall>>,
 }

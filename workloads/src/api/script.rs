@@ -89,6 +89,11 @@ impl Clients {
         self.until(|state| state.due.is_empty() && state.open == 0).await;
     }
 
+    /// Lets the next call begin at once, whatever the rate.
+    pub fn hurry(&mut self) {
+        self.next = Time::ZERO;
+    }
+
     /// Lets no call begin before this time has passed.
     pub fn hold(&mut self, time: Duration) {
         let end = self.state().now + time;

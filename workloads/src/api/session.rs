@@ -14,8 +14,8 @@ use super::Conditions;
 use super::script::Clients;
 use super::symbols::Answers;
 use checkers::own_model::{
-    Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, Write, pairs,
-    recovery, rest,
+    Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, Write,
+    last_writes, pairs, recovery, rest,
 };
 use history::{Event, Fault, NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,6 +33,9 @@ const FINAL_TIME: Duration = Duration::from_secs(50);
 
 /// The largest number of experiments that are repeated after the last fault.
 const MAX_REPEATED: usize = 20;
+
+/// The largest number of experiments that are repeated right before the last fault.
+const MAX_LAST_TRIALS: usize = 3;
 
 /// How long a request outside the spaces is retried while the system may still be starting.
 const STARTUP_TIME: Duration = Duration::from_secs(20);
@@ -194,11 +197,7 @@ impl Session {
     pub fn progress(&self) -> f64 {
         let Conditions { time_limit, settle, .. } = self.conditions;
         let time = time_limit.saturating_sub(2 * settle).max(time_limit / 4);
-        if self.clients.state().finale.is_some() {
-            1.0
-        } else {
-            self.now().since(self.begin).div_duration_f64(time)
-        }
+        if self.is_final() { 1.0 } else { self.now().since(self.begin).div_duration_f64(time) }
     }
 
     /// Returns whether the time of the final phase is used up.
@@ -510,6 +509,10 @@ impl Session {
         task.epoch = self.evidence.epoch;
         task.needs = Vec::new();
         let Some(space) = self.evidence.spaces.get(&task.space) else { return };
+        if self.evidence.outline.last_spaces.iter().flatten().any(|name| *name == task.space) {
+            task.needs = last_writes::needs(&self.evidence, space);
+            return;
+        }
         if task.trial.pair.is_empty() {
             task.needs = rest::needs(&self.evidence, space, &self.clients.state().nodes);
             return;
@@ -649,9 +652,14 @@ impl Session {
             }
         }
 
+        if let Some(after) = self.conditions.last_writes {
+            self.work_until(self.begin + after).await;
+            self.make_last_writes().await;
+        }
+
         let mut has_repeated = false;
         loop {
-            let is_final = self.clients.state().finale.is_some();
+            let is_final = self.is_final();
             // New writes come before the last looks, because they may overwrite old data.
             if is_final && !has_repeated {
                 has_repeated = true;
@@ -669,9 +677,66 @@ impl Session {
         self.send_probe().await;
     }
 
-    /// Repeats experiments from before the last fault, until they have covered each write that succeeded in
-    /// one.
-    async fn show_recovery(&mut self) {
+    fn is_final(&self) -> bool {
+        self.clients.state().finale.is_some()
+    }
+
+    /// Goes on with the assessments until the time limit, and then repeats experiments until `end`. These
+    /// are not compared: they only give the faults of that time something to act on.
+    async fn work_until(&mut self, end: Time) {
+        let end_of_assessments = end.min(self.begin + self.conditions.time_limit);
+        while self.now() < end_of_assessments && !self.is_final() {
+            self.catch_up().await;
+            self.pause().await;
+        }
+
+        let trials = self.covering_trials();
+        let mut turns = trials.iter().cycle();
+        while self.now() < end && !self.is_final() {
+            if let Some(trial) = turns.next() {
+                self.prepare(trial).await;
+            }
+            self.pause().await;
+        }
+    }
+
+    /// Repeats experiments in new spaces, and then announces these, which sets off the last fault.
+    /// [`last_writes`] explains how they are compared.
+    async fn make_last_writes(&mut self) {
+        self.await_calm().await;
+        if self.is_final() {
+            return;
+        }
+
+        let mut trials = self.covering_trials();
+        trials.truncate(MAX_LAST_TRIALS);
+        let mut written = Vec::new();
+        for trial in &trials {
+            if let Some(space) = self.prepare(trial).await {
+                self.read(&space, trial).await;
+                written.push((space, trial));
+            }
+        }
+        // Reads take time, so one more space gets none. Redis has no such space, because the same commands
+        // may leave other data in each.
+        if !self.conditions.speaks_redis
+            && let Some(trial) = trials.last()
+            && let Some(space) = self.prepare(trial).await
+        {
+            written.push((space, trial));
+        }
+
+        let last_spaces = Some(written.iter().map(|(space, _)| space.clone()).collect());
+        for (space, trial) in written {
+            let epoch = self.evidence.epoch;
+            self.tasks.push_back(Task { trial: Arc::clone(trial), space, needs: Vec::new(), epoch });
+        }
+        self.clients.hurry();
+        self.announce(Outline { last_spaces, ..self.evidence.outline.clone() }).await;
+    }
+
+    /// Returns some of the experiments at rest, which together have each write that succeeded in one.
+    fn covering_trials(&self) -> Vec<Arc<Trial>> {
         let mut covered = BTreeSet::new();
         let mut trials = Vec::new();
         for KeptSpace { space, trial } in &self.kept {
@@ -683,7 +748,12 @@ impl Session {
                 trials.push(Arc::clone(trial));
             }
         }
+        trials
+    }
 
+    /// Repeats experiments from before the last fault.
+    async fn show_recovery(&mut self) {
+        let mut trials = self.covering_trials();
         // It takes two new spaces to show that a field counts the data of all.
         if let [only] = &trials[..] {
             trials.push(Arc::clone(only));

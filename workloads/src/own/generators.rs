@@ -29,7 +29,9 @@ pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> [Box<dyn Ge
         calls: workload.ops_per_key.unwrap_or(KeyUse::DEFAULT.calls),
         ..KeyUse::DEFAULT
     };
-    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), keys, settings, rng);
+    let mut calls = OwnCalls::new(workload.operations.clone(), 0);
+    calls.has_final_operations = workload.has_final_operations();
+    let main = main_phase(calls, keys, settings, rng);
 
     let slow = Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
     let final_operations: Box<dyn Generator> = if workload.finale.is_empty() {
@@ -58,6 +60,8 @@ pub(super) struct OwnCalls {
     offset: i64,
     /// The keys that calls use, in turn, before they use new ones.
     pub first_keys: VecDeque<Json>,
+    /// Whether final operations read each key. Otherwise, only the main phase can.
+    has_final_operations: bool,
 }
 
 impl MainCalls for OwnCalls {
@@ -82,6 +86,10 @@ impl MainCalls for OwnCalls {
         Some((inputs.free_process(), Call::own(&name, &arguments.into())))
     }
 
+    fn overwrites(&self, _: &Call) -> bool {
+        self.has_final_operations
+    }
+
     fn completed(&mut self, _: ProcessId, call: &Call, outcome: &Outcome) {
         if !self.recent.is_empty()
             && let Outcome::Ok(reply) = outcome
@@ -102,7 +110,7 @@ impl OwnCalls {
     pub fn new(operations: BTreeMap<String, Operation>, offset: i64) -> OwnCalls {
         let sources = operations.values().flat_map(Operation::sources);
         let recent = sources.map(|name| (name.clone(), VecDeque::new())).collect();
-        OwnCalls { operations, recent, offset, first_keys: VecDeque::new() }
+        OwnCalls { operations, recent, offset, first_keys: VecDeque::new(), has_final_operations: false }
     }
 
     /// Chooses by weight among the operations whose sources of arguments have succeeded.

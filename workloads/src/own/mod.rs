@@ -76,6 +76,12 @@ impl OwnWorkload {
         !self.finale.is_empty()
     }
 
+    /// Returns the operations that are taken for reads: the final ones, unless the main phase has no others.
+    pub fn reads(&self) -> Vec<String> {
+        let has_others = self.operations.keys().any(|name| !self.finale.contains(name));
+        if has_others { self.finale.clone() } else { Vec::new() }
+    }
+
     /// Checks that each operation can be generated.
     ///
     /// # Errors

@@ -1,8 +1,11 @@
 //! The faults of a comparison for which the user chose none.
 
 use history::FaultKind;
-use runner::spec::faults::DEFAULT_FAULTS;
 use std::iter;
+
+/// The kinds of faults that a comparison draws from. They need no lossy disks, which would slow the systems down.
+const COMPARED: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Packets];
 
 /// The default faults that all compared systems tolerate. Systems that document guarantees only without
 /// faults do not count: otherwise nothing would be broken for any system, and the most fragile one would be
@@ -23,12 +26,13 @@ impl CommonFaults {
     /// Finds the common faults. `defaults` has the name of each system, and the faults that `tribunal test`
     /// injects into it by default, as a list for `--nemesis`.
     pub fn of(defaults: &[(String, String)]) -> CommonFaults {
-        let (exposed, tolerant): (Vec<_>, Vec<_>) = defaults.iter().partition(|(_, list)| list == "none");
+        let (exposed, tolerant): (Vec<_>, Vec<_>) =
+            defaults.iter().partition(|(_, list)| COMPARED.iter().all(|kind| items(list, *kind).is_empty()));
         let mut common = Vec::new();
         let mut limited = Vec::new();
         let mut left_out = Vec::new();
 
-        for kind in DEFAULT_FAULTS {
+        for kind in COMPARED {
             let whole = kind.name();
             let systems: Vec<(&str, Vec<&str>)> =
                 tolerant.iter().map(|(system, list)| (system.as_str(), items(list, kind))).collect();
@@ -95,9 +99,12 @@ impl CommonFaults {
     }
 }
 
-/// Returns the items of a list for `--nemesis` that are of this kind, such as `kill:one`.
+/// Returns the items of a list for `--nemesis` that are of this kind, such as `kill:one`. Those that wait for
+/// an event are left out, because they would come at other times in each system.
 fn items(list: &str, kind: FaultKind) -> Vec<&str> {
-    list.split(',').filter(|item| item.split([':', '@']).next() == Some(kind.name())).collect()
+    list.split(',')
+        .filter(|item| item.split(':').next() == Some(kind.name()) && !item.contains('@'))
+        .collect()
 }
 
 #[cfg(test)]
@@ -117,6 +124,7 @@ mod tests {
         for (lists, nemesis, restricted, exposed) in [
             ([all, all], all, "", ""),
             ([all, "none"], all, "", "b"),
+            (["partition,kill,kill@acknowledged,crash,pause,packets", "crash"], all, "", "b"),
             (["none", "none"], all, "", "a, b"),
             (
                 [all, "partition,kill:one,pause,packets"],

@@ -8,8 +8,7 @@
 use super::rules::{self, Rules};
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, TestSpec, setup};
 use checkers::own_model::{BLANK, BODY};
-use history::{Fault, NodeId, Rng, Time};
-use nemesis::Step;
+use history::Rng;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -108,7 +107,7 @@ fn read_file(file: &Path) -> Result<String, String> {
     }
 }
 
-/// Creates the workload of a test.
+/// Creates the workload of a test. `last_writes` is when a fault begins to wait for its last writes.
 ///
 /// # Errors
 /// If an option does not apply to it, or its document cannot be used.
@@ -116,6 +115,7 @@ pub fn workload(
     (name, api): (&String, &ApiWorkload),
     spec: &TestSpec,
     definition: &Definition,
+    last_writes: Option<Duration>,
     rng: Rng,
 ) -> Result<Workload, String> {
     let has_level = spec.expect.as_deref().is_some_and(|level| level != workloads::SINGLE_LEVEL);
@@ -151,6 +151,7 @@ pub fn workload(
         document,
         speaks_redis: speaks_redis(definition),
         headers,
+        last_writes,
         given,
     };
     api.workload(name, conditions, rng)
@@ -178,8 +179,7 @@ pub fn of_test(spec: &TestSpec, system: &SystemSpec) -> Option<ApiWorkload> {
     rules.api(&name).map(|(_, api)| api.clone())
 }
 
-/// Fills in the defaults of a workload for any API. Each fault spoils the pairs of requests around it, so by
-/// default there is only one: all nodes are killed at the end, for the comparison at rest.
+/// Fills in the defaults of a workload for any API.
 pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     if of_test(&spec, system).is_none() {
         return spec;
@@ -203,13 +203,9 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     chosen.rate = true;
     chosen.time_limit = true;
 
+    // A swarm varies neither the default faults nor the nodes that they hit.
     if let (Faults::Default, SystemSpec::Defined(definition)) = (&spec.faults, system) {
-        let survives =
-            system.survives().split(',').any(|fault| ["kill", "kill:all", "all"].contains(&fault.trim()));
-        let nodes = NodeId::all(*spec.nodes.get_or_insert(definition.nodes));
-        let kill = Step::exact(Time::ZERO + spec.time_limit.mul_f64(0.99), Fault::Kill { nodes });
-        spec.faults = if survives { Faults::of_steps(vec![kill]) } else { Faults::List("none".to_owned()) };
-        spec.nemesis_interval = None;
+        spec.nodes.get_or_insert(definition.nodes);
     }
     spec
 }

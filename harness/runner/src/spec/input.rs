@@ -53,8 +53,8 @@ impl<T: Serialize> Input<T> {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Faults {
-    /// Those of partition, kill, pause and packets that the system documents to tolerate and the target
-    /// supports.
+    /// The faults that a definition lists. A built-in protocol gets partition, kill, crash, pause, clock and
+    /// packets, as far as it tolerates them and the target supports them.
     #[default]
     Default,
     /// A list such as `partition:ring,kill@new-leader`, or `all` or `none`.

@@ -94,7 +94,8 @@ fn named_workload(
 ) -> Result<(Workload, &'static str), String> {
     let settings = settings(spec, system);
     if let (Some(api), SystemSpec::Defined(definition)) = (rules.api(name), system) {
-        return Ok((super::api::workload(api, spec, definition, rng)?, SINGLE_LEVEL));
+        let last_writes = super::faults::last_writes(spec, system);
+        return Ok((super::api::workload(api, spec, definition, last_writes, rng)?, SINGLE_LEVEL));
     }
     if rules.workload(name).is_some() || history::typed::name(name) == own::NONE {
         return Ok((custom_workload(spec, name, rules, &settings, &rng)?, SINGLE_LEVEL));

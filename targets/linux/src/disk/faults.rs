@@ -116,6 +116,9 @@ pub struct PowerCut {
     pub model: DiskModel,
     /// How much was lost.
     pub losses: PowerCutLosses,
+    /// Whether unsynced names or lengths of files have reached the disk.
+    #[serde(default)]
+    pub has_kept_metadata: bool,
     /// The paths of the files that lost data, beginning with the one that lost most.
     pub files: Vec<String>,
     /// The paths at which a creation, rename or removal was undone.
@@ -201,7 +204,8 @@ impl PowerCut {
 impl std::fmt::Display for PowerCut {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const SHOWN: usize = 8;
-        write!(f, "{} (disk model {}", self.losses, self.model)?;
+        let metadata = if self.has_kept_metadata { ", unsynced metadata reached the disk" } else { "" };
+        write!(f, "{}{metadata} (disk model {}", self.losses, self.model)?;
         for (what, paths) in [
             ("data lost in", &self.files),
             ("names undone at", &self.names),

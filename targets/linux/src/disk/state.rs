@@ -266,6 +266,7 @@ impl State {
         let commits = model == DiskModel::Ext4 && rng.as_mut().is_some_and(|rng| rng.coin(LAST_COMMIT));
         if commits {
             let steps = self.rules.commit();
+            cut.has_kept_metadata = !steps.is_empty();
             self.take(steps)?;
         }
         self.rules = Durability::new(model);
@@ -303,7 +304,9 @@ impl State {
         // With torn writes under POSIX, a random prefix of the changes of names survives. All changes of
         // names that are still unsynced are then undone.
         if let (Some(rng), DiskModel::Posix) = (&mut rng, model) {
-            self.names.commit(rng.below(self.names.len() as u64 + 1) as usize)?;
+            let kept = rng.below(self.names.len() as u64 + 1) as usize;
+            cut.has_kept_metadata = kept > 0;
+            self.names.commit(kept)?;
         }
         cut.losses.names = self.names.len() as u64;
         let (changed, times): (Vec<DirectoryEntry>, Vec<Duration>) = self.names.undo()?.into_iter().unzip();

@@ -7,8 +7,10 @@ use super::demands::{Choice, Demands};
 use super::{DataAcross, measures};
 use checkers::coverage::ended_early;
 use checkers::{FaultSpan, Report, own_model};
-use history::{CallName, FaultKind, History, NodeId, Phase};
+use history::{CallName, Event, FaultKind, History, Injection, NodeId, Phase, Trigger};
 use std::collections::{BTreeMap, BTreeSet};
+
+const LUCKY: &str = "a torn power cut has kept the unsynced data by luck; use crash:lost, which keeps none";
 
 /// Returns, for each kind of fault that took effect, the evidence that it was tested or what is missing.
 /// `reports` are those of the run's checkers.
@@ -34,12 +36,17 @@ pub fn evidence(
                 "a node keeps data in {}, where {kind} does not act; keep it in {{{{ data }}}}",
                 file.display()
             )),
+            _ if installed.spans.iter().all(|span| is_lucky(span)) => Err(LUCKY.to_owned()),
             (_, Some(report)) => of_api_across(kind, &installed, report),
             (_, None) => of_operations(kind, &installed, demands),
         };
         evidence.insert(kind, found);
     }
     evidence
+}
+
+fn is_lucky(span: &FaultSpan<'_>) -> bool {
+    matches!(span.result, Some((_, Injection::Installed(evidence))) if evidence.is_of_lucky_cut())
 }
 
 /// Returns whether a kind of fault acts on disks, and a node keeps data where it cannot act.
@@ -78,9 +85,36 @@ fn of_operations(kind: &str, installed: &Installed<'_, '_>, demands: &Demands) -
             return Ok(format!("operations in progress during it: {count}"));
         }
     }
-    DataAcross::find(installed.history, kind).ok_or_else(|| format!(
-        "no data that was written before a {kind} was read after it; let the fault come later, or raise --time-limit or --keys"
-    ))
+    let data = DataAcross::of(installed.history, kind);
+    let has_followed_write = data.after_acknowledgement.iter().any(|other| other.name() == kind);
+    match data.found(kind) {
+        Some(_) if demands.recovery && !has_followed_write && has_missed_write(installed.history, kind) => {
+            Err(format!(
+                "no write was acknowledged while a {kind} waited for one; raise --rate or --time-limit"
+            ))
+        }
+        Some(found) => Ok(found.clone()),
+        None if data.has_lucky_cut() => Err(LUCKY.to_owned()),
+        None => Err(format!(
+            "no data that was written before a {kind} was read after it; let the fault come later, or raise --time-limit or --keys"
+        )),
+    }
+}
+
+/// Returns whether a fault of this kind has waited for an acknowledgement in vain.
+fn has_missed_write(history: &History, kind: &str) -> bool {
+    let beginning = format!("no {} event", Trigger::Acknowledged);
+    history.entries().iter().any(|entry| {
+        let Event::Injected { fault, result } = &entry.event else { return false };
+        fault.kind().name() == kind
+            && matches!(&**result, Injection::Skipped(why) if why.starts_with(&beginning))
+    })
+}
+
+/// Returns how many spaces of an API were written right before a fault of this kind, and compared after it;
+/// `None` if no such fault has followed the last writes.
+fn written_before<'r>(kind: &str, report: &'r Report) -> Option<&'r str> {
+    measures(report, own_model::WRITTEN_BEFORE).find_map(|count| count.strip_prefix(kind)?.strip_prefix(": "))
 }
 
 /// Returns how a kind of fault was tested, according to the measures in the `report` of the checker
@@ -91,14 +125,22 @@ fn of_api_across(kind: &str, installed: &Installed<'_, '_>, report: &Report) -> 
         // The fault belongs to the experiments, and the report says whether these have tested anything.
         return Ok(installed.count());
     };
-    match (measures(report, own_model::NOT_COMPARED).next(), count) {
-        (Some(why), _) => Err(why.to_owned()),
+    if let Some(why) = measures(report, own_model::NOT_COMPARED).next() {
+        return Err(why.to_owned());
+    }
+    match (written_before(kind, report), count) {
+        (Some("0"), _) => Err(format!(
+            "no write that was acknowledged right before the {kind} could be compared after it; see the nodes' logs"
+        )),
+        (Some(fresh), _) => {
+            Ok(format!("spaces compared after it: {count} at rest, {fresh} written right before it"))
+        }
+        (None, "0") if installed.spans.iter().any(|span| is_lucky(span)) => Err(LUCKY.to_owned()),
         (None, "0") => Err(format!(
             "no data that was written before a {kind} was read after it; leave several times `settle` between faults, as with \
              --nemesis-interval 20s"
         )),
-        (None, "1") => Ok("1 space was at rest before it, and compared after it".to_owned()),
-        (None, count) => Ok(format!("{count} spaces were at rest before it, and compared after it")),
+        (None, count) => Ok(format!("spaces compared after it: {count} at rest, all older than `settle`")),
     }
 }
 

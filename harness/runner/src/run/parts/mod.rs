@@ -1,5 +1,6 @@
 //! The features of a run, each as a [`Part`](super::engine::Part) of its engine.
 
+pub mod acknowledgements;
 pub mod branch_points;
 pub mod by_hand;
 pub mod early_end;

@@ -5,6 +5,7 @@ use crate::backends::Disks;
 use crate::check::rules::progress::ProgressChecks;
 use crate::check::scenario::{self, Course};
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
+use crate::run::parts::acknowledgements::{Acknowledgements, Writes};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
 use crate::run::parts::early_end::{EndOnFlag, EndWithWorkload};
@@ -17,10 +18,11 @@ use crate::run::parts::replacements::AwaitReplacements;
 use crate::run::parts::scenario::ScenarioSteps;
 use crate::run::parts::waits::LogWaits;
 use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::rules::Rules;
 use crate::store::observations::Observer;
 use crate::store::run_directory::RunDirectory;
 use cluster::{Cluster, HarnessError};
-use history::{Rng, Time};
+use history::{Rng, Time, Trigger};
 use linux::virtual_time::Depth;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -105,6 +107,9 @@ impl Resolved {
         if let Some(points) = self.branch_points(cluster, faults, recording.copied_at, recording.directory) {
             parts.push(Box::new(points));
         }
+        if let Some(writes) = self.awaited_writes(faults) {
+            parts.push(Box::new(Acknowledgements::new(writes)));
+        }
         if let Some(interruptions) = self.interruptions() {
             parts.push(Box::new(interruptions));
         }
@@ -164,6 +169,26 @@ impl Resolved {
             directory.write_json(scenario::FILE, &course)?;
         }
         Ok(Executed { end, course, explored: places.explored })
+    }
+
+    /// Returns the calls for whose acknowledgements faults may wait; `None` if no fault does.
+    fn awaited_writes(&self, faults: &PlannedFaults) -> Option<Writes> {
+        let of_steps = faults.plan.0.iter().map(|step| step.when);
+        let of_rounds =
+            faults.extensible.iter().flat_map(|schedule| &schedule.faults).map(|fault| fault.when);
+        let is_awaited = of_steps.chain(of_rounds).any(|when| when == Some(Trigger::Acknowledged));
+        // A scenario adds its steps during the run.
+        if !is_awaited && self.scenario.is_none() {
+            return None;
+        }
+
+        if self.application.own_model {
+            let has_last_writes = faults::last_writes(&self.test.spec, &self.system).is_some();
+            return Some(if has_last_writes { Writes::LastOfApi } else { Writes::Requests });
+        }
+        let rules = Rules::of_system(&self.system).unwrap_or_default();
+        let reads = rules.workload(self.workload.name).map(|(_, custom)| custom.reads());
+        Some(Writes::Calls(reads.unwrap_or_default()))
     }
 
     /// Returns the part that surveys places, and passes strikes to the simulator of servers.

@@ -112,6 +112,13 @@ impl Resolved {
             spec.first_start = None;
         }
 
+        if matches!(&self.requested, RequestedFaults::Default(defaults) if defaults.is_for_api) {
+            spec.faults = if faults.kinds.is_empty() {
+                Faults::List("none".to_owned())
+            } else {
+                Faults::of_steps(faults.plan.0.clone())
+            };
+        }
         spec.nemesis_interval = if spec.has_written_steps() { None } else { Some(faults.interval) };
         if !spec.faults.is_written() && spec.scenario.is_none() {
             spec.faults = Faults::List(faults.nemesis.clone());

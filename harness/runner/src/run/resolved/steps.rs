@@ -63,7 +63,10 @@ impl Resolved {
 
         let bug = spec.bug.as_ref().map(|name| setup::bug(name, system.name())).transpose()?;
         let (mut workload, level) = choose_workload(&test, &system, &rng)?;
-        let requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
+        let mut requested = RequestedFaults::parse(spec, &system, nodes, &rng)?;
+        if let RequestedFaults::Default(defaults) = &mut requested {
+            defaults.fit_to(&workload);
+        }
         let spares = setup::spares(spec, &system, nodes, &requested)?;
         if let Some(environment) = &size.environment {
             environment.check_counts(Counts { nodes, spares, clients })?;

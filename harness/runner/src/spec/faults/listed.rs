@@ -38,7 +38,7 @@ impl FaultPlanner<'_> {
         planned: &BTreeSet<FaultKind>,
     ) -> BTreeMap<String, String> {
         let wants_all = match requested {
-            RequestedFaults::Default => true,
+            RequestedFaults::Default(_) => true,
             RequestedFaults::Listed(file) => file.list.faults == Selection::All,
             RequestedFaults::Tolerated | RequestedFaults::Plan(_) => false,
         };
@@ -53,6 +53,11 @@ impl FaultPlanner<'_> {
         for fault in listed.or_all(&[]) {
             let kind = fault.intent.kind;
             let has_no_links = self.nodes == 1 && fault.intent.description.needs.contains(&Need::Peers);
+            if let Err(why) = self.check_parts(&kind, Some(&fault.intent), fault.when) {
+                let name = registry(self.system).print(fault);
+                unplanned.insert(name, format!("{why}; or test without it with --allow-missing"));
+                continue;
+            }
             if planned.contains(&kind) || has_no_links {
                 continue;
             }

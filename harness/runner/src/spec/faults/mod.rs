@@ -6,7 +6,9 @@
 //! [`recorded_steps`] goes the other way, from a history to a plan. It leaves out strikes: single faults at a
 //! point in a program, which a test lists apart from its plan.
 
+mod defaults;
 mod listed;
+mod of_api;
 mod planned;
 pub mod promise;
 mod requested;
@@ -14,16 +16,19 @@ pub mod steps;
 pub mod strikes;
 mod tolerated;
 
+pub use defaults::{DefaultFaults, without_luck};
 pub use listed::owes_listed_faults;
+pub use of_api::last_writes;
 pub use planned::{DEFAULT_INTERVAL, FaultPlanner, PlannedFaults, has_outside_load};
 pub use requested::{RequestedFaults, with_hint};
-pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
+pub use tolerated::{tolerated_faults, with_rate_of_applications};
 
 use super::TestSpec;
+use checkers::own_model;
 use cluster::HarnessError;
 use history::{ANY_PLACE, CallTrigger, Event, Fault, History, Phase, Rng, Time, Trigger};
 use nemesis::{Registry, Request, Step};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use systems::SystemSpec;
 
@@ -91,14 +96,36 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
     let mut is_struck = false;
     let has_strikes = !strikes::recorded(history).is_empty();
     let mut unrepaired = BTreeSet::new();
+    let mut open_writes = BTreeMap::new();
+    // When the latest acknowledged write was invoked, and that time again if the next fault has waited for it.
+    let mut last_write = None;
+    let mut awaited_write = None;
     for entry in history.entries() {
         match &entry.event {
+            Event::Invoke { process, call, .. } if !call.is_read() => {
+                open_writes.insert(*process, (entry.time, call));
+            }
+            Event::Complete { process, outcome } => {
+                if let Some(write) = open_writes.remove(process)
+                    && outcome.is_ok()
+                {
+                    last_write = Some(write);
+                }
+            }
+            // In the plan of an API, a fault can wait only for the last writes, and not for any request.
+            Event::Noticed { moment, .. } if **moment == Trigger::Acknowledged => {
+                let repeatable = last_write.filter(|(_, call)| own_model::Request::of(call).is_none());
+                awaited_write = repeatable.map(|(invoked, _)| invoked);
+            }
             Event::Noticed { moment, .. } => {
                 let Some(name) = moment.reported_as() else { continue };
                 call = CallTrigger::named(&name.to_string());
                 is_struck = has_strikes && name.to_string() == ANY_PLACE;
             }
-            Event::Injected { .. } => is_struck = false,
+            Event::Injected { .. } => {
+                is_struck = false;
+                awaited_write = None;
+            }
             Event::Phase(phase) => {
                 in_main_phase = *phase == Phase::Main;
                 begin = entry.time;
@@ -117,6 +144,14 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
                 }
                 if !fault.is_repair() {
                     unrepaired.insert(fault.kind());
+                }
+
+                // A repeated write may take another time, so a fault that followed one waits for it again.
+                if let Some(invoked) = awaited_write.take() {
+                    let earliest = faults.last().map_or(Time::ZERO, |step: &Step| step.at);
+                    let at = earliest.max(Time::ZERO + invoked.since(begin));
+                    faults.push(Step { when: Some(Trigger::Acknowledged), ..Step::exact(at, fault) });
+                    continue;
                 }
 
                 // A time is not exact enough to hit the same point between two system calls again. So a fault

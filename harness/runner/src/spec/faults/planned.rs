@@ -9,10 +9,10 @@
 //! *application* is a system with several roles and no documented guarantees. Note that a `Request` is a
 //! requested fault, whereas the fault `request` fails network requests.
 
+use super::defaults::DEFAULT_FAULTS;
 use super::requested::{RequestedFaults, faults_of_scenario, with_hint};
 use super::tolerated::{
-    ONLY_OF_REQUESTS, crash_loops, documented_faults, is_application, is_default, left_out, obstacle,
-    replaces_pods, tolerated_faults,
+    ONLY_OF_REQUESTS, crash_loops, documented_faults, is_application, left_out, obstacle, tolerated_faults,
 };
 use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
@@ -129,7 +129,13 @@ impl FaultPlanner<'_> {
     /// If the cluster lacks something that they name, or does not support one of them.
     pub fn plan(self, requested: &RequestedFaults, rng: &Rng) -> Result<PlannedFaults, HarnessError> {
         let mut schedule = self.schedule(requested, rng)?;
-        let mut given = if let RequestedFaults::Plan(plan) = requested { Some(plan.clone()) } else { None };
+        let mut given = match requested {
+            RequestedFaults::Plan(plan) => Some(plan.clone()),
+            RequestedFaults::Default(defaults) if defaults.is_for_api => {
+                Some(self.plan_of_api(defaults, rng))
+            }
+            _ => None,
+        };
         let given_steps = given.as_ref().map_or(&[][..], |plan| &plan.0);
         self.check_faults(&schedule, given_steps)
             .map_err(|why| HarnessError::new("inject the requested faults", why))?;
@@ -262,7 +268,7 @@ impl FaultPlanner<'_> {
                 let faults = [documented_faults(system, support)?, crash_loops(system)].concat();
                 Schedule::new(self.possible(faults), interval)
             }
-            RequestedFaults::Default => self.default_schedule(interval)?,
+            RequestedFaults::Default(defaults) => self.default_schedule(defaults, interval)?,
         };
         check_leader(system, schedule.requests())?;
         self.check_tour(&schedule)?;
@@ -309,18 +315,10 @@ impl FaultPlanner<'_> {
         Ok(Schedule { faults: self.possible(schedule.faults), ..schedule })
     }
 
-    /// Returns the schedule of a test for which the user has chosen no faults.
-    fn default_schedule(self, interval: Duration) -> Result<Schedule, HarnessError> {
-        let mut faults = self.possible(tolerated_faults(self.system, self.support)?);
-        let is_application = is_application(self.system);
-        faults.retain(|fault| {
-            let kind = &fault.intent.kind;
-            is_default(kind) || replaces_pods(kind) || (is_application && !kind.is_basic())
-        });
-
-        let sparse = self.lacks_replicas();
-        let order = Order { sparse, paced: sparse && is_application, ..Order::default() };
-        Ok(Schedule { order, ..Schedule::new(faults, interval) })
+    /// Returns whether a default fault can be chosen for this cluster, with its trigger and its links.
+    pub(super) fn can_plan(self, fault: &Request) -> bool {
+        obstacle(fault, self.system, self.nodes, self.support).is_none()
+            && self.check_parts(&fault.intent.kind, Some(&fault.intent), fault.when).is_ok()
     }
 
     /// Keeps the faults that can be chosen for this cluster.
@@ -381,7 +379,7 @@ impl FaultPlanner<'_> {
 
     /// Checks that the system and the target support the kind, the trigger `when` and the link ends of a
     /// fault. Both requested faults and the steps of a given plan have these parts.
-    fn check_parts(
+    pub(super) fn check_parts(
         self,
         kind: &FaultKind,
         intent: Option<&Intent>,
@@ -444,24 +442,18 @@ impl FaultPlanner<'_> {
 
     /// Returns the kinds that are left out although the user did not exclude them, each with the reason.
     fn left_out(self, requested: &RequestedFaults) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
-        let wanted: fn(&FaultKind) -> bool = match requested {
-            RequestedFaults::Default => is_default,
-            RequestedFaults::Tolerated => |_| true,
-            RequestedFaults::Listed(file) if file.list.faults == Selection::All => |_| true,
+        let defaults = match requested {
+            RequestedFaults::Default(defaults) => Some(defaults),
+            RequestedFaults::Tolerated => None,
+            RequestedFaults::Listed(file) if file.list.faults == Selection::All => None,
             RequestedFaults::Listed(_) | RequestedFaults::Plan(_) => return Ok(BTreeMap::new()),
         };
-        left_out(wanted, self.system, self.nodes, self.support)
-    }
-
-    /// Returns whether one fault can stop a whole application, and its definition does not say which faults
-    /// it tolerates.
-    fn lacks_replicas(self) -> bool {
-        let system = self.system;
-        let nodes = self.nodes;
-        let SystemSpec::Defined(definition) = system else { return false };
-        let has_single_node =
-            nodes == 1 || system.application().roles.iter().any(|(_, nodes)| nodes.len() == 1);
-        !definition.speaks_maelstrom() && !definition.has_guarantees() && has_single_node
+        let is_wanted = |kind: &FaultKind| {
+            defaults.is_none_or(|defaults| {
+                defaults.has(*kind) || !defaults.is_for_api && DEFAULT_FAULTS.contains(kind)
+            })
+        };
+        left_out(is_wanted, self.system, self.nodes, self.support)
     }
 }
 

@@ -3,9 +3,9 @@
 //! They come from `--nemesis`, a nemesis file, a plan or a scenario. They are parsed early because they
 //! decide how the cluster is built, for example whether its disks can lose unsynced data.
 
-use super::registry;
+use super::{DefaultFaults, registry};
 use crate::backends::interface::Disks;
-use crate::spec::{Faults, Input, TestSpec, preset};
+use crate::spec::{Faults, Input, TestSpec, api, preset};
 use cluster::HarnessError;
 use history::{FaultKind, MessageKind, Rng, Trigger, suggest};
 use nemesis::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
@@ -15,8 +15,8 @@ use systems::SystemSpec;
 /// The parsed form of [`Faults`].
 #[derive(Debug, Clone)]
 pub enum RequestedFaults {
-    /// The default faults, as far as the system tolerates them.
-    Default,
+    /// The default faults, as far as the target has them.
+    Default(DefaultFaults),
     /// Any faults that the system tolerates. The seed chooses among them.
     Tolerated,
     /// The faults of `--nemesis` or of a nemesis file.
@@ -27,10 +27,10 @@ pub enum RequestedFaults {
 
 /// Returns the name of a test's scenario and its list of faults, if the test gets those.
 pub(super) fn faults_of_scenario<'s>(spec: &TestSpec, system: &'s SystemSpec) -> Option<(&'s str, String)> {
-    if spec.faults != Faults::Default {
+    let scenario = preset::of(system)?;
+    if spec.faults != Faults::Default || api::of_test(spec, system).is_some() {
         return None;
     }
-    let scenario = preset::of(system)?;
     let faults = scenario.faults.as_ref()?;
     Some((&scenario.name, if faults.is_empty() { "none".to_owned() } else { faults.join(",") }))
 }
@@ -64,8 +64,11 @@ impl RequestedFaults {
         }
 
         match &spec.faults {
-            Faults::Default if spec.swarm => Ok(RequestedFaults::Tolerated),
-            Faults::Default => Ok(RequestedFaults::Default),
+            Faults::Default => {
+                let defaults = DefaultFaults::of(spec, system);
+                let is_drawn = spec.swarm && !defaults.is_for_api;
+                Ok(if is_drawn { RequestedFaults::Tolerated } else { RequestedFaults::Default(defaults) })
+            }
             Faults::List(list) => {
                 RequestedFaults::of_list(list, system).map_err(|why| HarnessError::new("use --nemesis", why))
             }
@@ -117,8 +120,8 @@ impl RequestedFaults {
     /// Returns whether one of the faults may have this need.
     pub fn needs(&self, need: Need) -> bool {
         match self {
-            RequestedFaults::Default => {
-                super::DEFAULT_FAULTS.iter().any(|kind| describe(*kind).needs.contains(&need))
+            RequestedFaults::Default(defaults) => {
+                defaults.listed.iter().any(|fault| fault.intent.description.needs.contains(&need))
             }
             RequestedFaults::Tolerated => true,
             RequestedFaults::Listed(file) => file.list.faults.needs(need) || file.list.last.needs(need),
@@ -132,7 +135,8 @@ impl RequestedFaults {
     pub fn may_cut_power(&self) -> bool {
         let crash = FaultKind::Crash;
         match self {
-            RequestedFaults::Default | RequestedFaults::Tolerated => self.needs(Need::LossyDisks),
+            RequestedFaults::Default(defaults) => defaults.has(crash),
+            RequestedFaults::Tolerated => true,
             RequestedFaults::Listed(file) => selections(file)
                 .into_iter()
                 .any(|selection| *selection == Selection::All || kinds_in(selection).contains(&crash)),
@@ -144,8 +148,8 @@ impl RequestedFaults {
     /// none.
     pub fn named_kinds(&self, system: &SystemSpec) -> Vec<FaultKind> {
         match self {
-            RequestedFaults::Default => {
-                documented_kinds(system).into_iter().filter(super::tolerated::is_default).collect()
+            RequestedFaults::Default(defaults) => {
+                defaults.listed.iter().map(|fault| fault.intent.kind).collect()
             }
             RequestedFaults::Tolerated => documented_kinds(system),
             RequestedFaults::Listed(file) => {
@@ -193,7 +197,10 @@ impl RequestedFaults {
                 named_requests(file).any(|request| request.when.is_some_and(is_meant))
             }
             RequestedFaults::Plan(plan) => plan.0.iter().any(|step| step.when.is_some_and(is_meant)),
-            RequestedFaults::Default | RequestedFaults::Tolerated => false,
+            RequestedFaults::Default(defaults) => {
+                defaults.listed.iter().any(|fault| fault.when.is_some_and(is_meant))
+            }
+            RequestedFaults::Tolerated => false,
         }
     }
 
@@ -206,8 +213,13 @@ impl RequestedFaults {
 
     /// Returns the kinds of messages that the faults name. Which ones a program has shows only when it runs.
     pub fn named_messages(&self) -> Vec<MessageKind> {
-        let RequestedFaults::Listed(file) = self else { return Vec::new() };
-        named_requests(file).flat_map(Request::messages).collect()
+        match self {
+            RequestedFaults::Default(defaults) => {
+                defaults.listed.iter().flat_map(Request::messages).collect()
+            }
+            RequestedFaults::Listed(file) => named_requests(file).flat_map(Request::messages).collect(),
+            RequestedFaults::Tolerated | RequestedFaults::Plan(_) => Vec::new(),
+        }
     }
 }
 

@@ -235,3 +235,53 @@ fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
     let refused = planned(r#"["1h"]"#).unwrap_err().to_string();
     assert!(refused.contains("`timeouts`") && refused.contains("between 10ms and 10m"), "{refused}");
 }
+
+/// Plans the default faults of a definition with this many nodes and these guarantees, on a target that has all
+/// basic faults.
+fn defaults_of(nodes: u16, guarantees: &str) -> PlannedFaults {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("idle.toml");
+    let process = r#"process = [{ name = "idle", start = ["sleep", "600"] }]"#;
+    std::fs::write(&file, format!("name = 'idle'\nnodes = {nodes}\n{guarantees}\n{process}")).unwrap();
+    let spec = TestSpec::new(file.to_str().unwrap());
+
+    let system = systems::find(&spec.system).unwrap();
+    let support =
+        Abilities { faults: FaultKind::BASIC.map(|kind| (kind, Ok(()))).into(), ..Abilities::default() };
+    let rng = Rng::new(1);
+    let planner = FaultPlanner { spec: &spec, system: &system, nodes, support: &support };
+    let planned = planner.plan(&RequestedFaults::parse(&spec, &system, nodes, &rng).unwrap(), &rng).unwrap();
+
+    let typed = TestSpec { faults: list(&planned.nemesis), ..spec.clone() };
+    let again = planner.plan(&RequestedFaults::parse(&typed, &system, nodes, &rng).unwrap(), &rng).unwrap();
+    assert_eq!(again.plan, planned.plan, "the list repeats the run");
+    planned
+}
+
+#[test]
+fn a_definition_gets_all_faults_that_it_lists_and_stops_nodes_after_an_acknowledgement() {
+    for (nodes, faults, expected) in [
+        (3, "'clock', 'disk', 'members'", "clock,disk,members"),
+        (3, "'kill'", "kill,kill:all@acknowledged"),
+        (3, "'crash', 'kill'", "kill,kill@acknowledged,crash,crash:lost:all@acknowledged"),
+        (3, "'crash:one', 'kill'", "kill,kill:all@acknowledged,crash:one,crash:lost@acknowledged"),
+        (3, "'kill:minority'", "kill:minority,kill@acknowledged"),
+        (1, "'kill:one', 'partition'", "kill:one,kill@acknowledged"),
+        (3, "'damage:rot', 'pause'", "pause,damage:rot@end"),
+    ] {
+        let planned = defaults_of(nodes, &format!("guarantees.faults = [{faults}]"));
+        let items = |list: &str| list.split(',').map(str::to_owned).collect::<BTreeSet<_>>();
+        assert_eq!(items(&planned.nemesis), items(expected));
+        assert!(planned.unplanned.is_empty(), "{faults}: {:?}", planned.unplanned);
+    }
+    assert_eq!(defaults_of(3, "").nemesis, "partition,kill,kill@acknowledged,pause,packets");
+}
+
+#[test]
+fn a_protocol_gets_clock_faults_and_names_the_power_cuts_that_its_target_lacks() {
+    let planned = planned_for(&TestSpec::new("raft"), 1).unwrap();
+    assert!(planned.kinds.contains(&FaultKind::Clock) && !planned.kinds.contains(&FaultKind::Disk));
+    assert!(planned.nemesis.contains("kill:all@acknowledged"), "{}", planned.nemesis);
+    assert_eq!(planned.left_out, [(FaultKind::Crash, "no power switch".to_owned())].into());
+    assert!(planned.unplanned.is_empty());
+}

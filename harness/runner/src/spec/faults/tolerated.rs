@@ -5,6 +5,7 @@
 //! called an *application*, and also gets faults of network requests and connections. If a definition names
 //! its timeouts, partitions, pauses and late replies get durations close to these timeouts.
 
+use super::defaults::DEFAULT_FAULTS;
 use super::registry;
 use super::requested::with_hint;
 use crate::spec::{DEFAULT_RATE, Faults, TestSpec, preset};
@@ -16,15 +17,6 @@ use nemesis::{
 use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::SystemSpec;
-
-/// The default faults, as far as the system tolerates them and the target supports them.
-pub const DEFAULT_FAULTS: [FaultKind; 4] =
-    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Packets];
-
-/// Returns whether a kind is among [`DEFAULT_FAULTS`].
-pub(super) fn is_default(kind: &FaultKind) -> bool {
-    DEFAULT_FAULTS.contains(kind)
-}
 
 /// The additional faults of every application: a request is lost, its reply is lost or late, or connections
 /// are reset.
@@ -87,8 +79,8 @@ pub(super) fn documented_faults(
 
     let selection = parse_documented(&survives, system)?;
 
-    let in_all = FaultKind::built_in().filter(|kind| describe(*kind).is_in_all).map(Request::any);
-    let all: Vec<Request> = in_all.filter(|request| support.check(&request.intent.kind).is_ok()).collect();
+    let mut all = in_all();
+    all.retain(|request| support.check(&request.intent.kind).is_ok());
     let mut documented = selection.or_all(&all).to_vec();
     if is_application(system) {
         for request in parse_documented(OF_APPLICATIONS, system)?.or_all(&[]) {
@@ -101,6 +93,16 @@ pub(super) fn documented_faults(
 
     let durations = durations_around_timeouts(system)?;
     Ok(documented.into_iter().flat_map(|fault| with_durations(fault, &durations)).collect())
+}
+
+/// Returns the faults for which `all` stands in the guarantees of a system, if its target has them.
+pub(super) fn in_all() -> Vec<Request> {
+    FaultKind::built_in().filter(|kind| describe(*kind).is_in_all).map(Request::any).collect()
+}
+
+/// Returns whether the guarantees of a system list `all`.
+fn lists_all(system: &SystemSpec) -> bool {
+    system.survives().split(',').any(|fault| fault.trim() == "all")
 }
 
 fn parse_documented(list: &str, system: &SystemSpec) -> Result<Selection, HarnessError> {
@@ -123,7 +125,7 @@ fn replacements(documented: &[Request], system: &SystemSpec, support: &Abilities
     }
 
     // `all` stands only for the supported faults, and without privileges no kill is among them.
-    if system.survives().split(',').any(|fault| fault.trim() == "all") {
+    if lists_all(system) {
         return vec![Request::any(pod)];
     }
     let kills = documented
@@ -207,9 +209,13 @@ pub(super) fn obstacle(
         return Some(why);
     }
 
-    // A system that tolerates the loss of only some nodes needs a majority of others to recover them.
-    let is_limited = intent.effect() == Effect::Data
-        || matches!(intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
+    // A system that tolerates the loss of only some nodes needs a majority of others to recover them, unless
+    // its definition is written for so few nodes.
+    let is_written_for_few = matches!(system, SystemSpec::Defined(definition)
+        if definition.nodes <= nodes || !definition.application().roles.is_empty());
+    let hits_one =
+        intent.effect() == Effect::Data || matches!(intent.of, Some(Selector::One | Selector::MinorityThird));
+    let is_limited = intent.of == Some(Selector::Minority) || hits_one && !is_written_for_few;
     if needs.contains(&Need::Majority) && is_limited && nodes < 3 {
         let fault = registry(system).print(fault);
         return Some(format!("{fault} would leave no majority of {nodes} nodes: use --nodes 3"));
@@ -226,7 +232,7 @@ pub(super) fn left_out(
 ) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
     let documented = documented_faults(system, support)?;
     let mut reasons = BTreeMap::new();
-    for kind in FaultKind::built_in() {
+    for kind in registry(system).kinds() {
         if !wanted(&kind) || describe(kind).effect == Effect::Data {
             continue;
         }
@@ -239,7 +245,12 @@ pub(super) fn left_out(
 
         if let Some(why) = obstacles.pop() {
             reasons.insert(kind, why);
-        } else if is_default(&kind) {
+        } else if lists_all(system)
+            && describe(kind).is_in_all
+            && let Err(why) = support.check(&kind)
+        {
+            reasons.insert(kind, why);
+        } else if DEFAULT_FAULTS.contains(&kind) {
             reasons
                 .insert(kind, format!("not among the faults that {} documents to tolerate", system.name()));
         }

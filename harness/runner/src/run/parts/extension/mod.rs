@@ -16,6 +16,7 @@ use cluster::HarnessError;
 use history::{CallKind, CallName, FaultKind, History, Injection, Phase, Time};
 use jobs::Jobs;
 use nemesis::Executor;
+use rounds::Tested;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -67,13 +68,20 @@ impl<'r> Extension<'r> {
     }
 
     fn needs_round(&self, state: &State<'_>) -> bool {
-        self.rounds.is_needed(&self.tested_kinds(), self.is_starved(state))
+        self.rounds.is_needed(&self.tested(), self.is_starved(state))
     }
 
-    /// Returns the kinds of faults that took effect, except for those whose effect on the data no read can
-    /// show any more.
-    fn tested_kinds(&self) -> BTreeSet<FaultKind> {
-        self.installed.iter().filter(|kind| !self.data.is_hopeless(kind.name())).cloned().collect()
+    fn tested(&self) -> Tested {
+        Tested {
+            kinds: self
+                .installed
+                .iter()
+                .copied()
+                .filter(|kind| !self.data.is_hopeless(kind.name()))
+                .collect(),
+            after_acknowledgement: self.data.after_acknowledgement.clone(),
+            has_lucky_cut: self.data.has_lucky_cut(),
+        }
     }
 
     /// Returns whether too few operations have succeeded for a valid verdict.
@@ -143,8 +151,7 @@ impl Part for Extension<'_> {
                     self.stage = Stage::DecideOnRound;
                     // The result of the last fault may have arrived meanwhile.
                     if self.needs_round(state) {
-                        let (plan, duration) =
-                            self.rounds.faults(state.plan_time(executor), &self.tested_kinds());
+                        let (plan, duration) = self.rounds.faults(state.plan_time(executor), &self.tested());
                         executor.append(plan);
                         return Ok(Overtime::Until(state.now() + duration));
                     }

@@ -1,12 +1,31 @@
 //! Draws the faults of the rounds by which a main phase is extended.
 
-use history::{FaultKind, Rng, Time};
+use crate::spec::faults::without_luck;
+use history::{FaultKind, Rng, Time, Trigger};
 use nemesis::{Order, Plan, Request, Schedule, Step, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The average duration of faults in each round.
 const INTERVALS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
+
+/// What the faults of a run have tested so far.
+pub struct Tested {
+    /// The kinds of faults that took effect, except for those whose effect on the data no read can show.
+    pub kinds: BTreeSet<FaultKind>,
+    /// The kinds of faults that took effect right after an acknowledgement.
+    pub after_acknowledgement: BTreeSet<FaultKind>,
+    /// Whether a power cut has kept unsynced data by luck.
+    pub has_lucky_cut: bool,
+}
+
+impl Tested {
+    fn lacks(&self, fault: &Request) -> bool {
+        let kind = &fault.intent.kind;
+        !self.kinds.contains(kind)
+            || fault.when == Some(Trigger::Acknowledged) && !self.after_acknowledgement.contains(kind)
+    }
+}
 
 /// The rounds by which a main phase is extended.
 #[derive(Debug)]
@@ -47,10 +66,10 @@ impl Rounds {
             .collect()
     }
 
-    /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and
-    /// `is_starved` is whether too few operations have succeeded under them.
-    pub fn is_needed(&self, installed: &BTreeSet<FaultKind>, is_starved: bool) -> bool {
-        let lacks_fault = self.schedule.faults.iter().any(|fault| !installed.contains(&fault.intent.kind));
+    /// Returns whether another round should follow. `is_starved` is whether too few operations have succeeded
+    /// under the faults.
+    pub fn is_needed(&self, tested: &Tested, is_starved: bool) -> bool {
+        let lacks_fault = self.schedule.faults.iter().any(|fault| tested.lacks(fault));
         self.rounds < INTERVALS.len() && (self.needs_faults && lacks_fault || is_starved)
     }
 
@@ -71,15 +90,22 @@ impl Rounds {
 
     /// Returns the faults of a round from the time `at` on, and its duration. There are none if only
     /// successes are lacking.
-    pub fn faults(&mut self, at: Time, installed: &BTreeSet<FaultKind>) -> (Plan, Duration) {
+    pub fn faults(&mut self, at: Time, tested: &Tested) -> (Plan, Duration) {
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
 
         // Keep the faults that never took effect. If one of them waits for a trigger, keep the custom faults
         // too, because they may be what sets it off.
         let mut lacking = self.schedule.faults.clone();
-        let waits = lacking.iter().any(|fault| fault.when.is_some() && self.is_lacking(fault, installed));
-        lacking.retain(|fault| self.is_lacking(fault, installed) || waits && fault.intent.kind.is_custom());
+        let waits = lacking.iter().any(|fault| {
+            fault.when.is_some_and(|when| when != Trigger::Acknowledged) && self.is_lacking(fault, tested)
+        });
+        lacking.retain(|fault| self.is_lacking(fault, tested) || waits && fault.intent.kind.is_custom());
+        if tested.has_lucky_cut {
+            for fault in &mut lacking {
+                fault.intent = without_luck(fault.intent.clone());
+            }
+        }
 
         // The planner needs one and a half intervals for each fault.
         let duration = interval.mul_f64(1.5 * lacking.len() as f64 + 1.0);
@@ -89,8 +115,8 @@ impl Rounds {
         (self.draw(&schedule, at, duration, &format!("round {}", self.rounds)), duration)
     }
 
-    fn is_lacking(&self, fault: &Request, installed: &BTreeSet<FaultKind>) -> bool {
-        self.needs_faults && !installed.contains(&fault.intent.kind)
+    fn is_lacking(&self, fault: &Request, tested: &Tested) -> bool {
+        self.needs_faults && tested.lacks(fault)
     }
 
     fn draw(&mut self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
