@@ -50,7 +50,7 @@
 //!         | "id" key (value | "?")                           next id
 //!         | "move" key key number                            transfer from the first key to the second
 //!         | "balances" ("{" key ":" (number | "nil"), … "}" | "?")
-//!         | "leader " (node "@" term | "nil" | "?")
+//!         | "leader " ((node | "nil") "@" term | "nil" | "?")
 //!         | "watch" key "@" revision ("{" revision ":" value, … "}" | "?")
 //!         | ("assign" | "subscribe") "[" key, … "]"
 //! mop     = "r" key ("=" held | "[" values "]" | "?" | held | values)

@@ -1,9 +1,10 @@
 //! Generators that wrap other generators, for example to limit their rate. They can be nested, and run in
 //! virtual time.
 
+use crate::generator::Visits;
 use crate::{Context, Generator, GeneratorStep};
-use history::{Call, Event, ProcessId, Rng, Time};
-use std::collections::{BTreeMap, VecDeque};
+use history::{Call, Event, NodeId, ProcessId, Rng, Time};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// A generator that makes the calls of another one for a limited time. [`time_limit`] creates it.
@@ -85,8 +86,8 @@ impl<G: Generator> Generator for Stagger<G> {
     }
 }
 
-/// A generator that makes given calls, each until it succeeds or 20 attempts have failed, and ends after 30
-/// seconds without any success. [`until_ok`] creates it.
+/// A generator that makes given calls, each until it succeeds or has failed several times on each node.
+/// [`until_ok`] creates it.
 pub struct UntilOk {
     /// Calls to make, with the earliest time of the next attempt.
     waiting: VecDeque<(Attempts, Time)>,
@@ -99,6 +100,7 @@ pub struct UntilOk {
     /// `true` at first, so that the first use sets `give_up`.
     succeeded: bool,
     give_up: Option<Time>,
+    visits: Visits,
 }
 
 /// A call with its attempts so far.
@@ -106,21 +108,32 @@ struct Attempts {
     call: Call,
     /// The number of attempts so far.
     number: u32,
-    /// The workers that have made an attempt since all of them had made one.
-    tried: Vec<u32>,
+    /// The worker that has made the last attempt.
+    worker: Option<u32>,
+    /// The nodes that have received an attempt in this round. A round ends when all have received one.
+    tried: BTreeSet<NodeId>,
 }
 
-/// The maximum number of attempts of a call.
-const TRIES: u32 = 20;
+/// The sender of an attempt, and its node; `None` leaves the node to the harness.
+struct Route {
+    process: ProcessId,
+    node: Option<NodeId>,
+}
+
+/// The maximum number of attempts of a call on each node.
+const ROUNDS: u32 = 4;
+/// The number of nodes for which the pauses are meant. A larger cluster gets shorter pauses, so that a round
+/// takes no longer. A smaller one gets as many attempts as a cluster of this size.
+const USUAL_NODES: u32 = 5;
 /// The pause after the first failure; it doubles with each further one, up to [`LONGEST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// When no call has succeeded for this long, the generator gives up: the cluster is unavailable.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// Returns a generator that makes each of `calls` until it succeeds, by all workers in turn, so that retries
-/// reach every node. It gives up a call after 20 attempts, and all of them after 30 seconds without any
-/// success.
+/// Returns a generator that makes each of `calls` until it succeeds. The attempts of a call go to all nodes in
+/// turn, also to those without a client, because only the leader may answer. It gives up a call after four
+/// attempts on each node, but at least 20, and all calls after 30 seconds without any success.
 pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
     let mut generator = UntilOk {
         waiting: VecDeque::new(),
@@ -129,6 +142,7 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
         last_worker: u32::MAX,
         succeeded: true,
         give_up: None,
+        visits: Visits::default(),
     };
     for call in calls {
         generator.add(call);
@@ -139,27 +153,39 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
 impl UntilOk {
     /// Adds a call after those that are waiting.
     pub(crate) fn add(&mut self, call: Call) {
-        self.waiting.push_back((Attempts { call, number: 0, tried: Vec::new() }, Time::ZERO));
+        self.waiting
+            .push_back((Attempts { call, number: 0, worker: None, tried: BTreeSet::new() }, Time::ZERO));
     }
 
-    /// Returns the next free process for a call, in round-robin order of workers; `None` if only workers are
-    /// free that have failed to make the call. A node that is down rejects calls at once, so its clients are
-    /// free most of the time.
-    fn next_process(&self, call: &Attempts, context: &Context<'_>) -> Option<ProcessId> {
+    /// Returns the route of the next attempt of a call, with workers in round-robin order; `None` if the clients
+    /// of the untried nodes are busy. A node that is down or does not lead rejects calls at once, so its clients
+    /// are free most of the time.
+    fn next_route(&self, call: &Attempts, context: &Context<'_>) -> Option<Route> {
         let workers = context.workers;
-        let first = call.tried.last().unwrap_or(&self.last_worker).wrapping_add(1) % workers.max(1);
-        let untried = context.free.iter().filter(|process| !call.tried.contains(&(process.0 % workers)));
-        untried.min_by_key(|process| (process.0 % workers + workers - first) % workers).copied()
+        let first = call.worker.unwrap_or(self.last_worker).wrapping_add(1) % workers.max(1);
+        let turn = |process: &ProcessId| (process.0 % workers + workers - first) % workers;
+        let free = context.free.iter().copied();
+        if call.number == 0 || context.homes.is_empty() {
+            return Some(Route { process: free.min_by_key(turn)?, node: None });
+        }
+
+        let is_untried = |node: &NodeId| !call.tried.contains(node);
+        if context.homes.iter().any(is_untried) {
+            let untried = free.filter(|process| context.home_of(*process).as_ref().is_some_and(is_untried));
+            let process = untried.min_by_key(turn)?;
+            return Some(Route { process, node: context.home_of(process) });
+        }
+        Some(Route { process: free.min_by_key(turn)?, node: context.nodes.iter().copied().find(is_untried) })
     }
 
-    /// Removes the first waiting call that is due and has a free process, and returns both.
-    fn take_due(&mut self, context: &Context<'_>) -> Option<(Attempts, ProcessId)> {
+    /// Removes the first waiting call that is due and has a route, and returns both.
+    fn take_due(&mut self, context: &Context<'_>) -> Option<(Attempts, Route)> {
         for (index, (call, not_before)) in self.waiting.iter().enumerate() {
             if *not_before <= context.now
-                && let Some(process) = self.next_process(call, context)
+                && let Some(route) = self.next_route(call, context)
             {
                 let (call, _) = self.waiting.remove(index)?;
-                return Some((call, process));
+                return Some((call, route));
             }
         }
         None
@@ -167,17 +193,22 @@ impl UntilOk {
 
     /// Schedules the next attempt of each failed call with exponential backoff, unless it has had all its
     /// attempts.
-    fn postpone_failed(&mut self, now: Time) {
-        for call in self.failed.drain(..).filter(|call| call.number < TRIES) {
-            let pause = (FIRST_PAUSE * 2u32.pow(call.number.min(10) - 1)).min(LONGEST_PAUSE);
-            self.waiting.push_back((call, now + pause));
+    fn postpone_failed(&mut self, context: &Context<'_>) {
+        let nodes = USUAL_NODES.max(context.nodes.len() as u32);
+        for mut call in self.failed.drain(..).filter(|call| call.number < ROUNDS * nodes) {
+            if context.nodes.iter().all(|node| call.tried.contains(node)) {
+                call.tried.clear();
+            }
+            let pause =
+                (FIRST_PAUSE * 2u32.pow(call.number.min(10) - 1)).min(LONGEST_PAUSE * USUAL_NODES / nodes);
+            self.waiting.push_back((call, context.now + pause));
         }
     }
 }
 
 impl Generator for UntilOk {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        self.postpone_failed(context.now);
+        self.postpone_failed(context);
         if std::mem::take(&mut self.succeeded) {
             self.give_up = Some(context.now + GIVE_UP_AFTER);
         }
@@ -186,35 +217,38 @@ impl Generator for UntilOk {
             return GeneratorStep::Done;
         }
 
-        let Some((earlier, process)) = self.take_due(context) else {
+        let Some((mut attempts, Route { process, node })) = self.take_due(context) else {
             // Calls that are due already wait for a process.
             let later = self.waiting.iter().map(|(_, not_before)| *not_before);
             let soonest = later.filter(|not_before| *not_before > context.now).min();
             return GeneratorStep::Wait(soonest.unwrap_or(Time::NEVER).min(give_up));
         };
 
-        let Attempts { call, number, mut tried } = earlier;
         let worker = process.0 % context.workers;
-        if number == 0 {
+        if attempts.number == 0 {
             self.last_worker = worker;
         }
-        tried.push(worker);
-        if tried.len() >= context.workers as usize {
-            tried.clear();
-        }
-        self.open.insert(process, Attempts { call: call.clone(), number: number + 1, tried });
-        GeneratorStep::Call { process, call, node: None }
+        attempts.number += 1;
+        attempts.worker = Some(worker);
+        let call = attempts.call.clone();
+        let process = self.visits.caller(process, node, context);
+        self.open.insert(process, attempts);
+        GeneratorStep::Call { process, call, node }
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Event::Complete { process, outcome } = event
-            && let Some(call) = self.open.remove(process)
-        {
-            if outcome.is_ok() {
-                self.succeeded = true;
-            } else {
-                self.failed.push(call);
+        match event {
+            Event::Invoke { process, node, .. } => {
+                if let Some(call) = self.open.get_mut(process) {
+                    call.tried.insert(*node);
+                }
             }
+            Event::Complete { process, outcome } => match self.open.remove(process) {
+                Some(_) if outcome.is_ok() => self.succeeded = true,
+                Some(call) => self.failed.push(call),
+                None => {}
+            },
+            _ => {}
         }
     }
 }

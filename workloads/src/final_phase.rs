@@ -1,8 +1,9 @@
 //! Generators for the final phase, which reads everything back after all faults are repaired.
 
 use crate::combinators::{UntilOk, until_ok};
+use crate::generator::Visits;
 use crate::{Context, Generator, GeneratorStep};
-use history::{Call, Event, Key, Outcome, ProcessId, Reply, Time};
+use history::{Call, Event, Key, NodeId, Outcome, ProcessId, Reply, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ impl<L: Fn(&BTreeSet<Key>) -> Vec<Call> + Send> Generator for FinalCalls<L> {
 
 /// Returns a generator with which every worker reads every key, and repeats this for the keys with different
 /// results, until all agree or 20 rounds are over. Workers use different nodes, so the results are the final
-/// state of each node. Counters must also have a possible value: two that lack different increments may still
+/// state of each node. Once a read has failed, the nodes without a client are read too. Counters must also have a possible value: two that lack different increments may still
 /// be equal.
 pub(crate) fn read_until_agreed(read: fn(Key) -> Call) -> Box<dyn Generator> {
     Box::new(Agreement {
@@ -56,6 +57,8 @@ pub(crate) fn read_until_agreed(read: fn(Key) -> Call) -> Box<dyn Generator> {
         results: BTreeMap::new(),
         rounds: 0,
         begin: None,
+        has_failure: false,
+        visits: Visits::default(),
     })
 }
 
@@ -70,8 +73,7 @@ struct Agreement {
     /// The keys without agreement so far.
     keys: BTreeSet<Key>,
     sums: Sums,
-    /// The reads to make: the worker and the key.
-    waiting: VecDeque<(u32, Key)>,
+    waiting: VecDeque<WaitingRead>,
     /// The key of each read that has not completed yet.
     open: BTreeMap<ProcessId, Key>,
     /// The results of this round; `None` for a read that did not succeed.
@@ -79,6 +81,16 @@ struct Agreement {
     rounds: u32,
     /// The start of the next round.
     begin: Option<Time>,
+    /// Whether a read has failed. The node that answers reads may then be one without a client.
+    has_failure: bool,
+    visits: Visits,
+}
+
+struct WaitingRead {
+    worker: u32,
+    key: Key,
+    /// The node to read, if that is not the usual node of the worker.
+    node: Option<NodeId>,
 }
 
 impl Agreement {
@@ -92,12 +104,25 @@ impl Agreement {
         }
     }
 
-    /// Removes the first waiting read whose worker is free. Returns the process of that worker, and the key.
-    fn take_read(&mut self, context: &Context<'_>) -> Option<(ProcessId, Key)> {
-        for (index, &(worker, key)) in self.waiting.iter().enumerate() {
-            if let Some(&process) = context.free.iter().find(|free| free.0 % context.workers == worker) {
-                self.waiting.remove(index);
-                return Some((process, key));
+    /// Schedules the reads of a round.
+    fn begin_round(&mut self, context: &Context<'_>) {
+        let mut without_client: Vec<NodeId> = Vec::new();
+        if self.has_failure && !context.homes.is_empty() {
+            without_client.extend(context.nodes.iter().filter(|node| !context.homes.contains(node)));
+        }
+        for &key in &self.keys {
+            self.waiting.extend((0..context.workers).map(|worker| WaitingRead { worker, key, node: None }));
+            for (&node, worker) in without_client.iter().zip((0..context.workers).cycle()) {
+                self.waiting.push_back(WaitingRead { worker, key, node: Some(node) });
+            }
+        }
+    }
+
+    /// Removes the first waiting read whose worker is free, and returns it with the process of that worker.
+    fn take_read(&mut self, context: &Context<'_>) -> Option<(ProcessId, WaitingRead)> {
+        for (index, read) in self.waiting.iter().enumerate() {
+            if let Some(&process) = context.free.iter().find(|free| free.0 % context.workers == read.worker) {
+                return Some((process, self.waiting.remove(index)?));
             }
         }
         None
@@ -117,13 +142,15 @@ impl Generator for Agreement {
             }
             self.begin = Some(context.now + PAUSE);
             self.rounds += 1;
-            let all = self.keys.iter().flat_map(|key| (0..context.workers).map(|worker| (worker, *key)));
-            self.waiting = all.collect();
+            self.begin_round(context);
         }
 
-        let Some((process, key)) = self.take_read(context) else { return GeneratorStep::Wait(Time::NEVER) };
+        let Some((free, WaitingRead { key, node, .. })) = self.take_read(context) else {
+            return GeneratorStep::Wait(Time::NEVER);
+        };
+        let process = self.visits.caller(free, node, context);
         self.open.insert(process, key);
-        GeneratorStep::Call { process, call: (self.read)(key), node: None }
+        GeneratorStep::Call { process, call: (self.read)(key), node }
     }
 
     fn observe(&mut self, event: &Event) {
@@ -141,6 +168,7 @@ impl Generator for Agreement {
                     Outcome::Ok(reply) => Some(reply.clone()),
                     _ => None,
                 };
+                self.has_failure |= result.is_none();
                 self.results.entry(key).or_default().push(result);
             }
             _ => {}
@@ -192,7 +220,7 @@ impl Sums {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::NodeId;
+    use history::FailReason;
 
     /// Runs one round of reads of the counter, which all return the same value; false if the generator is
     /// done.
@@ -200,7 +228,7 @@ mod tests {
         let workers: Vec<ProcessId> = (0..2).map(ProcessId).collect();
         let mut made = 0;
         while made < workers.len() {
-            let context = Context { now: *now, workers: 2, free: &workers[made..], nodes: &[] };
+            let context = Context { now: *now, workers: 2, free: &workers[made..], nodes: &[], homes: &[] };
             match agreement.next(&context) {
                 GeneratorStep::Call { process, call, .. } => {
                     agreement.observe(&Event::Invoke { process, node: NodeId(1), call });
@@ -222,7 +250,7 @@ mod tests {
         for (process, by, outcome) in [
             (0, 2, Outcome::Ok(Reply::Count(2))),
             (1, 2, Outcome::Ok(Reply::Count(2))),
-            (0, 7, Outcome::Fail(history::FailReason::Stopping)),
+            (0, 7, Outcome::Fail(FailReason::Stopping)),
             (1, 1, Outcome::Unknown(history::UnknownReason::Timeout)),
         ] {
             let process = ProcessId(process);
@@ -235,5 +263,56 @@ mod tests {
         assert!(round(agreement.as_mut(), &mut now, 6), "more than all increments");
         assert!(round(agreement.as_mut(), &mut now, 5), "possible with the increment of unknown outcome");
         assert!(!round(agreement.as_mut(), &mut now, 5), "done");
+    }
+
+    /// Runs the final reads of one key, which only the last node answers, and only from the time `elected` on.
+    /// Returns whether one has succeeded.
+    fn reach_leader(mut finale: Box<dyn Generator>, workers: u32, nodes: u16, elected: Time) -> bool {
+        let nodes = NodeId::all(nodes);
+        let homes: Vec<NodeId> = nodes.iter().copied().cycle().take(workers as usize).collect();
+        let mut free: Vec<ProcessId> = (0..workers).map(ProcessId).collect();
+        let mut sessions: BTreeMap<ProcessId, NodeId> = free.iter().copied().zip(homes.clone()).collect();
+        finale.observe(&Event::Invoke { process: free[0], node: homes[0], call: read(Key(1)) });
+
+        let mut now = Time::ZERO;
+        let mut has_succeeded = false;
+        loop {
+            match finale.next(&Context { now, free: &free, workers, nodes: &nodes, homes: &homes }) {
+                GeneratorStep::Call { process, call, node } => {
+                    let worker = (process.0 % workers) as usize;
+                    let node = node.unwrap_or(homes[worker]);
+                    assert_eq!(*sessions.entry(process).or_insert(node), node, "{process} has moved");
+                    free[worker] = process;
+
+                    let mut outcome = Outcome::Fail(FailReason::NotLeader { hint: None });
+                    if Some(&node) == nodes.last() && now >= elected {
+                        outcome = Outcome::Ok(Reply::Read(None));
+                        has_succeeded = true;
+                    }
+                    finale.observe(&Event::Invoke { process, node, call });
+                    finale.observe(&Event::Complete { process, outcome });
+                }
+                GeneratorStep::Wait(until) => now = until,
+                GeneratorStep::Done => return has_succeeded,
+            }
+        }
+    }
+
+    fn read(key: Key) -> Call {
+        Call::Read { key }
+    }
+
+    #[test]
+    fn final_reads_reach_a_late_leader_with_any_number_of_clients() {
+        for finale in [read_each, read_until_agreed] {
+            for (workers, nodes) in [(1, 3), (3, 7), (7, 7), (30, 6), (2, 40)] {
+                let elected = Time::from_secs(8);
+                assert!(
+                    reach_leader(finale(read), workers, nodes, elected),
+                    "{workers} clients, {nodes} nodes"
+                );
+                assert!(!reach_leader(finale(read), workers, nodes, Time::NEVER));
+            }
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The interface of generators, which decide when a workload makes which call.
 
 use history::{Call, Event, NodeId, ProcessId, Time};
+use std::collections::BTreeMap;
 
 /// Decides which client of a workload makes which call, and when. It does no input or output, so unit tests
 /// can run it in virtual time without a cluster.
@@ -31,6 +32,34 @@ pub struct Context<'c> {
     pub workers: u32,
     /// The members of the cluster, as far as they are known.
     pub nodes: &'c [NodeId],
+    /// In the final phase, the node that each worker usually calls, by the number of the worker. It is empty in
+    /// the main phase, and if clients follow the leader.
+    pub homes: &'c [NodeId],
+}
+
+impl Context<'_> {
+    /// Returns the node that a process usually calls, if that is known.
+    pub(crate) fn home_of(&self, process: ProcessId) -> Option<NodeId> {
+        self.homes.get((process.0 % self.workers) as usize).copied()
+    }
+}
+
+/// The workers that have last called another node than their usual one.
+#[derive(Default)]
+pub(crate) struct Visits(BTreeMap<u32, NodeId>);
+
+impl Visits {
+    /// Returns the process that makes the next call of a free process, to `node` or else to its usual node.
+    /// Guarantees for sessions end at a change of the node, so the worker then continues as a new process.
+    pub fn caller(&mut self, free: ProcessId, node: Option<NodeId>, context: &Context<'_>) -> ProcessId {
+        let worker = free.0 % context.workers;
+        let visited = node.filter(|node| context.home_of(free) != Some(*node));
+        let earlier = match visited {
+            Some(node) => self.0.insert(worker, node),
+            None => self.0.remove(&worker),
+        };
+        if earlier == visited { free } else { ProcessId(free.0 + context.workers) }
+    }
 }
 
 /// What a generator wants to do next: make a call, wait, or end.
@@ -38,7 +67,7 @@ pub struct Context<'c> {
 pub enum GeneratorStep {
     /// Make this call now.
     Call {
-        /// The client that makes the call; it must have no open call.
+        /// The client that makes the call. It is a free process, or the next process of the worker of one.
         process: ProcessId,
         /// What the client requests, with all arguments.
         call: Call,

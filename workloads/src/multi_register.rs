@@ -191,8 +191,13 @@ mod tests {
         let mut main = (INFO.main)(&settings, "linearizable", &Rng::new(1));
         let mut writes = std::collections::BTreeMap::new();
         for process in (0..200).map(ProcessId) {
-            let context =
-                crate::Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[NodeId(1)] };
+            let context = crate::Context {
+                now: Time::ZERO,
+                free: &[process],
+                workers: 1,
+                nodes: &[NodeId(1)],
+                homes: &[],
+            };
             let crate::GeneratorStep::Call { call, .. } = main.next(&context) else { panic!("it waits") };
             *writes.entry(MultiRegister.key(&call)).or_insert(0) += u32::from(!call.is_read());
             main.observe(&Event::Complete { process, outcome: Outcome::Unknown(UnknownReason::Timeout) });

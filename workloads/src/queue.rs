@@ -141,7 +141,8 @@ mod tests {
             let mut keys = BTreeSet::new();
             for process in (0..10).map(ProcessId) {
                 let node = NodeId(1);
-                let context = Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[node] };
+                let context =
+                    Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[node], homes: &[] };
                 let GeneratorStep::Call { call, .. } = main.next(&context) else { panic!("no call") };
                 keys.insert(call.key());
                 main.observe(&Event::Invoke { process, node, call });
@@ -164,7 +165,7 @@ mod tests {
         let mut free = vec![ProcessId(0), ProcessId(1)];
         let mut replies = vec![None, Some(Value(8)), Some(Value(7))];
         while let GeneratorStep::Call { process, call, .. } =
-            drain.next(&Context { now: Time::ZERO, free: &free, workers: 2, nodes: &[node] })
+            drain.next(&Context { now: Time::ZERO, free: &free, workers: 2, nodes: &[node], homes: &[] })
         {
             let hangs = call.key() == Some(hanging);
             drain.observe(&Event::Invoke { process, node, call });

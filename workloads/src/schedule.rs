@@ -91,7 +91,13 @@ mod tests {
         let mut schedule = Schedule::new(vec![read(5, 0, 1), read(6, 0, 2), read(7, 1, 3)]);
         let mut next = |millis: u64, free: &[u32]| {
             let free: Vec<ProcessId> = free.iter().copied().map(ProcessId).collect();
-            schedule.next(&Context { now: Time::from_millis(millis), free: &free, workers: 2, nodes: &[] })
+            schedule.next(&Context {
+                now: Time::from_millis(millis),
+                free: &free,
+                workers: 2,
+                nodes: &[],
+                homes: &[],
+            })
         };
         let call = |process, key| GeneratorStep::Call {
             process: ProcessId(process),

@@ -111,14 +111,16 @@ enum Scheduled {
 
 impl Run<'_> {
     fn run_phase(&mut self, phase: Phase) -> Result<(), Malformed> {
+        let homes: Vec<NodeId> = self.nodes.iter().copied().cycle().take(self.workers as usize).collect();
         loop {
             if self.free.is_empty() {
                 self.advance(Time::NEVER)?;
                 continue;
             }
-            let context =
-                Context { now: self.now, free: &self.free, workers: self.workers, nodes: self.nodes };
             let main = phase == Phase::Main;
+            let homes = if main { &[] } else { &homes[..] };
+            let context =
+                Context { now: self.now, free: &self.free, workers: self.workers, nodes: self.nodes, homes };
             let generator = if main { &mut self.workload.main } else { &mut self.workload.finale };
             match generator.next(&context) {
                 GeneratorStep::Call { process, call, node } => self.invoke(process, call, node)?,
@@ -137,7 +139,8 @@ impl Run<'_> {
     }
 
     fn invoke(&mut self, process: ProcessId, call: Call, node: Option<NodeId>) -> Result<(), Malformed> {
-        let Some(place) = self.free.iter().position(|free| *free == process) else {
+        let is_free = |free: &ProcessId| *free == process || free.0 + self.workers == process.0;
+        let Some(place) = self.free.iter().position(is_free) else {
             return Err(
                 self.invalid_step(format!("a generator makes a call for {process}, which is not free"))
             );

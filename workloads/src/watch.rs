@@ -182,7 +182,7 @@ mod tests {
         let mut now = history::Time::ZERO;
         let mut successes = 0;
         loop {
-            match reads.next(&Context { now, free: &[process], workers: 1, nodes: &[node] }) {
+            match reads.next(&Context { now, free: &[process], workers: 1, nodes: &[node], homes: &[] }) {
                 GeneratorStep::Call { call, .. } => {
                     let outcome = match call {
                         Call::Watch { after, .. } if after >= oldest_stored => {

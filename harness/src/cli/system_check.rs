@@ -328,7 +328,7 @@ fn try_custom_workload(
     let mut history = History::new();
 
     for phase in 0..generators.len() {
-        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes, homes: &[] };
         // All final operations are executed, because checks may rely on them.
         let is_finale = phase > 0;
         while (is_finale || !untried.is_empty())

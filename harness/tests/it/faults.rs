@@ -317,7 +317,8 @@ fn faults_can_name_the_messages_that_a_protocol_sends() {
         let nodes = cluster.nodes();
         let pause = Duration::from_millis(100);
         for (process, node) in (0..30).map(ProcessId).zip(nodes.iter().cycle()) {
-            let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+            let context =
+                Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes, homes: &[] };
             if let GeneratorStep::Call { call, .. } = calls.next(&context) {
                 cluster.invoke(process, *node, call, pause).unwrap();
             }

@@ -439,7 +439,7 @@ fn written_edn_is_read_back() {
         "p0:acq k3@8[0,1]; p1:acq k3[2,3]; p1:rel k3[4,5]; p1:id k9 3[6,7]",
         "p0:acq k3 for 500@8[0,1]; p1:acq k3 for 20[2,3]!; p0:acq k3 for 500[4,?]",
         "p0:balances{k0:95,k1:105}[0,1]; p0:move k0 k1 5[2,3]",
-        "p0:watch k3@17{18:8,19:9}[0,1]; p0:guard k9 1@3[2,3]; p0:leader n3@7[4,5]",
+        "p0:watch k3@17{18:8,19:9}[0,1]; p0:guard k9 1@3[2,3]; p0:leader n3@7[4,5]; p0:leader nil@8[6,7]",
         "p0:subscribe [k0,k1][0,1]; p0:[sk0=5@9 sk1=6 poll{k0@9:5,k0@10:7,k1@3:9}][2,3]; p1:[sk0=6 poll?][4,?]",
     ] {
         let history = text::parse(parsed).unwrap();

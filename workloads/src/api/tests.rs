@@ -109,7 +109,7 @@ fn serve(
         now = now + Duration::from_millis(1);
         let generator = if now < Time::ZERO + time_limit { &mut workload.main } else { &mut workload.finale };
         for free in [&processes[..], &processes[1..]] {
-            let step = generator.next(&Context { now, free, workers: 2, nodes: &NodeId::all(2) });
+            let step = generator.next(&Context { now, free, workers: 2, nodes: &NodeId::all(2), homes: &[] });
             is_done = step == GeneratorStep::Done;
             let GeneratorStep::Call { process, call, node: Some(node) } = step else { break };
             open.push((process, (Request::of(&call).unwrap_or_default(), node)));

@@ -186,7 +186,8 @@ mod tests {
         let workload = parse(section).unwrap().workload("seats", &settings, &Rng::new(seed)).unwrap();
         let mut generators: [Box<dyn Generator>; 2] = [workload.main, workload.finale];
         let process = ProcessId(0);
-        let mut context = Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[NodeId(1)] };
+        let mut context =
+            Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[NodeId(1)], homes: &[] };
         [0, 1].map(|phase| {
             let mut made = Vec::new();
             loop {

@@ -305,12 +305,7 @@ impl<'h> Evidence<'h> {
         for ((key, value), sighting) in unwritten {
             let explanation =
                 format!("A read of {key} returned {value}, which no transaction has written to it.");
-            anomalies.push(Anomaly::new(
-                "unexpected value",
-                Some(key),
-                explanation,
-                [sighting.first.op.invoked],
-            ));
+            anomalies.push(Anomaly::new("garbage-read", Some(key), explanation, [sighting.first.op.invoked]));
         }
         anomalies
     }

@@ -88,7 +88,7 @@ fn a_read_before_the_end_counts_unless_the_missing_write_may_have_been_late() {
         ("A txn w1=3 w2=4 ?; B txn r1=3 r2=2; B txn r1=1; wait 60; B txn r2=2", ""),
         ("A txn w1=3 w2=4 ! (, B txn r1=3, A )", ""),
         ("A txn w1=3 w2=4 !; B txn r1=3", "aborted read"),
-        ("B txn r1=2", "unexpected value"),
+        ("B txn r1=2", "garbage-read"),
     ] {
         let text = format!("C txn w1=1 w2=2; {middle}; C txn w1=5 w2=6; final; B txn r1=5 r2=6");
         let report = TornCommit.report(&run(&text));

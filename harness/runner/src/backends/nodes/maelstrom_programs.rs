@@ -149,7 +149,7 @@ fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec
 
     let nodes = cluster.nodes();
     for (process, node) in (0..TRIAL_OPERATIONS).map(ProcessId).zip(nodes.iter().cycle()) {
-        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes, homes: &[] };
         if let GeneratorStep::Call { call, .. } = calls.next(&context) {
             cluster.invoke(process, *node, call, TRIAL_PAUSE).ok()?;
         }

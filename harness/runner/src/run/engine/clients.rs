@@ -68,17 +68,20 @@ impl Clients {
             || self.workers.iter().any(|worker| matches!(worker.open, Some(CallName::Own(_))))
     }
 
-    /// Notes that `process` makes a call.
-    pub fn begin(&mut self, process: ProcessId, call: &Call) -> Result<(), HarnessError> {
-        let Some(index) = self.free.iter().position(|free| *free == process) else {
+    /// Notes that `process` makes a call. If it is the next process of a free worker, this returns the process
+    /// that it replaces.
+    pub fn begin(&mut self, process: ProcessId, call: &Call) -> Result<Option<ProcessId>, HarnessError> {
+        let count = self.workers.len() as u32;
+        let Some(index) = self.free.iter().position(|free| *free == process || free.0 + count == process.0)
+        else {
             let why = "it still has an open operation; please report this bug";
             return Err(HarnessError::new(format!("send {call} from {process}"), why));
         };
-        self.free.remove(index);
+        let earlier = self.free.remove(index);
 
         let worker = self.worker_of(process);
-        self.workers[worker].open = Some(CallName::of(call));
-        Ok(())
+        self.workers[worker] = Worker { process, open: Some(CallName::of(call)) };
+        Ok(if earlier == process { None } else { Some(earlier) })
     }
 
     /// Lets the worker of `process` make its next call, and returns the name of the call that had this
@@ -114,6 +117,18 @@ impl Clients {
             Balance::Random => self.balance_rng.bits(),
             _ => self.worker_of(process) as u64,
         };
+        self.node_in_turn(process, turn)
+    }
+
+    /// Returns the usual node of each worker, or nothing if clients follow the leader.
+    pub fn homes(&self) -> Vec<NodeId> {
+        if self.balance == Balance::Leader || self.nodes.is_empty() {
+            return Vec::new();
+        }
+        self.workers.iter().zip(0..).map(|(worker, turn)| self.node_in_turn(worker.process, turn)).collect()
+    }
+
+    fn node_in_turn(&self, process: ProcessId, turn: u64) -> NodeId {
         if let Some(zones) = &self.zones {
             // The clients of one zone take turns among themselves.
             let nearest = zones.nearest(process, &self.nodes);

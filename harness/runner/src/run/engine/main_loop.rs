@@ -137,12 +137,14 @@ impl Engine<'_> {
         for request in std::mem::take(&mut self.state.requests.calls) {
             self.record_call(request, phase)?;
         }
+        let homes = if phase == Phase::Main { Vec::new() } else { self.state.clients.homes() };
         while !self.state.clients.free.is_empty() {
             let context = Context {
                 now: self.state.now(),
                 free: &self.state.clients.free,
                 workers: self.state.config.concurrency,
                 nodes: &self.state.clients.nodes,
+                homes: &homes,
             };
             let step = match phase {
                 Phase::Main => self.workload.main.next(&context),
@@ -160,7 +162,9 @@ impl Engine<'_> {
 
     fn record_call(&mut self, request: CallRequest, phase: Phase) -> Result<(), HarnessError> {
         let CallRequest { process, node, ref call, timeout } = request;
-        self.state.clients.begin(process, call)?;
+        if let Some(replaced) = self.state.clients.begin(process, call)? {
+            self.state.cluster.retire(replaced);
+        }
         self.record(Event::Invoke { process, node, call: call.clone() })?;
         self.record_step_before(call)?;
 

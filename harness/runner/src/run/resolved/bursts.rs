@@ -82,7 +82,8 @@ mod tests {
         let mut now = Time::ZERO;
         let mut times = Vec::new();
         loop {
-            match generator.next(&Context { now, free: &[ProcessId(0)], workers: 1, nodes: &[] }) {
+            match generator.next(&Context { now, free: &[ProcessId(0)], workers: 1, nodes: &[], homes: &[] })
+            {
                 GeneratorStep::Call { .. } => times.push(now.0),
                 GeneratorStep::Wait(until) => now = until,
                 GeneratorStep::Done => return times,
