@@ -5,7 +5,7 @@
 //! for the question whether each step has happened.
 
 use checkers::coverage::Completion;
-use checkers::{Anomaly, Budget, Checker, Report, Verdict};
+use checkers::{Anomaly, Budget, Checker, Report, TornCommit, Verdict};
 use history::{CallKind, CallName, Event, History, Key, Phase, Rng, TimedEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,9 +70,11 @@ pub fn conclude(reports: &mut Vec<Report>, course: Option<&Course>, history: &Hi
     };
     if !course.has_load
         && let Some(level) = &course.isolation
-        && let Some(read_of_log) = history.ops().find(|op| op.call.kind() == CallKind::Ledger)
+        && reports.iter().any(|report| report.checker == TornCommit.name())
     {
-        reports.extend(isolation(&history.entries()[..read_of_log.invoked], level));
+        let read_of_log = history.ops().find(|op| op.call.kind() == CallKind::Ledger);
+        let end = read_of_log.map_or(history.len(), |op| op.invoked);
+        reports.extend(isolation(&history.entries()[..end], level));
     }
     if course.stuck.is_some() {
         // These would only list what the missing steps have not done.
@@ -86,8 +88,8 @@ pub fn conclude(reports: &mut Vec<Report>, course: Option<&Course>, history: &Hi
     reports.push(report(course, has_anomaly, history));
 }
 
-/// Checks what the transactions of a commit protocol have read. The workload `commit` compares only
-/// the logs of the nodes and the final state, so it would miss a torn read between two steps.
+/// Checks what the transactions of a commit protocol have read against the documented isolation level. The
+/// checkers of the workload `commit` assume no isolation.
 fn isolation(events: &[TimedEvent], level: &str) -> Vec<Report> {
     let mut history = History::new();
     for entry in events {

@@ -1,4 +1,4 @@
-//! Adds the faults of a scenario to the plan, and waits until they are in force.
+//! Adds the faults of a scenario to the plan, waits until they are in force, and notes a step that has failed.
 
 use super::names::Names;
 use super::{LOOK_INTERVAL, Poll};
@@ -7,7 +7,7 @@ use crate::run::engine::State;
 use crate::spec::scenario::{self, Line, Step};
 use history::{Event, Fault, FaultKind, Injection, Rng, Time};
 use nemesis::{self as plan, Executor, Plan, Registry};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub struct Faults {
@@ -21,6 +21,10 @@ pub struct Faults {
     /// `awaited`.
     open: Vec<Fault>,
     awaited: Vec<Fault>,
+    /// The latest step for each kind of fault, and for each kind of repair (`true`).
+    origins: BTreeMap<(FaultKind, bool), Origin>,
+    /// All faults and repairs without a result, each with its step.
+    unanswered: Vec<(Fault, Origin)>,
     /// The last step with faults.
     last: LastStep,
     /// When that step began.
@@ -29,10 +33,46 @@ pub struct Faults {
 
 #[derive(Default)]
 struct LastStep {
-    line: usize,
-    text: String,
     needs_results: bool,
     awaits_event: bool,
+}
+
+/// The step that has requested a fault or a repair.
+#[derive(Clone)]
+struct Origin {
+    line: usize,
+    text: String,
+    in_background: bool,
+}
+
+/// Parts of the reasons for which the targets call a fault of links doubtful although it is in force.
+const WITHOUT_TRAFFIC: [&str; 3] = ["the system sent nothing", "it affected none", "it affected no message"];
+
+/// Returns why a fault or a repair with this result has not happened; `None` if it has.
+fn failure(fault: &Fault, result: &Injection, origin: &Origin) -> Option<String> {
+    let name = fault.kind().name().to_owned();
+    match result {
+        Injection::Installed(_) => None,
+        // There was nothing left to repair.
+        Injection::Skipped(_) if fault.is_repair() => None,
+        Injection::Skipped(why) => Some(format!("{name} was skipped: {why}")),
+        // A node is started in the background because it may not become ready without the others.
+        Injection::Doubtful(_) if origin.in_background && matches!(fault, Fault::Start { .. }) => None,
+        Injection::Doubtful(why) if fault.is_repair() => Some(format!("its result is doubtful: {why}")),
+        Injection::Doubtful(why) if was_unused(fault.kind(), why) => None,
+        Injection::Doubtful(why) => Some(format!("{name} is doubtful: {why}")),
+    }
+}
+
+/// Returns whether a doubtful fault was in force, and only the system did not use the link, disk or resource.
+/// A scenario that tries a fault at several moments cannot know at which of them it does.
+fn was_unused(kind: FaultKind, why: &str) -> bool {
+    match kind {
+        FaultKind::Partition | FaultKind::Packets => {
+            WITHOUT_TRAFFIC.iter().any(|reason| why.contains(reason))
+        }
+        _ => matches!(kind, FaultKind::Disk | FaultKind::Pressure),
+    }
 }
 
 /// Returns whether a fault of this kind is in force only when it has its result. The results of others need
@@ -52,6 +92,8 @@ impl Faults {
             unrepaired: BTreeSet::new(),
             open: Vec::new(),
             awaited: Vec::new(),
+            origins: BTreeMap::new(),
+            unanswered: Vec::new(),
             last: LastStep::default(),
             last_request: None,
         }
@@ -91,7 +133,8 @@ impl Faults {
         }
 
         let at = Time::ZERO + now.since(executor.start_time());
-        self.last = LastStep { line: line.number, text: line.text.clone(), ..LastStep::default() };
+        let origin = Origin { line: line.number, text: line.text.clone(), in_background: line.in_background };
+        self.last = LastStep::default();
         self.last_request = Some(now);
         self.awaited.clear();
         for mut step in steps {
@@ -104,6 +147,7 @@ impl Faults {
             } else if !step.action.is_repair() {
                 self.unrepaired.insert(kind);
             }
+            self.origins.insert((kind, step.action.is_repair()), origin.clone());
             self.last.needs_results |= takes_time(&kind) || step.when.is_some();
             self.last.awaits_event |= step.when.is_some();
             step.at = at;
@@ -142,28 +186,41 @@ impl Faults {
         in_force(&self.open, now, state)
     }
 
-    pub fn follow(&mut self, event: &Event, course: &mut Course) {
-        match event {
-            Event::Inject(fault) if takes_time(&fault.kind()) => {
-                self.open.push((**fault).clone());
-                self.awaited.push((**fault).clone());
+    /// Follows an event before the end of the scenario.
+    pub fn follow(&mut self, event: &Event) {
+        let Event::Inject(fault) = event else { return };
+        if let Some(origin) = self.origins.get(&(fault.kind(), fault.is_repair())) {
+            self.unanswered.push(((**fault).clone(), origin.clone()));
+        }
+        if takes_time(&fault.kind()) {
+            self.open.push((**fault).clone());
+            self.awaited.push((**fault).clone());
+        }
+    }
+
+    /// Follows the result of a fault or a repair, which may arrive long after the last step.
+    pub fn follow_result(&mut self, fault: &Fault, result: &Injection, course: &mut Course) {
+        for faults in [&mut self.open, &mut self.awaited] {
+            if let Some(index) = faults.iter().position(|open| open == fault) {
+                faults.remove(index);
             }
-            Event::Injected { fault, result } => {
-                for faults in [&mut self.open, &mut self.awaited] {
-                    if let Some(index) = faults.iter().position(|open| open == &**fault) {
-                        faults.remove(index);
-                    }
-                }
-                if let Injection::Skipped(why) = &**result
-                    && !fault.is_repair()
-                {
-                    let what = format!("{} was skipped: {why}", fault.kind().name());
-                    let line = self.last.line;
-                    let step = self.last.text.clone();
-                    course.stuck.get_or_insert(Remark { line, step, what, events: Vec::new() });
-                }
-            }
-            _ => {}
+        }
+        let origin = match self.unanswered.iter().position(|(unanswered, _)| unanswered == fault) {
+            Some(index) => Some(self.unanswered.remove(index).1),
+            // The engine repairs all faults at the end, which is no step.
+            None if fault.is_repair() => None,
+            // A fault that the plan has skipped was never requested from the cluster.
+            None => self.origins.get(&(fault.kind(), false)).cloned(),
+        };
+        if let Some(origin) = origin
+            && let Some(what) = failure(fault, result, &origin)
+        {
+            course.stuck.get_or_insert(Remark {
+                line: origin.line,
+                step: origin.text,
+                what,
+                events: Vec::new(),
+            });
         }
     }
 }

@@ -8,6 +8,7 @@ mod faults;
 mod load;
 mod logs;
 mod names;
+mod rereads;
 
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
@@ -17,11 +18,12 @@ use crate::spec::setup::documented_isolation;
 use calls::{CallProgress, Calls};
 use cluster::HarnessError;
 use faults::Faults;
-use history::{Event, Rng, Time};
+use history::{CallKind, Event, Rng, Time};
 use load::Load;
 use logs::Logs;
 use names::Names;
 use nemesis::Executor;
+use rereads::Rereads;
 use std::path::Path;
 use std::time::Duration;
 use systems::SystemSpec;
@@ -51,6 +53,8 @@ pub struct ScenarioSteps<'r> {
     current: Current,
     names: Names<'r>,
     calls: Calls<'r>,
+    /// It exists if the steps make transactions, and the system may show a part of one.
+    rereads: Option<Rereads>,
     faults: Faults,
     load: Load,
     /// The index of the last step that waits for a write of the load.
@@ -97,12 +101,16 @@ impl<'r> ScenarioSteps<'r> {
             SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
             _ => 0,
         };
+        let needs_rereads = !scenario.has_load
+            && scenario.call_kinds().contains(&CallKind::Txn)
+            && Rereads::are_needed(course.isolation.as_deref());
         ScenarioSteps {
             scenario,
             course,
             current: Current::default(),
             names: Names::new(&system.application().roles),
             calls: Calls::new(scenario),
+            rereads: needs_rereads.then(Rereads::default),
             faults: Faults::new(registry(system), rng.split("faults")),
             load: Load::new(system),
             last_wait_for_load: scenario.lines.iter().rposition(|line| line.step.awaits_load()),
@@ -143,6 +151,20 @@ impl<'r> ScenarioSteps<'r> {
         while self.course.stuck.is_none()
             && let Some(line) = self.scenario.lines.get(self.course.taken)
         {
+            if self.current.began.is_none()
+                && let Some(rereads) = &mut self.rereads
+            {
+                match rereads.poll(now, state) {
+                    Poll::Done => {}
+                    Poll::Waiting(until, _) => return until,
+                    Poll::Stuck(what) => {
+                        let step = line.text.clone();
+                        self.course.stuck =
+                            Some(Remark { line: line.number, step, what, events: Vec::new() });
+                        break;
+                    }
+                }
+            }
             let began = *self.current.began.get_or_insert(now);
             let limit = self.limit_of(line);
             // A wait for a time and a call in progress end by themselves, so the limit does not apply.
@@ -270,13 +292,19 @@ impl Part for ScenarioSteps<'_> {
                 }
                 let index = state.journal.events.next_index() as usize;
                 self.calls.follow(event, index, &mut self.current.call, self.course);
-                self.faults.follow(event, self.course);
+                self.faults.follow(event);
+                if let Some(rereads) = &mut self.rereads {
+                    rereads.follow(event, *now);
+                }
             }
             Notice::PlanEnds => {
                 self.names.stop_watching(state);
                 self.course.names = self.names.described();
             }
             _ => {}
+        }
+        if let Notice::Recorded { event: Event::Injected { fault, result }, .. } = notice {
+            self.faults.follow_result(fault, result, self.course);
         }
         Ok(())
     }
