@@ -16,6 +16,7 @@ mod commits;
 mod compare;
 mod compose;
 mod containers;
+mod default_faults;
 mod definitions;
 mod detected_bugs;
 mod disks;

@@ -2,6 +2,7 @@
 //! serial state.
 
 mod conventions;
+mod last_writes;
 
 use super::*;
 use crate::{Context, GeneratorStep};
@@ -90,13 +91,23 @@ fn serve(
     options: Json,
     time_limit: Duration,
     seed: u64,
+    answer: impl FnMut(&[(Request, NodeId)], Time) -> Vec<Json>,
+) -> (Report, History) {
+    serve_under(Conditions { time_limit, ..Conditions::default() }, options, seed, answer)
+}
+
+/// Like [`serve`]. If there are last writes, the main phase ends with a restart after them.
+fn serve_under(
+    conditions: Conditions,
+    options: Json,
+    seed: u64,
     mut answer: impl FnMut(&[(Request, NodeId)], Time) -> Vec<Json>,
 ) -> (Report, History) {
+    let time_limit = conditions.time_limit;
+    let mut awaits_restart = conditions.last_writes.is_some();
     let api: ApiWorkload = serde_json::from_value(options).unwrap();
     let settle = Duration::from_millis(100);
-    let mut workload = api
-        .workload("api", Conditions { time_limit, settle, ..Conditions::default() }, Rng::new(seed))
-        .unwrap();
+    let mut workload = api.workload("api", Conditions { settle, ..conditions }, Rng::new(seed)).unwrap();
     let mut rng = Rng::new(seed);
 
     let mut history = History::new();
@@ -107,7 +118,8 @@ fn serve(
         let mut events = Vec::new();
         let mut open = Vec::new();
         now = now + Duration::from_millis(1);
-        let generator = if now < Time::ZERO + time_limit { &mut workload.main } else { &mut workload.finale };
+        let is_main = now < Time::ZERO + time_limit || awaits_restart;
+        let generator = if is_main { &mut workload.main } else { &mut workload.finale };
         for free in [&processes[..], &processes[1..]] {
             let step = generator.next(&Context { now, free, workers: 2, nodes: &NodeId::all(2), homes: &[] });
             is_done = step == GeneratorStep::Done;
@@ -125,6 +137,10 @@ fn serve(
                 .zip(answers)
                 .map(|(process, it)| Event::Complete { process, outcome: Outcome::Ok(Reply::own(&it)) }),
         );
+        if events.iter().any(last_writes::is_announcement) {
+            events.extend(last_writes::restart());
+            awaits_restart = false;
+        }
         for (event, place) in events.into_iter().zip(0..) {
             workload.main.observe(&event);
             history.push(Time(now.0 + place), event).unwrap();
