@@ -52,7 +52,7 @@ impl Sweep {
     ) -> usize {
         // With slower runs, a search would not get far in its time.
         let cheap =
-            self.specs.iter().chain(&self.scenario_specs).filter(|(_, spec)| {
+            self.specs.iter().chain(&self.added_specs).filter(|(_, spec)| {
                 spec.as_ref().is_ok_and(|spec| spec.on.properties().cost <= Cost::Moderate)
             });
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
